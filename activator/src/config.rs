@@ -8,6 +8,7 @@ use plumbing::net::tls::upstream::Roots;
 use plumbing::server::serve::Settings;
 use policy::compat::Compat;
 use policy::probing;
+use policy::revision::RevisionId;
 use routes::internal::RouteConfig;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -68,7 +69,14 @@ pub struct Config {
     pub auth_servers: AuthServers,
     /// With these, pods at Knative's TLS ports are reached by TLS and verified.
     pub pod_roots: Option<Roots>,
+    /// Without it, the activator logs the request that wakes a revision.
+    #[doc(hidden)]
+    pub on_first_request: Option<FirstRequestListener>,
 }
+
+/// Gets a description of each revision's first request after idleness. It runs on the request path.
+#[doc(hidden)]
+pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 
 /// A platform's routes, and where their ports listen.
 #[derive(Clone)]
@@ -158,6 +166,7 @@ impl Config {
             ingress: IngressSettings::default(),
             auth_servers,
             pod_roots: None,
+            on_first_request: None,
         }
     }
 }

@@ -14,6 +14,7 @@ mod health;
 #[doc(hidden)]
 pub mod internal;
 pub mod keeper;
+mod latency;
 mod memory_limit;
 mod metrics;
 mod ports;

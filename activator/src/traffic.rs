@@ -1,13 +1,20 @@
-//! Each revision's requests, rejections and cold starts, as the status API reports them.
+//! Each revision's requests, rejections, cold starts and latency, as the status API reports them.
 
 use crate::Activator;
+use crate::latency::Latency;
 use crate::metrics::PHASES;
+use crate::revision::Revision;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::runtime::clock;
 use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+pub use crate::latency::Percentiles;
+
+/// A revision's failures of one kind are logged at most this often.
+const LOG_EVERY: Duration = Duration::from_secs(10);
 /// Cold starts kept per revision; older ones are only counted.
 const COLD_STARTS_MAX: usize = 8;
 
@@ -32,12 +39,18 @@ pub struct Traffic {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcomes {
-    /// Error responses that the activator generated, by reason code.
+    /// Requests that the activator or a sidecar refused, or whose response was cut off, by reason code.
     pub rejections: BTreeMap<String, u64>,
     /// Cold starts that led to a response.
     pub cold_start_count: u64,
     /// The last of them, newest first.
     pub cold_starts: Vec<ColdStartTimes>,
+    /// From a request's arrival to the head of the app's response; `None` before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_latency: Option<Percentiles>,
+    /// The length of the cold starts; `None` before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold_start_latency: Option<Percentiles>,
 }
 
 /// One cold start, from the first request to the first response.
@@ -53,18 +66,41 @@ pub struct ColdStartTimes {
 /// Collects a revision's [`Outcomes`]. It allocates nothing before the first one.
 #[derive(Default)]
 pub(crate) struct Events {
-    rejections: BTreeMap<&'static str, u64>,
+    pub(crate) requests: Latency,
+    rejections: BTreeMap<&'static str, Rejections>,
+    cold_start_latency: Latency,
     cold_start_count: u64,
     cold_starts: VecDeque<(Moment, [Duration; PHASES.len()])>,
 }
 
-impl Events {
-    pub(crate) fn rejected(&mut self, code: &'static str) {
-        *self.rejections.entry(code).or_default() += 1;
-    }
+#[derive(Default)]
+struct Rejections {
+    count: u64,
+    logged_at: Option<Moment>,
+}
 
+impl Revision {
+    /// Counts a request that was refused or cut off. It also logs one that failed through no fault of its client.
+    #[cold]
+    pub(crate) fn note_failure(&self, reason: ReasonCode) {
+        let now = clock::now();
+        let mut events = self.events.lock();
+        let rejections = events.rejections.entry(reason.name()).or_default();
+        rejections.count += 1;
+        if !reason.status().is_server_error() || rejections.logged_at.is_some_and(|at| now.since(at) < LOG_EVERY) {
+            return;
+        }
+        rejections.logged_at = Some(now);
+        let so_far = rejections.count;
+        drop(events);
+        tracing::warn!(revision = %self.id, %reason, so_far, see = reason.page(), "a request failed");
+    }
+}
+
+impl Events {
     pub(crate) fn cold_start(&mut self, phases: [Duration; PHASES.len()]) {
         self.cold_start_count += 1;
+        self.cold_start_latency.record(phases.iter().sum());
         self.cold_starts.truncate(COLD_STARTS_MAX - 1);
         self.cold_starts.push_front((clock::now(), phases));
     }
@@ -75,9 +111,11 @@ impl Events {
             phase_seconds: PHASES.map(str::to_owned).into_iter().zip(phases.map(|span| span.as_secs_f64())).collect(),
         });
         Outcomes {
-            rejections: self.rejections.iter().map(|(code, count)| ((*code).to_owned(), *count)).collect(),
+            rejections: self.rejections.iter().map(|(code, all)| ((*code).to_owned(), all.count)).collect(),
             cold_start_count: self.cold_start_count,
             cold_starts: cold_starts.collect(),
+            request_latency: self.requests.percentiles(),
+            cold_start_latency: self.cold_start_latency.percentiles(),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | the socket directory and its permissions | [`folder`] |
 //! | status, metrics and health | [`mod@report`] |
+//! | the pods' memory | [`memory`] |
 //! | gauges computed at scrape time | [`gauges`] |
 //! | logs, and waking, stopping and restarting a service | [`services`] |
 //!
@@ -12,6 +13,7 @@
 
 pub(crate) mod folder;
 mod gauges;
+mod memory;
 pub(crate) mod report;
 mod services;
 
@@ -195,7 +197,7 @@ async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<By
         return refusal;
     }
     match path {
-        "/status" => json(StatusCode::OK, &source.status(uri.query().unwrap_or_default())),
+        "/status" => json(StatusCode::OK, &source.status_with_memory(uri.query().unwrap_or_default()).await),
         path if path.starts_with(api::PREFIX) => why(source, uri).await,
         "/metrics" => {
             gauges::set(&source.instance());

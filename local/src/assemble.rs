@@ -6,7 +6,7 @@ use crate::instance::logs::Logs;
 use crate::instance::overview::Overview;
 use crate::settings::Settings;
 use crate::sidecars::Sidecars;
-use activator::config::{AuthServers, Config, Routes};
+use activator::config::{AuthServers, Config, FirstRequestListener, Routes};
 use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
@@ -132,7 +132,8 @@ pub(crate) fn start(
             .abort_handle();
 
     let front = Shutdown::new();
-    let config = activator_config(&settings, ingress);
+    let mut config = activator_config(&settings, ingress);
+    config.on_first_request = Some(naming_wakers(autoscaler.clone()));
     plumbing::internal::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
     let links = activator::serve::Links { world: world.clone(), workers };
@@ -180,6 +181,16 @@ fn keeping(sink: Sink, logs: Arc<Mutex<Logs>>, pods: Arc<OnceLock<Control>>) -> 
             logs.lock().push(app.spec.service.clone(), line);
         }
         sink(line);
+    })
+}
+
+/// Passes each first request on to the autoscaler, on this thread, so that no request waits for its lock.
+fn naming_wakers(autoscaler: Autoscaler) -> FirstRequestListener {
+    let runtime = tokio::runtime::Handle::current();
+    Arc::new(move |revision, request| {
+        let autoscaler = autoscaler.clone();
+        let revision = revision.clone();
+        runtime.spawn(async move { autoscaler.name_waker(&revision, request) });
     })
 }
 

@@ -17,7 +17,7 @@ pub(crate) enum Command {
     /// Run a command as a service that scales with load, down to zero.
     #[command(after_help = crate::run::flags::NOTES)]
     Run(Box<crate::run::flags::RunFlags>),
-    /// Run the Knative Services in YAML files, and follow their edits.
+    /// Run the services in YAML files and Compose projects, and follow their edits.
     #[command(after_help = crate::up::NOTES)]
     Up(Box<crate::up::UpFlags>),
     /// Validate files for `up` with the same flags, or Kubernetes Ingresses, without running anything.
@@ -33,7 +33,7 @@ pub(crate) enum Command {
     Restart(crate::daily::ActionFlags),
     /// Watch a built-in app scale up from zero and back down.
     Demo(crate::demo::DemoFlags),
-    /// Show the pods, load and requests of running services.
+    /// Show which services run, when they sleep, and their load.
     Status(StatusFlags),
     /// Explain a scaling decision and what would change it.
     Why(WhyFlags),
@@ -75,12 +75,21 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 pub(crate) struct StatusFlags {
     #[command(flatten)]
     pub(crate) cluster: crate::cluster::KubeFlags,
-    /// Show only this service or revision
+    /// Show the details of this service or revision [default: a table of all services]
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
+    /// Show the details of all services
+    #[arg(long)]
+    details: bool,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+impl StatusFlags {
+    pub(crate) fn shows_details(&self) -> bool {
+        self.details || self.name.is_some()
+    }
 }
 
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 //! | command | module |
 //! | --- | --- |
 //! | `run` | [`run`]: flags to [`settings`], then an [`instance`] of the components in [`assemble`] |
-//! | `up`, `check` | [`up`] |
+//! | `up`, `check` | [`up`], with [`compose`] for containers |
 //! | `logs`, `wake`, `sleep`, `restart` | [`daily`], over the admin socket |
 //! | `demo` | [`demo`] |
 //! | `status` | [`status`], over the admin socket (server: [`admin`], client: [`client`]) |
@@ -33,6 +33,7 @@ mod check_ingress;
 mod cli;
 mod client;
 mod cluster;
+mod compose;
 mod daily;
 mod demo;
 mod explain;

@@ -4,6 +4,8 @@
 //! `--json` prints an array in every case.
 
 mod layout;
+mod table;
+mod units;
 
 use crate::admin::folder;
 use crate::admin::report::Instance;
@@ -42,7 +44,7 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
             _ => "no instance is running".to_owned(),
         });
     }
-    print(flags.json, &shown, layout::text);
+    print(flags.json, &shown, if flags.shows_details() { layout::text } else { table::instances });
     errors.iter().for_each(|error| report!("{error}"));
     if errors.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -50,7 +52,7 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
 fn of_cluster(flags: &StatusFlags) -> ExitCode {
     let status = run::on_runtime(flags.cluster.status(flags.name.as_slice()));
     let status = status.inspect_err(|error| report!("{error:#}")).ok();
-    print(flags.json, status.as_slice(), layout::clusters);
+    print(flags.json, status.as_slice(), if flags.shows_details() { layout::clusters } else { table::clusters });
     if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -1,23 +1,36 @@
-//! `zeroscale up` serves the Knative Services in some files, and `zeroscale check` validates them.
+//! `zeroscale up` serves the services in some files and Compose projects, and `zeroscale check` validates them.
 //!
 //! | job | module |
 //! | --- | --- |
-//! | reading the files | [`watch`], [`yaml`], [`manifest`], [`template`], [`probe`], [`traffic`], [`triggers`], [`needs`], [`annotations`], [`ignored`] |
+//! | reading the files and containers | [`watch`], [`yaml`], [`manifest`] |
+//! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
+//! | the short form, and a container's labels | [`apps`], [`env_file`], [`containers`], [`flat`] |
+//! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`guards`], [`mistakes`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`running`], [`ports`] |
 
 mod annotations;
+mod apps;
+mod containers;
 mod defaults;
+mod env_file;
+mod flat;
 mod guards;
 mod ignored;
+mod knative_service;
 mod ledger;
 mod manifest;
+mod mistakes;
+mod name;
 mod needs;
 mod ports;
 mod probe;
 mod revision;
 mod rollout;
 mod running;
+#[cfg(test)]
+mod schema;
+mod service;
 mod template;
 mod traffic;
 mod triggers;
@@ -25,6 +38,7 @@ mod watch;
 mod yaml;
 
 use crate::assemble::Ingress;
+use crate::compose::{ComposeFlags, Described, Projects};
 use crate::instance::flags::InstanceFlags;
 use crate::instance::setting_flags::SettingFlags;
 use crate::instance::sockets::Sockets;
@@ -64,9 +78,11 @@ Exit codes: 0 if the files are valid, 1 if not or if an Ingress is refused, 64 f
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpFlags {
-    /// YAML files with Knative Services
-    #[arg(required = true, value_name = "FILE")]
+    /// YAML files with `apps` or Knative Services
+    #[arg(required_unless_present = "projects", value_name = "FILE")]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    compose: ComposeFlags,
     #[command(flatten)]
     load: SettingFlags<true>,
     #[command(flatten)]
@@ -75,25 +91,39 @@ pub(crate) struct UpFlags {
 
 impl UpFlags {
     fn defaults(&self) -> Defaults {
-        Defaults::new(&self.instance, &self.load.0)
+        let has_several_projects = BTreeSet::from_iter(&self.compose.projects).len() > 1;
+        Defaults::new(&self.instance, &self.load.0, has_several_projects)
+    }
+
+    /// `None` without `--compose`.
+    async fn projects(&self) -> anyhow::Result<Option<Projects>> {
+        if self.compose.projects.is_empty() {
+            return Ok(None);
+        }
+        Projects::open(&self.compose).await.map(Some).map_err(anyhow::Error::msg)
     }
 
     #[cfg(all(test, feature = "kube"))]
     pub(crate) fn spec_of(&self, service: &str) -> policy::internal::ServiceSpec {
         let defaults = self.defaults();
-        let manifest = manifest::read(&self.files, &defaults).0.manifest.unwrap_or_else(|errors| panic!("{errors:?}"));
+        let manifest = manifest::read(&self.files, &Ok(Vec::new()), &defaults)
+            .0
+            .manifest
+            .unwrap_or_else(|errors| panic!("{errors:?}"));
         (*revision::resolve(service, "", &manifest.services[service].templates[0].1, &defaults).spec).clone()
     }
 
-    /// An instance is known by its files, in any order.
+    /// An instance is known by its files and projects, in any order.
     fn state(&self) -> Option<PathBuf> {
-        let files: BTreeSet<PathBuf> = self.files.iter().flat_map(std::path::absolute).collect();
+        let projects = self.compose.projects.iter().map(|project| format!("compose-{project}").into());
+        let files: BTreeSet<PathBuf> = self.files.iter().flat_map(std::path::absolute).chain(projects).collect();
         state::place(self.instance.state_dir.as_deref(), &Vec::from_iter(files))
     }
 
     /// Only an edit may leave no service.
     fn not_empty(&self, manifest: Manifest) -> Result<Manifest, Vec<String>> {
-        let error = |file: &PathBuf| format!("{}: there is no Service of serving.knative.dev/v1", file.display());
+        let error =
+            |file: &PathBuf| format!("{}: there is no Service of serving.knative.dev/v1, and no app", file.display());
         let is_empty = manifest.services.is_empty() && manifest.listeners.is_empty();
         if is_empty { Err(self.files.iter().map(error).collect()) } else { Ok(manifest) }
     }
@@ -102,7 +132,9 @@ impl UpFlags {
 /// Validates as `up` would with the same flags, without opening ports or starting anything.
 pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     #[cfg(feature = "kube")]
-    if let Some(code) = crate::check_ingress::check(&flags.files) {
+    if flags.compose.projects.is_empty()
+        && let Some(code) = crate::check_ingress::check(&flags.files)
+    {
         return code;
     }
     let defaults = flags.defaults();
@@ -111,9 +143,17 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
         fail(&errors);
         return ExitCode::from(crate::EXIT_USAGE);
     }
-    let (edit, _) = manifest::read(&flags.files, &defaults);
+    let containers = match instance::on_runtime(flags.projects()) {
+        Ok(projects) => containers(projects.as_ref()).borrow().clone(),
+        Err(error) => return fail(&[error.to_string()]),
+    };
+    let (edit, _) = manifest::read(&flags.files, &containers, &defaults);
     let checked = edit.manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
         manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
+        manifest.mistakes.iter().for_each(|mistake| report!("{}", printable(&mistake.text)));
+        if manifest.mistakes.iter().any(|mistake| mistake.is_error) {
+            return Err(Vec::new());
+        }
         Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new())
     });
     let (ledger, traffic) = match checked {
@@ -126,12 +166,16 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
             let Some(template) = ledger.template(service, &share.revision) else { continue };
             let tag = share.tag.as_ref().map(|tag| format!(", tag {tag}")).unwrap_or_default();
             let role = if template.worker { "worker".to_owned() } else { format!("{}% to", share.percent) };
-            text += &format!("{service}: {role} {}{tag}: {}\n", share.revision, printable(&template.command.join(" ")));
+            text += &format!("{service}: {role} {}{tag}: {}\n", share.revision, printable(&template.summary()));
         }
     }
     // A closed pipe does not make the files invalid.
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS
+}
+
+fn containers(projects: Option<&Projects>) -> tokio::sync::watch::Receiver<Described> {
+    projects.map_or_else(|| tokio::sync::watch::channel(Ok(Vec::new())).1, Projects::described)
 }
 
 fn fail(errors: &[String]) -> ExitCode {
@@ -156,7 +200,9 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
 
     let defaults = flags.defaults();
-    let mut files = watch::Files::new(flags.files.clone(), defaults.clone());
+    let mut projects = flags.projects().await?;
+    projects.iter_mut().try_for_each(Projects::lock).map_err(anyhow::Error::msg)?;
+    let mut files = watch::Files::new(flags.files.clone(), containers(projects.as_ref()), defaults.clone());
     let manifest = match files.read().await.manifest.and_then(|manifest| flags.not_empty(manifest)) {
         Ok(manifest) => manifest,
         Err(errors) => return Ok(fail(&errors)),
@@ -168,6 +214,7 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     let ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
     let mut instance = Instance::start(settings, None, Some(ingress), state.clone())?;
     instance.components.address = address;
+    projects.into_iter().for_each(|projects| projects.serve(&instance.components.actions));
     let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets), routes);
     if let Err(errors) = rollout.apply(manifest).await {
         instance.components.stop().await;

@@ -22,7 +22,7 @@ pub(super) fn admit(
     head: &impl RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
     let Some(memory) = memory::running(session, revision) else {
-        revision.events.lock().rejected(ReasonCode::MemoryFull.name());
+        revision.note_failure(ReasonCode::MemoryFull);
         return Err(Box::new(memory::refuse(session)));
     };
     let mut admission = request_slot(session, revision, head)
@@ -82,15 +82,19 @@ fn request_slot(
     {
         return Ok(Admission::uncounted(Slot::Requested(Acquisition::Go(permit))));
     }
-    let (in_flight, wake) = count(session, revision);
+    let (in_flight, wake) = count(session, revision, || Some(client::describe(session, head)));
     session.telemetry.queued();
     let slot = Slot::Requested(revision.limiter.ask_at(arrived));
     Ok(Admission { slot, in_flight: Some(in_flight), wake, memory: None })
 }
 
 /// Counts the request. The first one after idleness, and a burst that the pods
-/// cannot take, are reported without waiting for the next tick.
-pub(super) fn count(session: &Session, revision: &Arc<Revision>) -> (InFlightGuard, Option<Arc<Wake>>) {
+/// cannot take, are reported without waiting for the next tick. `describe` names a request that wakes the revision.
+pub(super) fn count(
+    session: &Session,
+    revision: &Arc<Revision>,
+    describe: impl FnOnce() -> Option<String>,
+) -> (InFlightGuard, Option<Arc<Wake>>) {
     let activator = &session.activator;
     let shared = &session.activator.shared;
     let Entered { in_flight, poke, starts_wake, wake, burst } = revision.enter();
@@ -109,8 +113,22 @@ pub(super) fn count(session: &Session, revision: &Arc<Revision>) -> (InFlightGua
         shared.metrics.waking();
         wake.iter().for_each(|wake| wake.signalled());
     }
+    // A dozing pod wakes with the first request after idleness, which only the autoscaler can tell from any other.
+    if (starts_wake || poke && shared.config.on_first_request.is_some())
+        && let Some(request) = describe()
+    {
+        name_waker(session, revision, request);
+    }
     if burst && shared.behavior.report_bursts {
         report::follow_burst(activator, revision, &session.downstream.worker);
     }
     (in_flight, wake)
+}
+
+#[cold]
+fn name_waker(session: &Session, revision: &Revision, request: String) {
+    match &session.activator.shared.config.on_first_request {
+        Some(listener) => listener(&revision.id, request),
+        None => tracing::info!(revision = %revision.id, "woken by {request}"),
+    }
 }

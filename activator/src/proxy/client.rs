@@ -17,6 +17,20 @@ pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
     last_untrusted(head.header("x-forwarded-for").unwrap_or_default(), &shared.trust().proxies).unwrap_or(peer)
 }
 
+/// Longer paths are cut in [`describe`].
+const PATH_CHARS_MAX: usize = 200;
+const METHOD_CHARS_MAX: usize = 20;
+
+/// Such as `GET /health from 192.0.2.7`. The query is left out, because it often holds credentials.
+#[cold]
+pub(super) fn describe(session: &Session, head: &impl RequestHead) -> String {
+    let method = String::from_iter(head.method().as_str().chars().take(METHOD_CHARS_MAX));
+    let path = head.path_and_query().0;
+    let shown = String::from_iter(path.chars().take(PATH_CHARS_MAX));
+    let cut = if shown.len() < path.len() { "…" } else { "" };
+    format!("{method} {}{cut} from {}", shown.escape_debug(), address(session, head))
+}
+
 /// Stops at an entry that is no address, because what precedes it cannot be attributed.
 fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<IpAddr> {
     let parse = |entry: &[u8]| {

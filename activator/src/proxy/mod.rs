@@ -18,6 +18,7 @@ mod hold;
 mod loops;
 mod memory;
 mod offer;
+mod outcome;
 mod parked;
 mod probes;
 mod queue;

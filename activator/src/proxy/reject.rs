@@ -28,7 +28,7 @@ pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -
     if !session.upload.as_ref().is_some_and(Upload::has_timed_out) {
         return response(&session.activator, Some(revision), refusal);
     }
-    revision.events.lock().rejected(ReasonCode::BodyTimeout.name());
+    revision.note_failure(ReasonCode::BodyTimeout);
     counted(session, Refusal::new(ReasonCode::BodyTimeout).closing())
 }
 
@@ -39,7 +39,7 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     }
     activator.shared.metrics.responded(refusal.reason);
     if let Some(revision) = revision {
-        revision.events.lock().rejected(refusal.reason.name());
+        revision.note_failure(refusal.reason);
     }
     tracing::debug!(reason = %refusal.reason, "refused a request");
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }

@@ -3,6 +3,7 @@
 
 use super::context::{RequestContext, Session};
 use super::memory;
+use super::outcome::{self, Cutoff, WithCutoff};
 use super::upstream::{self, UpstreamResponse};
 use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
 use plumbing::admission::limiter::Permit;
@@ -16,6 +17,7 @@ use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
 use std::sync::atomic::Ordering;
+use tokio::time::Instant;
 
 pub(super) fn respond(
     ctx: &mut RequestContext,
@@ -24,6 +26,10 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
+    match outcome::of_sidecar(ctx, parts.status, &parts.headers) {
+        Some(reason) => ctx.revision.note_failure(reason),
+        None => outcome::responded(ctx, Instant::now()),
+    }
     let shared = &ctx.session.activator.shared;
     let guarded = ctx.session.guarded.take();
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
@@ -54,14 +60,17 @@ pub(super) fn respond(
         let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
         let first_byte = if shared.tunnels_must_start.load(Ordering::Relaxed) { timeouts.response_start } else { None };
         let worker = &ctx.session.downstream.worker;
-        let options = TunnelOptions { is_websocket, limits, first_byte, stream: stream.take() };
+        let revision = Some(ctx.revision.id.clone());
+        let options = TunnelOptions { is_websocket, limits, first_byte, stream: stream.take(), revision };
         open_tunnel((client, pod), options, worker, &shared.tunnels, guard);
         Body::empty()
     } else {
         deadlines.answered();
+        deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
         Body::carried(body, Origin::Pod, deadlines, Box::new(guard))
     };
     let response = finish(&mut ctx.session, Response::from_parts(parts, body));
+    let response = response.map(|body| body.also_metered(Cutoff(ctx.revision.clone())));
     let Some(stream) = stream else { return response };
     ctx.session.upload.iter().for_each(|upload| upload.belongs_to(&stream));
     response.map(|body| body.also_metered(stream))
@@ -77,12 +86,14 @@ pub(super) fn relay(
 ) -> Box<Relay> {
     let status = response.status().as_u16();
     let received = response.came_at();
+    outcome::responded(ctx, received);
+    deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
     let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());
     session.telemetry.answered_fast(status, clock::at(received));
     deadlines.answered_at(received);
-    let meter = session.telemetry.take().meter(status, |_| drop(guard));
+    let meter = WithCutoff(session.telemetry.take().meter(status, |_| drop(guard)), Cutoff(ctx.revision.clone()));
     session.matched.iter().for_each(|matched| matched.filter_response(&mut response));
     session.log.iter_mut().for_each(|log| log.status = status);
     Box::new(Relay::new(response, home, deadlines, (meter, session.log.take())))

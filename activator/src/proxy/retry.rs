@@ -72,7 +72,7 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     let RequestContext { session, revision, admission, .. } = ctx;
     // A request from the direct path is in our queue now, so we must count it.
     if revision.plain.is_none() {
-        admission.in_flight.get_or_insert_with(|| admit::count(session, revision).0);
+        admission.in_flight.get_or_insert_with(|| admit::count(session, revision, || None).0);
     }
     let pod = permit.pod();
     let worker = &session.downstream.worker;

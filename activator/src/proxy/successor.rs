@@ -20,7 +20,7 @@ pub(super) fn exists(ctx: &RequestContext) -> bool {
 #[cold]
 pub(super) fn move_request(ctx: &mut RequestContext) -> bool {
     let Some(successor) = find(ctx) else { return false };
-    let (in_flight, wake) = admit::count(&ctx.session, &successor);
+    let (in_flight, wake) = admit::count(&ctx.session, &successor, || None);
     ctx.admission.in_flight = Some(in_flight);
     ctx.admission.wake = wake;
     ctx.admission.slot = Slot::Requested(successor.limiter.ask_at(clock::at(ctx.session.arrived)));

@@ -27,8 +27,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::either::Either;
 
-/// Added to our timeouts so that the sidecar's fire first: it knows more about the app.
-const SIDECAR_FIRST: Duration = Duration::from_secs(1);
 /// Wait for a sidecar's `100` over HTTP/2, which older sidecars never send.
 const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Wait for the `100` to a client's forwarded `Expect`, as Go's transport does.
@@ -165,13 +163,19 @@ fn idle_timeout(ctx: &RequestContext, rule: &Rule, own: Option<Duration>) -> Opt
     }
 }
 
+/// Whether the sidecar's timeouts fire before ours.
+#[inline]
+pub(super) fn follows_sidecar(ctx: &RequestContext) -> bool {
+    ctx.revision.plain.is_none() && !ctx.session.activator.shared.behavior.charge_wait
+}
+
 #[inline]
 fn of_backend(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
     let (timeouts, progress) = ctx.revision.timeouts();
-    if ctx.revision.plain.is_some() || ctx.session.activator.shared.behavior.charge_wait {
+    if !follows_sidecar(ctx) {
         return (timeouts, progress);
     }
-    let later = |span: Duration| span + SIDECAR_FIRST;
+    let later = |span: Duration| span + Deadlines::SIDECAR_MARGIN;
     let timeouts = Timeouts {
         total: later(timeouts.total),
         response_start: timeouts.response_start.map(later),

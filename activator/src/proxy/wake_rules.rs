@@ -46,7 +46,7 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
     if let Some(path) = session.waiting_page.take() {
         return waiting_page(session, revision, &path);
     }
-    revision.events.lock().rejected(ReasonCode::Paused.name());
+    revision.note_failure(ReasonCode::Paused);
     let mut response = reject::counted(session, ReasonCode::Paused);
     response.headers_mut().insert(RETRY_AFTER, PAUSED_RETRY.as_secs().into());
     response

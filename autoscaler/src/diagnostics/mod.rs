@@ -8,6 +8,7 @@ pub(crate) mod needs;
 pub mod record;
 pub mod report;
 pub mod signals;
+pub(crate) mod sleep;
 pub mod status;
 pub mod text;
 pub mod why;

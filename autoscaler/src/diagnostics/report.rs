@@ -3,6 +3,7 @@
 use super::doze::DozeReport;
 use super::needs::NeedsReport;
 use super::signals::SignalsReport;
+use super::sleep::SleepReport;
 use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
@@ -33,6 +34,8 @@ pub struct RevisionReport {
     pub(crate) doze: Option<DozeReport>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<NeedsReport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sleep: Option<SleepReport>,
 }
 
 impl RevisionReport {
@@ -46,6 +49,12 @@ impl RevisionReport {
     #[doc(hidden)]
     pub fn needs(&self) -> Option<&NeedsReport> {
         self.needs.as_ref()
+    }
+
+    /// `None` from an autoscaler of an earlier release.
+    #[doc(hidden)]
+    pub fn sleep(&self) -> Option<&SleepReport> {
+        self.sleep.as_ref()
     }
 }
 
@@ -65,7 +74,8 @@ impl Autoscaler {
             let doze = DozeReport::of(&decider.view, now);
             let needs = NeedsReport::of(decider, &deciders);
             let status = status::of(id, decider, now, shown);
-            RevisionReport { status, request_rate, concurrency, signals, doze, needs }
+            let sleep = Some(SleepReport::of(decider, now));
+            RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep }
         });
         reports.collect()
     }

@@ -7,6 +7,7 @@ use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{History, NewDecision};
 use crate::scaler::kept::KeptReport;
 use crate::scaler::schedule::Schedule;
+use crate::scaler::wakes::{self, Causes, Wakes};
 use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
@@ -97,6 +98,8 @@ pub(crate) struct Decider {
     pub(crate) serial: u64,
     /// The second of the last successful scrape.
     pub(super) last_scrape: Option<Moment>,
+    /// When it last had a request, an active trigger or an active dependant. Only diagnostics read it.
+    pub(crate) last_used: Option<Moment>,
     pub(crate) compat: Compat,
     pub(crate) status: Status,
     /// The pods and activators that push stats.
@@ -125,6 +128,7 @@ pub(crate) struct Decider {
     pub(crate) dropped_stats: u64,
     /// Total decisions, including those that the history has dropped.
     pub(crate) decisions: u64,
+    pub(crate) wakes: Wakes,
     /// Boxed, because most revisions have none.
     pub(crate) signals: Option<Box<Signals>>,
     /// Notifies KEDA's streams of each evaluation. The first stream creates it.
@@ -144,6 +148,8 @@ impl Decider {
             silence: config.silence,
             reporters: Reporters::default(),
             last_scrape: None,
+            last_used: None,
+            wakes: Wakes::new(!view.pods.is_empty(), now),
             durations: Durations::default(),
             backlog,
             schedules: match config.compat {
@@ -280,6 +286,7 @@ impl Decider {
             self.backlog.set_pods(&self.view.pods, &view.pods);
         }
         self.collection.set_silence(silence(view, self.silence));
+        self.wakes.follow_pods(!view.pods.is_empty(), now);
         self.view = view.clone();
     }
 
@@ -362,13 +369,15 @@ impl Decider {
         } else if recorded.is_ok() && self.compat == Compat::Better && self.reporters.is_pod(&heard) {
             self.backlog.pod_reported(stat, &self.view.spec, 1);
         }
-        self.note(recorded);
+        self.note(recorded, at, stat);
     }
 
-    fn note(&mut self, recorded: Result<(), Dropped>) {
+    fn note(&mut self, recorded: Result<(), Dropped>, at: Moment, stat: &Stat) {
         if let Err(why) = recorded {
             self.dropped_stats += 1;
             crate::metrics::dropped(why);
+        } else if stat.average_concurrency > 0.0 || stat.request_count > 0.0 {
+            self.last_used = self.last_used.max(Some(at));
         }
     }
 
@@ -394,8 +403,7 @@ impl Decider {
 
     /// The ready pods that must be scraped, if any.
     pub(crate) fn target(&self, now: Moment) -> Option<Target> {
-        let is_worker = self.signals.as_ref().is_some_and(|signals| signals.spec.requests == Requests::Never);
-        if is_worker || only_activators_report(&self.view) {
+        if self.is_worker() || only_activators_report(&self.view) {
             return None;
         }
         let needs_scrape = |(_, pod): &(usize, &Pod)| pod.takes_requests() && !self.reporters.push(&pod.name, now);
@@ -414,7 +422,7 @@ impl Decider {
             if recorded.is_ok() && self.compat == Compat::Better {
                 self.backlog.pod_reported(stat, &self.view.spec, ready(&self.view));
             }
-            self.note(recorded);
+            self.note(recorded, now, stat);
         }
         if !matches!(outcome.stat, Ok(None)) {
             self.durations.note(took);
@@ -500,6 +508,7 @@ impl Decider {
         if self.history.add(&fresh) {
             tracing::info!(revision = %self.id, wanted = ordered, path = path_name(self.path), reason, "decided");
         }
+        self.note_use(ordered > Some(0) && !doze, signals.as_deref(), reason, now);
         let order = ordered.map(|wanted| {
             let go_first = self.go_first(&view, wanted, now);
             Order {
@@ -519,6 +528,20 @@ impl Decider {
         let concerns_dependencies = state_before.is_some_and(|before| before != self.state());
         let history = (before, self.history.bytes());
         Evaluated { evaluation, signals, ordered, order, kept, concerns_dependencies, history }
+    }
+
+    /// Records for diagnostics what has used the revision, and what has woken it.
+    fn note_use(&mut self, is_awake: bool, signals: Option<&SignalsReport>, rule: &'static str, now: Moment) {
+        let need = &self.needs.need;
+        let has_requests = !self.is_worker() && self.last_used.is_some_and(|at| now.since(at) < SCRAPE_VALID_FOR);
+        self.wakes.decided(&self.id, is_awake, &Causes { has_requests, need, signals, rule }, now);
+        if !need.allows_doze() || signals.and_then(wakes::active_trigger).is_some() {
+            self.last_used = Some(now);
+        }
+    }
+
+    fn is_worker(&self) -> bool {
+        self.signals.as_ref().is_some_and(|signals| signals.spec.requests == Requests::Never)
     }
 
     /// The pods to remove first when scaling down.

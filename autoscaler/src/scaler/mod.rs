@@ -21,6 +21,7 @@ pub mod state;
 pub(crate) mod task;
 #[cfg(test)]
 mod tests;
+pub(crate) mod wakes;
 
 pub use crate::released::{Links, run};
 
@@ -311,6 +312,9 @@ impl Autoscaler {
         new.signals = old.release_signals();
         new.evaluations = old.evaluations.take();
         new.needs.need = old.needs.need.clone();
+        new.last_used = old.last_used;
+        std::mem::swap(&mut new.wakes, &mut old.wakes);
+        new.wakes.reset();
         *old = new;
         deciders.again(revision);
         deciders.expire_needs();

@@ -11,7 +11,23 @@ mod model;
 mod server;
 mod service;
 mod status;
+mod summary;
 mod viewers;
+
+/// What the workspace's other crates need of this one beyond its public API. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::summary::{State, Summary, Usage};
+
+    /// One line for each service in these bodies of `/status`.
+    pub fn summaries(statuses: &[Vec<u8>]) -> Vec<Summary> {
+        let mut model = crate::Model::new(None);
+        for (number, body) in statuses.iter().enumerate() {
+            model.report(&number.to_string(), crate::status::parse(body));
+        }
+        model.summaries()
+    }
+}
 
 use bytes::Bytes;
 use model::Model;

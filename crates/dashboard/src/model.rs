@@ -3,6 +3,7 @@
 use crate::history::History;
 use crate::service::{Details, Row, Service};
 use crate::status::{Status, Traffic};
+use crate::summary::Summary;
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 
@@ -46,6 +47,8 @@ struct SourceState<'a> {
     kind: Option<&'static str>,
     error: Option<&'a str>,
     notices: &'a [String],
+    /// A notice is about no single service, so it counts as a problem of its own.
+    has_problem: bool,
 }
 
 #[derive(Serialize)]
@@ -124,6 +127,7 @@ impl Model {
                 let service = services.entry(id).or_insert_with(|| Service {
                     place: status.listen.as_deref().unwrap_or(revision.namespace()).to_owned(),
                     url: status.url(&revision.service),
+                    failed_edit: status.failed_edit(&revision.service),
                     is_local: status.listen.is_some(),
                     is_lost,
                     ..Service::default()
@@ -140,6 +144,10 @@ impl Model {
             }
         }
         services
+    }
+
+    pub(crate) fn summaries(&self) -> Vec<Summary> {
+        self.fold(false).values().map(Service::summary).collect()
     }
 
     pub(crate) fn version(&self) -> u64 {
@@ -176,6 +184,7 @@ impl Model {
             }),
             error: source.error.as_deref(),
             notices: source.status.as_ref().map_or(&[], |status| &status.errors),
+            has_problem: source.error.is_none() && source.status.as_ref().is_some_and(Status::has_own_error),
         });
         let update = Update { version: self.version, now: self.now, sources: sources.collect(), data };
         serde_json::to_vec(&update).expect("all maps have string keys")

@@ -1,7 +1,8 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, Revision, Signal, Traffic};
+use crate::status::{ColdStart, Decision, Percentiles, Revision, Signal, Traffic, Woken};
+use crate::summary::{State, Summary, Usage};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ pub(crate) struct Service {
     pub(crate) place: String,
     /// Where a local service takes requests.
     pub(crate) url: Option<String>,
+    /// Why its last edit has not taken effect.
+    pub(crate) failed_edit: Option<String>,
     pub(crate) is_local: bool,
     /// Its source does not respond, so the figures are out of date.
     pub(crate) is_lost: bool,
@@ -25,22 +28,6 @@ pub(crate) struct Service {
     pub(crate) revisions: Vec<Arc<Revision>>,
     /// One entry per revision and activator.
     pub(crate) traffic: Vec<Traffic>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum State {
-    Unknown,
-    Failing,
-    TriggerFailing,
-    Blocked,
-    Waking,
-    Panic,
-    ScalingUp,
-    ScalingDown,
-    Running,
-    Dozing,
-    Asleep,
 }
 
 /// A row of the overview. A figure that no source supplies is `None`.
@@ -70,6 +57,9 @@ pub(crate) struct Row<'a> {
     waiting_for: &'a [String],
     /// The service that keeps it from zero.
     needed_by: Option<&'a str>,
+    failed_edit: Option<&'a str>,
+    #[serde(flatten)]
+    usage: Usage,
 }
 
 /// The service view, apart from its history.
@@ -85,6 +75,11 @@ pub(crate) struct Details<'a> {
     rejections: Option<BTreeMap<&'a str, u64>>,
     cold_start_count: Option<u64>,
     cold_starts: Vec<&'a ColdStart>,
+    woken: Option<&'a Woken>,
+    request_latency: Option<Percentiles>,
+    cold_start_latency: Option<Percentiles>,
+    /// The percentiles are the highest of several activators or revisions.
+    latency_is_bound: bool,
 }
 
 impl Service {
@@ -111,6 +106,8 @@ impl Service {
             doze: None,
             waiting_for: &[],
             needed_by: None,
+            failed_edit: None,
+            usage: Usage::default(),
         };
         if self.is_lost {
             return unknown;
@@ -129,7 +126,41 @@ impl Service {
             doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
             waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
             needed_by: lead.needs.as_ref().and_then(|needs| needs.needed_by.as_deref()),
+            failed_edit: self.failed_edit.as_deref(),
+            usage: self.usage(),
             ..unknown
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Summary {
+        let lead = self.lead();
+        let of_trigger =
+            self.failing_triggers().next().map(|(name, error)| format!("the trigger {name} fails: {error}"));
+        Summary {
+            namespace: lead.namespace().to_owned(),
+            name: lead.service_name().to_owned(),
+            state: self.state(),
+            ready: self.ready(),
+            wanted: self.wanted(),
+            usage: self.usage(),
+            error: self.trouble().map(str::to_owned).or(of_trigger),
+        }
+    }
+
+    fn usage(&self) -> Usage {
+        let all = || self.revisions.iter().filter_map(|revision| revision.sleep.as_ref());
+        let kept_by = all().find_map(|sleep| sleep.kept_by.clone());
+        let sleeps_in = all().filter_map(|sleep| sleep.sleeps_in_seconds).reduce(f64::max);
+        Usage {
+            last_used_seconds: all().filter_map(|sleep| sleep.last_used_seconds).reduce(f64::min),
+            sleeps_in_seconds: if kept_by.is_none() { sleeps_in } else { None },
+            kept_by,
+            memory_bytes: self
+                .revisions
+                .iter()
+                .filter_map(|revision| revision.memory_bytes)
+                .reduce(u64::saturating_add),
+            share_asleep: all().filter_map(|sleep| sleep.share_asleep).reduce(f64::min),
         }
     }
 
@@ -142,6 +173,8 @@ impl Service {
         let mut cold_starts: Vec<_> = self.traffic.iter().flat_map(|traffic| &traffic.cold_starts).collect();
         cold_starts.sort_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
         cold_starts.truncate(COLD_STARTS_MAX);
+        let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.as_ref()?.woken.as_ref());
+        let requests = || self.traffic.iter().filter_map(|traffic| traffic.request_latency);
         Details {
             row: self.row(id),
             lead: &self.lead().revision,
@@ -150,6 +183,10 @@ impl Service {
             rejections,
             cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),
             cold_starts,
+            woken: wakes.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
+            request_latency: requests().reduce(Percentiles::with),
+            cold_start_latency: self.traffic.iter().filter_map(|it| it.cold_start_latency).reduce(Percentiles::with),
+            latency_is_bound: requests().count() > 1,
         }
     }
 
@@ -191,6 +228,7 @@ impl Service {
             _ if self.is_lost => State::Unknown,
             _ if self.trouble().is_some() => State::Failing,
             _ if self.failing_triggers().next().is_some() => State::TriggerFailing,
+            _ if self.failed_edit.is_some() => State::EditFailed,
             _ if any(|revision| revision.no_room > 0) => State::Blocked,
             0 if wanted > 0 || is_held => State::Waking,
             1.. if any(|revision| revision.mode == "panic") => State::Panic,

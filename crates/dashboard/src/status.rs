@@ -29,6 +29,8 @@ pub(crate) struct Status {
 struct Route {
     /// Empty for a worker.
     url: String,
+    /// Why its last edit has not taken effect.
+    failed_edit: Option<String>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -59,9 +61,50 @@ pub(crate) struct Revision {
     pub(crate) needs: Option<Needs>,
     /// Set if it scales on CPU, memory or triggers.
     pub(crate) signals: Option<Signals>,
+    #[serde(skip_serializing)]
+    pub(crate) sleep: Option<Sleep>,
+    /// Only a local instance measures it.
+    #[serde(skip_serializing)]
+    pub(crate) memory_bytes: Option<u64>,
     /// Only a local instance has it.
     #[serde(flatten, skip_serializing)]
     pub(crate) traffic: Option<Traffic>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Sleep {
+    pub(crate) last_used_seconds: Option<f64>,
+    pub(crate) sleeps_in_seconds: Option<f64>,
+    /// `min-scale`, `needs` or `trigger`.
+    pub(crate) kept_by: Option<String>,
+    pub(crate) share_asleep: Option<f64>,
+    pub(crate) woken: Option<Woken>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Woken {
+    pub(crate) since_seconds: f64,
+    by: String,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) struct Percentiles {
+    count: u64,
+    p50_seconds: f64,
+    p95_seconds: f64,
+    p99_seconds: f64,
+}
+
+impl Percentiles {
+    /// Percentiles cannot be added, but those of both together are at most the higher of each.
+    pub(crate) fn with(self, other: Percentiles) -> Percentiles {
+        Percentiles {
+            count: self.count.saturating_add(other.count),
+            p50_seconds: self.p50_seconds.max(other.p50_seconds),
+            p95_seconds: self.p95_seconds.max(other.p95_seconds),
+            p99_seconds: self.p99_seconds.max(other.p99_seconds),
+        }
+    }
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -128,6 +171,8 @@ pub(crate) struct Traffic {
     pub(crate) cold_start_count: Option<u64>,
     #[serde(default)]
     pub(crate) cold_starts: Vec<ColdStart>,
+    pub(crate) request_latency: Option<Percentiles>,
+    pub(crate) cold_start_latency: Option<Percentiles>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -148,6 +193,15 @@ pub(crate) fn parse(body: &[u8]) -> Result<Status, String> {
 }
 
 impl Status {
+    pub(crate) fn failed_edit(&self, service: &str) -> Option<String> {
+        self.services.get(service)?.failed_edit.clone()
+    }
+
+    /// Whether one of its errors belongs to no service, as when a file is invalid.
+    pub(crate) fn has_own_error(&self) -> bool {
+        self.errors.len() > self.services.values().filter(|route| route.failed_edit.is_some()).count()
+    }
+
     /// Where a local service takes requests.
     pub(crate) fn url(&self, service: &str) -> Option<String> {
         let mut address: SocketAddr = self.listen.as_ref()?.parse().ok()?;

@@ -41,7 +41,13 @@ impl<'a> Field<'a> {
     fn located(&self, problem: impl Display) -> Error {
         let field = if self.path.is_empty() { "the document" } else { self.path.trim_start_matches('.') };
         let file = self.file.display().to_string();
-        Error { file, line: Some(self.line), field: field.to_owned(), problem: problem.to_string() }
+        // A tree that was not read from a file has no lines.
+        Error {
+            file,
+            line: Some(self.line).filter(|line| *line > 0),
+            field: field.to_owned(),
+            problem: problem.to_string(),
+        }
     }
 
     /// Reports a problem, and returns `None`.

@@ -24,7 +24,7 @@ const SWAP_MAX: &str = "memory.swap.max";
 /// What a `memory.swap.max` of 0 is raised to. Nobody else writes this value, so it is recognized after a crash.
 const SWAP_RAISED: &str = "1125899889999872";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cgroup {
     path: PathBuf,
     is_v2: bool,
@@ -69,6 +69,12 @@ impl Cgroup {
     pub fn usage(&self) -> io::Result<u64> {
         let file = if self.is_v2 { "memory.current" } else { "memory.usage_in_bytes" };
         self.read(file)?.parse().map_err(io::Error::other)
+    }
+
+    /// [`Cgroup::usage`] without the inactive page cache.
+    pub(crate) fn working_set(&self) -> io::Result<u64> {
+        let inactive = if self.is_v2 { "inactive_file" } else { "total_inactive_file" };
+        Ok(self.usage()?.saturating_sub(self.stat([inactive, ""])))
     }
 
     pub fn processes(&self) -> usize {

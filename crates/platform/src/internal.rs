@@ -28,8 +28,11 @@ pub mod file {
 
 pub mod process {
     pub use crate::process::config::{App, Check, Config, Links, SidecarRequest, Startup, WorkerProbe};
+    pub use crate::process::container::ContainerCgroup;
+    pub use crate::process::container::existing::{Container, ContainerRequest, ContainerState, Endpoint};
     pub use crate::process::control::{Control, Limit};
     pub use crate::process::doze::obstacle as doze_obstacle;
     pub use crate::process::drain::{Urgency, drain_limit};
+    pub use crate::process::program::obstacle as program_obstacle;
     pub use crate::process::setup::start;
 }

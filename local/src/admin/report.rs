@@ -1,5 +1,6 @@
 //! Collects an instance's status, metrics and health from its components.
 
+use super::memory::Memory;
 use crate::assemble::{Components, Part};
 use crate::instance::overview::Overview;
 use activator::Activator;
@@ -7,14 +8,16 @@ use activator::traffic::{Outcomes, Traffic};
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::report::RevisionReport;
 use metrics_exporter_prometheus::PrometheusHandle;
-use platform::internal::process::Limit;
+use platform::internal::process::{Control, Limit};
 use plumbing::runtime::clock;
+use policy::internal::Snapshot;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use tokio::sync::watch;
+use std::sync::Arc;
+use tokio::sync::{Mutex, watch};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Instance {
@@ -46,6 +49,12 @@ pub(crate) struct Revision {
     /// The limit that keeps a desired pod from starting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) blocked_by: Option<String>,
+    /// The memory of its ready pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_bytes: Option<u64>,
+    /// Why its pods' CPU and memory cannot be measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_measured: Option<String>,
     /// `None` from an instance of release 0.1.
     #[serde(flatten)]
     pub(crate) outcomes: Option<Outcomes>,
@@ -67,6 +76,8 @@ impl Revision {
             oldest_held_seconds: traffic.as_ref().and_then(|traffic| traffic.oldest_held_seconds),
             in_flight: traffic.as_ref().map_or(0, |traffic| traffic.in_flight),
             blocked_by: None,
+            memory_bytes: None,
+            not_measured: None,
             outcomes: traffic.map(|traffic| traffic.outcomes),
         }
     }
@@ -132,6 +143,9 @@ pub(crate) struct Source {
     parts: Vec<Part>,
     overview: watch::Receiver<Overview>,
     limits: watch::Receiver<BTreeMap<RevisionId, Limit>>,
+    pods: Control,
+    world: watch::Receiver<Arc<Snapshot>>,
+    memory: Arc<Mutex<Memory>>,
 }
 
 impl Source {
@@ -145,6 +159,9 @@ impl Source {
             parts: components.parts(),
             overview: components.overview.subscribe(),
             limits: components.pods.limits(),
+            pods: components.pods.clone(),
+            world: components.world.clone(),
+            memory: Arc::default(),
         }
     }
 
@@ -162,7 +179,21 @@ impl Source {
     }
 
     /// The response to `GET /status` with this query.
-    pub(crate) fn status(&self, query: &str) -> Instance {
+    pub(super) async fn status_with_memory(&self, query: &str) -> Instance {
+        let snapshot = self.world.borrow().clone();
+        let mut readings = self.memory.lock().await.read(&self.pods, &snapshot).await;
+        let mut instance = self.status(query);
+        for revision in instance.revisions.iter_mut().filter(|revision| !revision.status.pods.is_empty()) {
+            match readings.remove(&revision.status.revision) {
+                Some(Ok(bytes)) => revision.memory_bytes = Some(bytes),
+                Some(Err(cause)) => revision.not_measured = Some(cause),
+                None => {}
+            }
+        }
+        instance
+    }
+
+    fn status(&self, query: &str) -> Instance {
         let now = clock::now();
         let mut traffic: BTreeMap<String, Traffic> =
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();

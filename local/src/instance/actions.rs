@@ -82,6 +82,9 @@ impl Actions {
         {
             revisions.retain(|id| route.traffic.iter().any(|share| share.percent > 0 && share.revision == *id.name));
         }
+        if action == Action::Wake {
+            revisions.iter().for_each(|id| self.autoscaler.name_waker(id, "`zeroscale wake`".to_owned()));
+        }
         let this = self.clone();
         let performed = tokio::spawn(async move {
             tokio::select! {

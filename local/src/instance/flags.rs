@@ -133,6 +133,9 @@ fn listen_address(text: &str) -> Result<SocketAddr, String> {
 }
 
 pub(crate) fn idle_time(text: &str) -> Result<Duration, String> {
+    if ["never", "off", "-1"].iter().any(|word| word.eq_ignore_ascii_case(text)) {
+        return Err(format!("`{text}` is not a duration; to keep a pod running, set min-scale to 1"));
+    }
     let time = duration(text)?;
     let valid = (Duration::from_secs(1)..=Duration::from_secs(365 * 86_400)).contains(&time);
     if valid { Ok(time) } else { Err(format!("{text} is not between 1s and a year")) }

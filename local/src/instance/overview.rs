@@ -23,6 +23,9 @@ pub(crate) struct ServiceRoute {
     pub(crate) traffic: Vec<Share>,
     /// Revisions that must become ready before the traffic moves.
     pub(crate) waiting_for: Vec<String>,
+    /// Why its last edit has not taken effect. It is one of the instance's errors too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_edit: Option<String>,
 }
 
 /// One entry of `traffic`.

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 pub(crate) const NOTES: &str = "\
-Durations are written as 300ms, 60s, 1m30s or 1.5h.
+Durations are written as 300ms, 60s, 1m30s, 1.5h or 7d.
 
 Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.
 

@@ -1,5 +1,5 @@
-//! Measures the CPU and memory usage of each pod's process tree through /proc, as metrics-server does
-//! for a cluster.
+//! Measures the CPU and memory usage of each pod, as metrics-server does for a cluster: a process tree's
+//! through /proc, and a container's through its cgroup.
 
 use platform::internal::process::Control;
 use platform::process::PodProcess;
@@ -33,12 +33,12 @@ pub(super) struct Sampler {
     pub(super) memory: bool,
 }
 
-/// A process tree's counters at one moment.
+/// A pod's counters at one moment.
 #[derive(Clone, Copy)]
 pub(crate) struct Counters {
     at: Moment,
-    cpu_ticks: u64,
-    bytes: Option<u64>,
+    cpu: Duration,
+    pub(crate) bytes: Option<u64>,
 }
 
 /// The latest counters of each pod. The key has the pid because a restarted process counts from zero.
@@ -53,11 +53,15 @@ impl Sampler {
             let pods: Vec<_> = view.iter().flat_map(|view| &view.pods).map(|pod| self.describe(pod)).collect();
             let at_zero = pods.is_empty();
             let processes = self.pods.processes(&self.revision);
+            let unmeasured = processes.iter().find_map(|process| process.container.clone()?.err());
             let memory = self.memory;
             let advanced = tokio::task::spawn_blocking(move || advance(histories, processes, memory)).await;
             histories = advanced.unwrap_or_default();
             let metrics = histories.iter().filter_map(|((pod, _), history)| metrics(pod, history)).collect();
-            report(Reading::Usage(Ok(Arc::new(Usage { pods, metrics }))));
+            report(Reading::Usage(match unmeasured {
+                Some(cause) => Err(cause.into()),
+                None => Ok(Arc::new(Usage { pods, metrics })),
+            }));
             // At zero there is nothing to measure until the snapshot changes.
             if !at_zero || self.world.changed().await.is_err() {
                 tokio::time::sleep(period).await;
@@ -81,8 +85,9 @@ impl Sampler {
 /// Adds the current counters to each history, and forgets the processes that are gone.
 pub(crate) fn advance(mut histories: Histories, processes: Vec<PodProcess>, memory: bool) -> Histories {
     let advanced = processes.into_iter().filter_map(|process| {
-        let counters = read(&process.tree(), memory)?;
-        let key = (process.pod, process.pid);
+        let counters = read(&process, memory)?;
+        let pid = process.container.and_then(Result::ok).map_or(process.pid, |cgroup| cgroup.pid);
+        let key = (process.pod, pid);
         let mut history = histories.remove(&key).unwrap_or_default();
         if history.len() > PERIODS {
             history.pop_front();
@@ -93,8 +98,19 @@ pub(crate) fn advance(mut histories: Histories, processes: Vec<PodProcess>, memo
     advanced.collect()
 }
 
-/// `None` if no process can be read, so that the pod counts as missing and not as idle.
-fn read(pids: &[u32], memory: bool) -> Option<Counters> {
+/// `None` if nothing can be read, so that the pod counts as missing and not as idle.
+pub(crate) fn read(process: &PodProcess, memory: bool) -> Option<Counters> {
+    match &process.container {
+        None => read_tree(&process.tree(), memory),
+        Some(Ok(cgroup)) => {
+            let bytes = if memory { cgroup.working_set() } else { None };
+            Some(Counters { at: clock::now(), cpu: cgroup.cpu_time()?, bytes })
+        }
+        Some(Err(_)) => None,
+    }
+}
+
+fn read_tree(pids: &[u32], memory: bool) -> Option<Counters> {
     let each = pids.iter().filter_map(|&pid| {
         let process = Process::new(pid.cast_signed()).ok()?;
         let stat = process.stat().ok()?;
@@ -103,8 +119,9 @@ fn read(pids: &[u32], memory: bool) -> Option<Counters> {
         let bytes = if memory { proportional_size(&process).unwrap_or_else(|| stat.rss_bytes().get()) } else { 0 };
         Some((ticks, bytes))
     });
-    let (cpu_ticks, bytes) = each.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
-    Some(Counters { at: clock::now(), cpu_ticks, bytes: memory.then_some(bytes) })
+    let (ticks, bytes) = each.reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
+    let cpu = Duration::from_secs_f64(ticks as f64 / procfs::ticks_per_second() as f64);
+    Some(Counters { at: clock::now(), cpu, bytes: memory.then_some(bytes) })
 }
 
 /// Unlike the resident size, this counts the pages that forked workers share only once.
@@ -117,8 +134,8 @@ pub(crate) fn cores(history: &VecDeque<Counters>) -> Option<f64> {
     let window = history.back()?.at.since(history.front()?.at);
     // The sum drops when a process leaves the tree without being waited for.
     let steps = history.iter().zip(history.iter().skip(1));
-    let ticks: u64 = steps.map(|(before, after)| after.cpu_ticks.saturating_sub(before.cpu_ticks)).sum();
-    (!window.is_zero()).then(|| ticks as f64 / procfs::ticks_per_second() as f64 / window.as_secs_f64())
+    let used: Duration = steps.map(|(before, after)| after.cpu.saturating_sub(before.cpu)).sum();
+    (!window.is_zero()).then(|| used.div_duration_f64(window))
 }
 
 /// Waits for a full history. After a scale-up, the old pods' averages then no longer include the load

@@ -1,5 +1,6 @@
-//! Formats `status` as text, one block per revision.
+//! Formats the details of `status`, one block per revision.
 
+use super::units::{ago, percentiles, rough_span, size, span};
 use crate::admin::report::{Instance, Revision};
 use crate::instance::overview::{ServiceRoute, Share};
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
@@ -18,7 +19,8 @@ pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
     blocks.collect::<Vec<_>>().join("\n")
 }
 
-fn instance(of: &Instance) -> String {
+/// The instance's own line, and its errors.
+pub(super) fn heading(of: &Instance) -> String {
     let up = span(of.up_seconds);
     // A worker takes no requests.
     let listening = if of.listen.port() == 0 { String::new() } else { format!(", listening on http://{}", of.listen) };
@@ -26,6 +28,11 @@ fn instance(of: &Instance) -> String {
     for error in &of.overview.errors {
         let _ = writeln!(text, "error: {error}");
     }
+    text
+}
+
+fn instance(of: &Instance) -> String {
+    let mut text = heading(of);
     for revision in &of.revisions {
         let route = of.overview.services.get(&revision.status.service);
         let _ = write!(text, "\n{}", block(revision, Some(&requests(revision)), route));
@@ -42,6 +49,7 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     }
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
+    add_use(&mut rows, revision);
     if let Some(doze) = revision.doze() {
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));
     }
@@ -60,6 +68,7 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     if !is_worker && let Some(requests) = requests {
         rows.add("requests", requests);
     }
+    add_outcomes(&mut rows, revision);
     match status.decisions.first() {
         Some(latest) => {
             rows.add("decided", &decision(latest));
@@ -69,11 +78,46 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     }
     if let Some(error) = &status.trouble {
         rows.add("error", error);
+        if requests.is_some() {
+            rows.add("", &format!("its output: zeroscale logs {}", status.service));
+        }
     }
     if status.dropped_stats > 0 {
         rows.add("stats", &format!("{} dropped as invalid", status.dropped_stats));
     }
     format!("{} ({})\n{}", status.service, status.revision, rows.finish())
+}
+
+/// What woke it, when it sleeps, and what it takes.
+fn add_use(rows: &mut Rows, revision: &Revision) {
+    if let Some(sleep) = revision.sleep() {
+        if let Some(woken) = &sleep.woken {
+            rows.add("woken", &format!("{} ago by {}", span(woken.since_seconds), woken.by));
+        }
+        if let Some(seconds) = sleep.last_used_seconds {
+            rows.add("last used", &ago(seconds));
+        }
+        if let Some(seconds) = sleep.sleeps_in_seconds {
+            rows.add("sleeps in", &format!("about {}, if nothing uses it", rough_span(seconds)));
+        }
+    }
+    if let Some(bytes) = revision.memory_bytes {
+        rows.add("memory", &size(bytes));
+    }
+    if let Some(cause) = &revision.not_measured {
+        rows.add("memory", &format!("not measured: {cause}"));
+    }
+}
+
+fn add_outcomes(rows: &mut Rows, revision: &Revision) {
+    let Some(outcomes) = &revision.outcomes else { return };
+    for (label, times) in [("latency", &outcomes.request_latency), ("cold starts", &outcomes.cold_start_latency)] {
+        times.iter().for_each(|times| rows.add(label, &percentiles(times)));
+    }
+    if !outcomes.rejections.is_empty() {
+        let counts = outcomes.rejections.iter().map(|(reason, count)| format!("{count} {reason}"));
+        rows.add("failed", &Vec::from_iter(counts).join(", "));
+    }
 }
 
 /// A revision's share of its service's requests.
@@ -106,17 +150,6 @@ fn decision(made: &DecisionStatus) -> String {
         times => format!(" (same result {times} times in {})", span(made.since_seconds)),
     };
     format!("{} ago{repeated}", span(made.last_seconds))
-}
-
-/// Formats a duration in a unit that suits its size.
-fn span(seconds: f64) -> String {
-    match seconds {
-        s if s < 1.0 => format!("{:.0} ms", s * 1e3),
-        s if s < 120.0 => format!("{s:.1} s"),
-        s if s < 7200.0 => format!("{:.0} min", s / 60.0),
-        s if s < 172_800.0 => format!("{:.1} h", s / 3600.0),
-        s => format!("{:.1} days", s / 86400.0),
-    }
 }
 
 /// An instance that is scaling up.
@@ -186,11 +219,5 @@ shop (default/shop-00001)
         for part in ["8080\nerror: a.yaml:3: unknown field\n", "http://shop.localhost:8080\n", " 10 %, tag old\n"] {
             assert!(text.contains(part), "{part:?} is not in\n{text}");
         }
-    }
-
-    #[test]
-    fn times_are_in_units_that_people_read() {
-        let read: Vec<String> = [0.0, 0.25, 59.94, 600.0, 7200.0, 259_200.0].into_iter().map(span).collect();
-        assert_eq!(read, ["0 ms", "250 ms", "59.9 s", "10 min", "2.0 h", "3.0 days"]);
     }
 }

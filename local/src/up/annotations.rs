@@ -1,10 +1,11 @@
-//! The annotations of a Service and of its template.
+//! A service's own settings: the annotations of a Knative Service, and the keys and labels that stand for them.
 
 use super::yaml::Field;
 use knative::annotations::{Annotations, keys};
 use policy::internal::settings::{self, Setting};
 use routes::ServiceRules;
 
+pub(super) const PREFIX: &str = "zeroscale.dev/";
 pub(super) const LOCAL_COMMAND: &str = "zeroscale.dev/local-command";
 pub(super) const SLEEP_AFTER: &str = "zeroscale.dev/sleep-after";
 pub(super) const PORT: &str = "zeroscale.dev/port";
@@ -49,15 +50,24 @@ pub(super) fn is_about_scaling(key: &str) -> bool {
         || own.iter().any(|setting| setting.annotation == key)
 }
 
-/// Both places. Ours may be in either, and the template's wins.
-pub(super) struct Own<'a> {
-    service: Field<'a>,
-    template: Field<'a>,
+/// The keys of `apps` for our annotations. A command has a key of its own there.
+pub(super) fn short_names() -> impl Iterator<Item = &'static str> {
+    OURS.into_iter().filter(|key| *key != LOCAL_COMMAND).filter_map(|key| key.strip_prefix(PREFIX))
+}
+
+/// Where a service's settings are written.
+pub(super) enum Own<'a> {
+    /// Ours may be in either place, and the template's win.
+    Annotations { service: Field<'a>, template: Field<'a> },
+    /// An entry of `apps`.
+    Keys(Field<'a>),
+    /// A container's labels: the keys of `apps` with [`PREFIX`], or Knative's annotations.
+    Labels(Field<'a>),
 }
 
 impl<'a> Own<'a> {
     /// Reports misspelled and misplaced annotations, which would otherwise do nothing.
-    pub(super) fn new(service: Field<'a>, template: Field<'a>) -> Own<'a> {
+    pub(super) fn of_knative(service: Field<'a>, template: Field<'a>) -> Own<'a> {
         let scaling = || keys::ALL.iter().flat_map(|key| [Some(key.name), key.old]).flatten();
         let ours = || OURS.into_iter().chain(own_settings().map(|setting| setting.annotation));
         for (key, field) in service.entries().chain(template.entries()) {
@@ -72,24 +82,53 @@ impl<'a> Own<'a> {
         for (_, field) in service.entries().filter(|(key, _)| key.starts_with(AUTOSCALING)) {
             field.error("belongs under spec.template.metadata.annotations");
         }
-        Own::unchecked(service, template)
+        Own::Annotations { service, template }
     }
 
-    pub(super) fn unchecked(service: Field<'a>, template: Field<'a>) -> Own<'a> {
-        Own { service, template }
+    pub(super) fn is_knative(&self) -> bool {
+        matches!(self, Own::Annotations { .. })
     }
 
+    /// `key` is an annotation. Outside a Knative Service it may also be a key of `apps`.
     pub(super) fn get(&self, key: &str) -> Field<'a> {
-        let own = self.template.get(key);
-        if own.exists() { own } else { Some(self.service.get(key)).filter(Field::exists).unwrap_or(own) }
+        let setting = || settings::ALL.iter().find(|setting| setting.name == key || setting.annotation == key);
+        let short_name = || setting().map_or(key.strip_prefix(PREFIX).unwrap_or(key), |setting| setting.name);
+        let first = |preferred: Field<'a>, other: Field<'a>| {
+            if other.exists() && !preferred.exists() { other } else { preferred }
+        };
+        match self {
+            Own::Annotations { service, template } => first(template.get(key), service.get(key)),
+            Own::Keys(app) => app.get(short_name()),
+            Own::Labels(labels) => {
+                let annotation = setting().map_or(key, |setting| setting.annotation);
+                first(labels.get(&format!("{PREFIX}{}", short_name())), labels.get(annotation))
+            }
+        }
     }
 
-    /// Those that belong to the revision rather than to its service.
+    /// The annotations that belong to a Knative Service's revision rather than to the service.
     pub(super) fn of_revision(&self) -> Annotations {
-        let others = self.template.entries().filter(|(key, _)| !OURS.contains(key));
+        let Own::Annotations { template, .. } = self else { return Annotations::default() };
+        let others = template.entries().filter(|(key, _)| !OURS.contains(key));
         let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER, DOZE_WARM]);
         let all = others.chain(ours.map(|key| (key, self.get(key))));
         all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
+    }
+
+    /// True if the guards are there without a value, or under a misspelled name.
+    pub(super) fn has_mistyped_guards(&self) -> bool {
+        let (mappings, prefix) = match self {
+            Own::Annotations { service, template } => (vec![service, template], PREFIX),
+            Own::Keys(app) => (vec![app], ""),
+            Own::Labels(labels) => (vec![labels], PREFIX),
+        };
+        mappings.into_iter().flat_map(Field::entries).any(|(key, field)| match key.strip_prefix(prefix) {
+            Some("guards") => !field.exists(),
+            Some(name) if short_names().any(|known| known == name) => false,
+            Some(name) if settings::ALL.iter().any(|setting| setting.name == name) => false,
+            Some(name) => input::closest(name, ["guards"]).is_some() || ["allow", "deny", "basicAuth"].contains(&name),
+            None => false,
+        })
     }
 
     /// The wake rules and affinity, written as for the ingress.

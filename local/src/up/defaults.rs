@@ -10,6 +10,7 @@ use policy::internal::settings::{
     self, ACTIVATION_SCALE, BUSY_CPU, CONCURRENCY, DOZE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, QUIET_AFTER,
     Setting, TARGET,
 };
+use std::net::SocketAddr;
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -18,17 +19,20 @@ pub(super) struct Defaults {
     pub(super) max_pods: u32,
     pub(super) sleep_after: Option<Duration>,
     pub(super) readiness_timeout: Duration,
+    pub(super) listen: SocketAddr,
+    /// `--compose` names more than one.
+    pub(super) has_several_projects: bool,
     settings: Given,
 }
 
 impl Defaults {
     /// `load` has `--metric` and `--target`.
-    pub(super) fn new(flags: &InstanceFlags, load: &Given) -> Defaults {
-        let InstanceFlags { max_pods, sleep_after, readiness_timeout, .. } = *flags;
+    pub(super) fn new(flags: &InstanceFlags, load: &Given, has_several_projects: bool) -> Defaults {
+        let InstanceFlags { max_pods, sleep_after, readiness_timeout, listen, .. } = *flags;
         let compat = if flags.compat == CompatFlag::Strict { Compat::Strict } else { Compat::Better };
         let mut settings = flags.given();
         settings.extend(load);
-        Defaults { compat, max_pods, sleep_after, readiness_timeout, settings }
+        Defaults { compat, max_pods, sleep_after, readiness_timeout, listen, has_several_projects, settings }
     }
 
     /// What is wrong with the flags, whatever the files say.

@@ -1,6 +1,5 @@
 //! A Service's guards. An edit that is refused changes nothing else, but access that it takes away is gone.
 
-use super::annotations::GUARDS;
 use super::yaml::{self, Field};
 use routes::internal::{Guards, GuardsSpec, UserSource, Users};
 use std::collections::BTreeMap;
@@ -28,15 +27,6 @@ pub(super) fn read(field: &Field<'_>, folder: &Path) -> Option<Arc<Guards>> {
         auth.users = users(path).map_err(|error| field.error(format_args!("basicAuth.file: {error}"))).ok();
     }
     Some(Arc::new(guards))
-}
-
-/// True if the annotations have the guards without a value, or under a misspelled name.
-pub(super) fn are_mistyped(annotations: &Field<'_>) -> bool {
-    annotations.entries().any(|(key, field)| match key.strip_prefix("zeroscale.dev/") {
-        _ if key == GUARDS => !field.exists(),
-        Some(name) => input::closest(name, ["guards"]).is_some() || ["allow", "deny"].contains(&name),
-        None => false,
-    })
 }
 
 pub(super) fn password_file(guards: &Guards) -> Option<&PathBuf> {

@@ -1,6 +1,7 @@
 //! Names revisions and remembers their templates, so that `traffic` can refer to earlier ones.
 
-use super::manifest::{Manifest, Service};
+use super::manifest::Manifest;
+use super::service::Service;
 use super::template::Template;
 use super::yaml::Errors;
 use crate::instance::overview::Share;

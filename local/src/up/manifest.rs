@@ -1,32 +1,31 @@
-//! Reads all files into one [`Manifest`]: Knative Services, lists of them, and `ingress` documents.
+//! Reads all files and containers into one [`Manifest`]. A file has Knative Services, lists of them, and
+//! documents with `apps` or `ingress`.
 
-use super::annotations::{GUARDS, HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
+use super::annotations::{NEEDS, Own};
+use super::apps;
+use super::containers::Containers;
 use super::defaults::Defaults;
-use super::guards::{self, Checks};
-use super::ignored;
+use super::guards::Checks;
+use super::knative_service;
+use super::mistakes::Mistake;
 use super::needs;
-use super::revision;
-use super::template::{self, Template};
-use super::traffic::{self, Target};
-use super::triggers::{self, Sources, Triggers};
+use super::service::{Context, Service, hosts, port};
+use super::template::Template;
+use super::triggers::{self, Sources};
 use super::yaml::{self, Errors, Field};
-use crate::settings::NAME_MAX;
+use crate::compose::Described;
 use input::yaml::Node;
-use policy::compat::Compat;
-use routes::internal::Guards;
-use routes::{Certificate, Host, ServiceRules};
+use routes::{Certificate, Host};
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const SERVING: &str = "serving.knative.dev/v1";
 /// Of all `NAME_URL` variables, which the reaper takes in one message with a pod's command.
 const URL_BYTES_MAX: usize = 92 << 10;
 /// What one of them takes beside the name.
 const URL_BYTES: usize = 42;
 
-/// What the files say.
+/// What the files and the containers say.
 #[derive(Default)]
 pub(super) struct Manifest {
     pub(super) services: BTreeMap<String, Service>,
@@ -34,30 +33,8 @@ pub(super) struct Manifest {
     pub(super) listeners: BTreeMap<u16, Listener>,
     /// Documents of other kinds, and fields that have no effect.
     pub(super) notes: Vec<String>,
+    pub(super) mistakes: Vec<Mistake>,
 }
-
-pub(super) struct Service {
-    /// Where its name is written, as the start of an error.
-    pub(super) place: String,
-    /// The last is the latest. Those before it have names.
-    pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
-    pub(super) traffic: Vec<Target>,
-    /// Beside `NAME.localhost`.
-    pub(super) hosts: Vec<Host>,
-    pub(super) port: Option<(u16, String)>,
-    pub(super) rules: Option<Arc<ServiceRules>>,
-    /// They do not apply to its siblings' requests.
-    pub(super) guards: Option<Arc<Guards>>,
-    /// It has no route and no URL.
-    pub(super) worker: bool,
-    pub(super) triggers: Option<Arc<Triggers>>,
-    pub(super) needs: Vec<needs::Entry>,
-    /// Another service needs it.
-    pub(super) is_dependency: bool,
-}
-
-/// A name and its place.
-pub(super) type Name = (String, String);
 
 pub(super) struct Listener {
     pub(super) place: String,
@@ -68,23 +45,19 @@ pub(super) struct Listener {
 
 struct Reader<'a> {
     manifest: Manifest,
-    defaults: &'a Defaults,
-    sources: Sources<'a>,
-    /// The services that others need.
-    dependencies: BTreeSet<String>,
-    /// The certificate and key files that were named.
-    other_files: Vec<PathBuf>,
+    context: Context<'a>,
+    errors: &'a Errors,
 }
 
-/// One version of the files.
+/// One version of the files and the containers.
 pub(super) struct Edit {
     pub(super) manifest: Result<Manifest, Vec<String>>,
-    /// The guards of the Services that could be read, even if the manifest is invalid.
+    /// The guards of the services that could be read, even if the manifest is invalid.
     pub(super) guards: Checks,
 }
 
-/// What the files say, and the certificate and key files that this depends on.
-pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Edit, Vec<PathBuf>) {
+/// Also returns the certificate, key and environment files that the result depends on.
+pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults) -> (Edit, Vec<PathBuf>) {
     let errors = Errors::default();
     let trees: Vec<_> =
         files.iter().map(|file| yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default()).collect();
@@ -95,32 +68,50 @@ pub(super) fn read(files: &[PathBuf], defaults: &Defaults) -> (Edit, Vec<PathBuf
         let found = trees.iter().flat_map(|tree| unlisted(Field::root(tree, file, &errors)));
         documents.extend(found.map(|document| (document, folder.clone())));
     }
-    let sources = Sources::new(documents.iter().map(|(document, _)| document));
-    let dependencies = dependencies(files.iter().zip(&trees));
-    let mut reader = Reader { manifest: Manifest::default(), defaults, sources, dependencies, other_files: Vec::new() };
+    let listed = described.as_deref().map_err(|error| errors.add(error)).unwrap_or_default();
+    let containers = Containers::new(listed, defaults.has_several_projects);
+    let context = Context {
+        defaults,
+        sources: Sources::new(documents.iter().map(|(document, _)| document)),
+        dependencies: dependencies(files.iter().zip(&trees), &containers),
+        notes: Vec::new(),
+        mistakes: Vec::new(),
+        other_files: Vec::new(),
+    };
+    let mut reader = Reader { manifest: Manifest::default(), context, errors: &errors };
     let others: Vec<_> = documents.iter().filter(|(document, folder)| !reader.document(document, folder)).collect();
+    for (container, labels) in containers.each(&errors) {
+        let service = containers.read(container, &labels, &mut reader.context);
+        reader.add(service);
+    }
     others.into_iter().for_each(|(document, _)| reader.note_if_unused(document));
-    let Reader { mut manifest, other_files, .. } = reader;
+    let Reader { manifest, context: Context { notes, mistakes, other_files, .. }, .. } = reader;
+    let mut manifest = Manifest { notes, mistakes, ..manifest };
     manifest.check_conflicts(&errors);
-    manifest.check_needs(defaults, &errors);
+    // Without the containers, the needs that name them would be reported too.
+    if described.is_ok() {
+        manifest.check_needs(defaults, &errors);
+    }
     (Edit { guards: manifest.guards(), manifest: errors.or(manifest) }, other_files)
 }
 
-/// The names that any Service needs. A worker is read differently if it is among them, so they are found first.
-fn dependencies<'a>(files: impl Iterator<Item = (&'a PathBuf, &'a Vec<Node>)>) -> BTreeSet<String> {
-    // Reading the Services reports these errors again.
+/// The names that any service needs. A worker is read differently if it is among them, so they are found first.
+fn dependencies<'a>(
+    files: impl Iterator<Item = (&'a PathBuf, &'a Vec<Node>)>,
+    containers: &Containers<'_>,
+) -> BTreeSet<String> {
+    // Reading the services reports these errors again.
     let errors = Errors::default();
     let roots = files.flat_map(|(file, trees)| trees.iter().map(|tree| Field::root(tree, file, &errors)));
+    // A service's last document has its needs.
     let mut by_service = BTreeMap::new();
     for document in roots.flat_map(unlisted) {
-        if document.get("apiVersion").text() == Some(SERVING) && document.get("kind").text() == Some("Service") {
-            let template = document.get("spec").get("template");
-            let [own, of_template] = [&document, &template].map(|object| object.get("metadata").get("annotations"));
-            let entries = needs::read(&Own::unchecked(own, of_template).get(NEEDS));
-            by_service.insert(document.get("metadata").get("name").text(), entries);
-        }
+        by_service.extend(knative_service::needs(&document));
+        by_service
+            .extend(document.get("apps").entries().map(|(name, app)| (name, needs::read(&Own::Keys(app).get(NEEDS)))));
     }
-    by_service.into_values().flatten().map(|entry| entry.service).collect()
+    let of_containers = containers.each(&errors).map(|(container, labels)| containers.needs(container, &labels));
+    by_service.into_values().chain(of_containers).flatten().map(|entry| entry.service).collect()
 }
 
 /// The items of a list, or the document itself.
@@ -131,101 +122,86 @@ fn unlisted(document: Field<'_>) -> Vec<Field<'_>> {
     }
 }
 
+/// What a document is that is meant for another program.
+fn meant_for_other(document: &Field<'_>) -> Option<&'static str> {
+    let ingress = document.get("ingress");
+    if document.get("revisions").exists() || ["routes", "upstreams"].iter().any(|key| ingress.get(key).exists()) {
+        return Some(
+            "this is a route file of the `activator` program (docs/ingress.md); \
+             `up` routes by its services' hosts, and takes only ingress.listeners",
+        );
+    }
+    document.get("services").exists().then_some(
+        "this looks like a Compose file; run `docker compose create`, and then `zeroscale up --compose PROJECT` \
+         (docs/containers.md). To run commands, list them under `apps`",
+    )
+}
+
 impl Reader<'_> {
     /// Returns false for a document of another kind.
     fn document(&mut self, document: &Field<'_>, folder: &Path) -> bool {
         let kind = document.get("kind");
         let version = document.get("apiVersion");
+        let is_ours = document.entries().any(|(key, _)| ["apps", "ingress"].contains(&key));
         match (kind.text(), version.text()) {
-            (None, None) if document.get("ingress").exists() => {
-                let listeners = document.clone().only("ingress").get("ingress").only("listeners").get("listeners");
-                listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
+            (None, None) if let Some(advice) = meant_for_other(document) => document.error(advice),
+            (None, None) if is_ours => self.apps_and_ingress(document, folder),
+            (Some("Service"), Some(knative_service::API_VERSION)) => {
+                let service = knative_service::read(document, folder, &mut self.context);
+                self.add(service);
             }
-            (Some("Service"), Some(SERVING)) => self.service(document, folder),
             (Some("Service"), other) if other != Some("v1") => version.error("must be serving.knative.dev/v1"),
             (Some(other), Some(group)) if !group.starts_with("serving.knative.dev") || other == "DomainMapping" => {
                 return false;
             }
             _ => kind.error(
-                "must be Service, with apiVersion serving.knative.dev/v1; docs/up.md has an example, \
-                 and `zeroscale run` needs no file",
+                "must be Service, with apiVersion serving.knative.dev/v1, unless the document has `apps`; \
+                 docs/up.md has an example, and `zeroscale run` needs no file",
             ),
         }
         true
+    }
+
+    fn apps_and_ingress(&mut self, document: &Field<'_>, folder: &Path) {
+        for (key, field) in document.entries() {
+            match key {
+                "apps" => {
+                    for (name, app) in field.required().entries() {
+                        let service = apps::read(name, &app, folder, &mut self.context);
+                        self.add(service);
+                    }
+                }
+                "ingress" => {
+                    let listeners = field.required().only("listeners").get("listeners");
+                    listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
+                }
+                // As in a Compose file, such a key holds anchors for the others.
+                _ if key.starts_with("x-") => {}
+                _ => field.unknown(key, ["apps", "ingress"].into_iter()),
+            }
+        }
+    }
+
+    fn add(&mut self, read: Option<(String, Service)>) {
+        let Some((name, mut service)) = read else { return };
+        if let Some(earlier) = self.manifest.services.remove(&name) {
+            if !service.may_follow(&earlier) {
+                self.errors.add(format_args!("{}: {name} is already defined at {}", service.place, earlier.place));
+            }
+            service.templates.splice(..0, earlier.templates);
+        }
+        self.manifest.services.insert(name, service);
     }
 
     fn note_if_unused(&mut self, document: &Field<'_>) {
         let kind = document.get("kind");
         let group = document.get("apiVersion").text().unwrap_or_default();
         let is_used = match kind.text() {
-            Some("Secret" | "TriggerAuthentication") => self.sources.are_used(),
+            Some("Secret" | "TriggerAuthentication") => self.context.sources.are_used(),
             _ => triggers::target(document).is_some_and(|name| self.manifest.services.contains_key(name)),
         };
         let note = format!("{}: skipping {} of {group}", kind.place(), kind.text().unwrap_or_default());
-        self.manifest.notes.extend((!is_used).then_some(note));
-    }
-
-    fn service(&mut self, document: &Field<'_>, folder: &Path) {
-        let document = document.clone().only("apiVersion kind metadata spec status");
-        let metadata = metadata(&document);
-        let spec = document.get("spec").only("template traffic");
-        let field = spec.get("template").required().only("metadata spec");
-        let own = Own::new(metadata.get("annotations"), self::metadata(&field).get("annotations"));
-        let notes = &mut self.manifest.notes;
-        notes.extend([&metadata, &field.get("metadata")].into_iter().flat_map(ignored::of_metadata));
-        let is_dependency = metadata.get("name").text().is_some_and(|name| self.dependencies.contains(name));
-        let mut template = template::read(&field, &own, folder, self.defaults.concurrency(), is_dependency, notes);
-        let triggers =
-            self.sources.of(metadata.get("name").text().unwrap_or_default(), &own, &field.get("spec"), &template);
-        if triggers::imply_bounds(&mut template, triggers.as_ref(), is_dependency) {
-            own.get(WORKER).error(
-                "nothing would wake it; add triggers with an event source, or a min-scale of 1, \
-                 or name it in the needs of another service",
-            );
-        }
-        let needs = needs::read(&own.get(NEEDS));
-        if !needs.is_empty() && self.defaults.compat == Compat::Strict {
-            own.get(NEEDS).error("--compat strict scales on requests only");
-        }
-        for (key, problem) in revision::check(&template, triggers.is_some(), self.defaults) {
-            own.get(&key).error(problem);
-        }
-        let worker = template.worker;
-        if worker {
-            let fields = OF_REQUESTS.iter().map(|key| own.get(key)).chain([spec.get("traffic")]);
-            fields.filter(yaml::is_set).for_each(|field| field.error("a worker serves no requests"));
-        }
-        let Some((name, place)) = label(&metadata.get("name").required(), NAME_MAX) else { return };
-        // A pod's name is six characters longer.
-        let revision = label(&field.get("metadata").get("name"), 57);
-        if revision.as_ref().is_some_and(|(revision, _)| !revision.starts_with(&format!("{name}-"))) {
-            field.get("metadata").get("name").error(format_args!("must start with `{name}-`"));
-        }
-        let earlier = self.manifest.services.remove(&name);
-        let is_distinct =
-            |(other, _): &(Option<Name>, _)| other.as_ref().zip(revision.as_ref()).is_some_and(|(a, b)| a.0 != b.0);
-        if let Some(earlier) = earlier.as_ref().filter(|earlier| !earlier.templates.iter().all(is_distinct)) {
-            metadata.get("name").error(format_args!("{name} is already defined at {}", earlier.place));
-        }
-        let mut templates = earlier.map(|earlier| earlier.templates).unwrap_or_default();
-        templates.push((revision, Arc::new(template)));
-        let saved_as = document.get("status").get("latestCreatedRevisionName").text();
-        let annotations = [metadata.get("annotations"), self::metadata(&field).get("annotations")];
-        let guards = guards::read(&own.get(GUARDS), folder);
-        let service = Service {
-            place,
-            templates,
-            traffic: traffic::read(&spec.get("traffic"), saved_as),
-            hosts: hosts(&own.get(HOSTS)),
-            port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
-            rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
-            worker,
-            triggers: triggers.map(Arc::new),
-            needs,
-            is_dependency,
-            guards: if annotations.iter().any(guards::are_mistyped) { Some(Guards::closed()) } else { guards },
-        };
-        self.manifest.services.insert(name, service);
+        self.context.notes.extend((!is_used).then_some(note));
     }
 
     fn listener(&mut self, listener: Field<'_>, folder: &Path) {
@@ -247,7 +223,7 @@ impl Reader<'_> {
         let [chain, key] = ["certificate", "key"].map(|name| {
             let field = entry.get(name).required();
             let path = folder.join(field.text()?);
-            self.other_files.push(path.clone());
+            self.context.other_files.push(path.clone());
             let bytes = yaml::bytes(&path).map_err(|error| field.error(format_args!("{}: {error}", path.display())));
             Some((path, bytes.ok()?))
         });
@@ -274,8 +250,9 @@ impl Manifest {
         needs::check(&all.collect(), defaults, errors);
         for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
             let latest = self.services.get(&entry.service).and_then(|dependency| dependency.templates.last());
-            if latest.is_some_and(|(_, template)| template.worker && template.probe.of_worker().is_none()) {
-                let effect = "has no readinessProbe, so it counts as ready as soon as its process has started";
+            let is_unprobed = |it: &Template| it.worker && it.container.is_none() && it.probe.of_worker().is_none();
+            if latest.is_some_and(|(_, template)| is_unprobed(template)) {
+                let effect = "has no readinessProbe or readiness-command, so it counts as ready as soon as its process has started";
                 self.notes.push(format!("{}: {} {effect}", entry.place, entry.service));
             }
         }
@@ -311,37 +288,4 @@ impl Manifest {
 /// `NAME.localhost`, or with Knative's pattern `TAG-NAME.localhost`.
 pub(super) fn local_host(service: &str, tag: Option<&str>) -> Host {
     Host::Exact(tag.map_or_else(|| format!("{service}.localhost"), |tag| format!("{tag}-{service}.localhost")).into())
-}
-
-fn metadata<'a>(object: &Field<'a>) -> Field<'a> {
-    object.get("metadata").only(
-        "name annotations labels namespace creationTimestamp deletionGracePeriodSeconds deletionTimestamp finalizers
-        generateName generation managedFields ownerReferences resourceVersion selfLink uid",
-    )
-}
-
-/// A name that can be part of a host name and of a variable's name.
-pub(super) fn label(field: &Field<'_>, length_max: usize) -> Option<Name> {
-    let name = field.text()?;
-    let legal = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-    if legal && name.len() <= length_max && name.starts_with(char::is_alphabetic) && !name.ends_with('-') {
-        return Some((name.to_owned(), field.place()));
-    }
-    field.invalid(format_args!(
-        "{name:?} must be up to {length_max} lowercase letters, digits or `-`, start with a letter and not end with `-`"
-    ))
-}
-
-fn port(field: &Field<'_>) -> Option<u16> {
-    field.parse("a port number").map(NonZeroU16::get)
-}
-
-fn hosts(field: &Field<'_>) -> Vec<Host> {
-    let parse = |field: &Field<'_>| {
-        let hosts = field.words().into_iter().map(|host| host.parse().map_err(|error| field.error(error)));
-        Some(hosts.flatten().collect())
-    };
-    // `*.example` is not valid YAML, so only a JSON array is parsed again.
-    let is_array = field.words().first().is_some_and(|first| first.starts_with("[\""));
-    if is_array { field.embedded(parse) } else { parse(field) }.unwrap_or_default()
 }

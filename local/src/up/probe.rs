@@ -20,13 +20,22 @@ pub(super) struct Probe {
     grpc: Option<String>,
     /// Only a worker's probe has one, because Zeroscale chooses a server's port.
     #[serde(skip_serializing_if = "Option::is_none")]
-    port: Option<u16>,
+    pub(super) port: Option<u16>,
     pub(super) period: u32,
     pub(super) timeout: u32,
     pub(super) failures: u32,
 }
 
 impl Probe {
+    /// A GET of the field's path, or a TCP probe without one.
+    pub(super) fn of_path(field: &Field<'_>) -> Probe {
+        Probe { path: field.exists().then(|| path(field)), ..Probe::default() }
+    }
+
+    pub(super) fn of_command(command: Vec<String>) -> Probe {
+        Probe { command, ..Probe::default() }
+    }
+
     pub(super) fn check(&self) -> Check {
         let headers = self.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
         match (self.path.clone(), self.grpc.clone()) {
@@ -88,10 +97,6 @@ pub(super) fn read(probe: Field<'_>) -> Probe {
     }
     probe.get("tcpSocket").only("port host");
     let get = probe.get("httpGet").only("path port httpHeaders scheme host");
-    let path = get.get("path").text().unwrap_or_default();
-    if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        get.get("path").error("percent-encode spaces and non-ASCII characters, as in /a%20b");
-    }
     let header = |header: Field<'_>| {
         let header = header.only("name value");
         let name = header.get("name").required().parse::<HeaderName>("a header name")?;
@@ -109,7 +114,7 @@ pub(super) fn read(probe: Field<'_>) -> Probe {
     }
     let number = |name| probe.get(name).count().unwrap_or(0);
     Probe {
-        path: get.exists().then(|| format!("/{}", path.strip_prefix('/').unwrap_or(path))),
+        path: get.exists().then(|| path(&get.get("path"))),
         headers: get.get("httpHeaders").items().into_iter().filter_map(header).collect(),
         command,
         grpc: grpc.exists().then(|| grpc.get("service").text().unwrap_or_default().to_owned()),
@@ -118,4 +123,12 @@ pub(super) fn read(probe: Field<'_>) -> Probe {
         timeout: number("timeoutSeconds"),
         failures: number("failureThreshold"),
     }
+}
+
+fn path(field: &Field<'_>) -> String {
+    let path = field.text().unwrap_or_default();
+    if !path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        field.error("percent-encode spaces and non-ASCII characters, as in /a%20b");
+    }
+    format!("/{}", path.strip_prefix('/').unwrap_or(path))
 }

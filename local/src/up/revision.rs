@@ -10,7 +10,7 @@ use crate::settings::{ONLY_TRIGGERS, not_for_workers};
 use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
-use platform::internal::process::{App, Startup};
+use platform::internal::process::{App, Container, Startup};
 use platform::process::Probing;
 use policy::compat::Compat;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
@@ -35,6 +35,7 @@ fn given(template: &Template, defaults: &Defaults) -> Given {
     for setting in own_settings() {
         template.annotations.get(setting.annotation).into_iter().for_each(|text| given.read(setting, text));
     }
+    template.named_settings().for_each(|(setting, text)| given.read(setting, text));
     given
 }
 
@@ -42,8 +43,8 @@ pub(super) fn id(revision: &str) -> RevisionId {
     RevisionId::new("default", revision)
 }
 
-/// What is wrong with its annotations: each one's key and problem.
-pub(super) fn check(template: &Template, has_triggers: bool, defaults: &Defaults) -> Vec<(String, String)> {
+/// What Knative would refuse in its annotations: each one's key and problem.
+pub(super) fn admit(template: &Template, defaults: &Defaults) -> Vec<(String, String)> {
     // There is only one autoscaler here, so `cpu` and `memory` need no class.
     let class = if resource(template).is_some() { class::HPA } else { class::KPA };
     let config = AutoscalerConfig { pod_autoscaler_class: class.into(), ..defaults.config() };
@@ -52,6 +53,16 @@ pub(super) fn check(template: &Template, has_triggers: bool, defaults: &Defaults
     for refusal in refusals {
         errors.extend(refusal.paths.into_iter().map(|key| (key, refusal.message.clone())));
     }
+    errors
+}
+
+/// Adds to `errors` what cannot be carried out here.
+pub(super) fn check(
+    template: &Template,
+    mut errors: Vec<(String, String)>,
+    has_triggers: bool,
+    defaults: &Defaults,
+) -> Vec<(String, String)> {
     if defaults.compat == Compat::Strict && (template.worker || has_triggers) {
         let key = if template.worker { WORKER } else { TRIGGERS };
         errors.push((key.to_owned(), "--compat strict scales on requests only".to_owned()));
@@ -124,6 +135,10 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     spec.scale = resolved.scale;
     spec.windows = resolved.windows;
     spec.bounds = resolved.bounds;
+    // Knative's resolver takes some of these from its own configuration.
+    for (setting, _) in template.named_settings() {
+        given.get(setting).into_iter().for_each(|value| setting.apply(&mut spec, value));
+    }
     if spec.bounds.max_scale == 1 {
         spec.scale.initial_scale = spec.scale.initial_scale.min(1);
     }
@@ -199,6 +214,13 @@ pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaul
     App {
         cwd: Some(template.directory.clone()),
         env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        container: template.container.clone().map(|it| Container {
+            project: it.project,
+            service: it.service,
+            port: it.port,
+            is_job: it.is_job,
+        }),
+        fixed_port: template.fixed_port,
         expand: true,
         worker: template.worker,
         container_port: if template.worker { None } else { start.container_port },

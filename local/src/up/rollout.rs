@@ -150,7 +150,9 @@ impl Rollout {
         let (ledger, traffic) = self.ledger.with(&manifest, &self.running.names())?;
         self.ports.open(&manifest, &self.actions.activator)?;
         self.actions.pods.set_environment(self.ports.variables(&manifest));
-        manifest.notes.iter().for_each(|note| warn!("{}", input::printable(note)));
+        let mistakes =
+            manifest.mistakes.iter().filter(|mistake| !mistake.is_about_program).map(|mistake| &mistake.text);
+        manifest.notes.iter().chain(mistakes).for_each(|note| warn!("{}", input::printable(note)));
         self.manifest = manifest;
         // A name is saved before anybody sees it.
         if std::mem::replace(&mut self.ledger, ledger) != self.ledger {
@@ -201,7 +203,8 @@ impl Rollout {
         self.running.put(self.desired()).await;
         for pending in self.pending.values_mut().filter(|pending| pending.start.is_none()) {
             let actions = self.actions.clone();
-            let ids = pending.waiting_for.iter().map(|name| revision::id(name)).collect();
+            let ids: Vec<_> = pending.waiting_for.iter().map(|name| revision::id(name)).collect();
+            ids.iter().for_each(|id| actions.autoscaler.name_waker(id, "an edit".to_owned()));
             pending.start = Some(self.starts.spawn(async move { actions.each(Action::Wake, ids).await }));
         }
         let version = self.publish();
@@ -386,7 +389,11 @@ impl Rollout {
     fn describe(&self) {
         let services = self.serving.iter().map(|(service, shares)| {
             let waiting_for = self.pending.get(service).map(|pending| pending.waiting_for.clone()).unwrap_or_default();
-            (service.clone(), ServiceRoute { url: self.url(service), traffic: shares.clone(), waiting_for })
+            let failed_edit = self.failed.get(service).map(|failed| failed.error.clone());
+            (
+                service.clone(),
+                ServiceRoute { url: self.url(service), traffic: shares.clone(), waiting_for, failed_edit },
+            )
         });
         let unsaved = self.unsaved.iter().map(|(error, _)| error);
         let failed = self.failed.values().map(|failed| &failed.error);

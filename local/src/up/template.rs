@@ -5,7 +5,9 @@ use super::ignored;
 use super::probe::{self, Probe};
 use super::yaml::{self, Field};
 use knative::annotations::Annotations;
+use policy::internal::settings::{ALL, Setting};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Of the command and the variables together. The reaper takes them in one message.
@@ -42,6 +44,25 @@ pub(super) struct Template {
     pub(super) worker: bool,
     /// `None` in a template that a release saved which did not read these fields.
     pub(super) start: Option<Start>,
+    /// The values of settings that a Knative Service has no annotation for, by their names in the table.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) settings: BTreeMap<String, String>,
+    /// The port of an app that ignores `PORT`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fixed_port: Option<u16>,
+    /// It runs in place of a command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) container: Option<Container>,
+}
+
+/// A Compose service. Its container is looked up at each start, so a recreated one makes no new revision.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Container {
+    pub(super) project: String,
+    pub(super) service: String,
+    pub(super) port: Option<u16>,
+    pub(super) is_job: bool,
 }
 
 /// How to tell that the app has started.
@@ -55,12 +76,35 @@ pub(super) struct Start {
 }
 
 impl Template {
+    /// Each of [`Template::settings`] with its value.
+    pub(super) fn named_settings(&self) -> impl Iterator<Item = (&'static Setting, &String)> {
+        ALL.iter().filter_map(|setting| Some((*setting, self.settings.get(setting.name)?)))
+    }
+
+    pub(super) fn is_too_large(&self) -> bool {
+        let texts = self.command.iter().chain(self.env.iter().flat_map(|(name, value)| [name, value]));
+        texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX
+    }
+
+    /// What it runs, in words.
+    pub(super) fn summary(&self) -> String {
+        match &self.container {
+            Some(Container { project, service, port: Some(port), .. }) => {
+                format!("container {project}/{service}, port {port}")
+            }
+            Some(Container { project, service, is_job: true, .. }) => format!("container {project}/{service}, a job"),
+            Some(Container { project, service, .. }) => format!("container {project}/{service}"),
+            None => self.command.join(" "),
+        }
+    }
+
     /// Whether a pod of a saved template is one of this template too, because they differ at most in how they scale.
     pub(super) fn has_pods_of(&self, saved: &Template) -> bool {
         let without_scaling = |template: &Template| {
             let mut template = Template { millicores: None, ..template.clone() };
             template.annotations.retain(|key, _| !annotations::is_about_scaling(key));
-            if saved.start.is_none() {
+            template.settings.retain(|name, _| ALL.iter().any(|setting| setting.name == name && !setting.decides));
+            if saved.start.is_none() || template.container.is_some() {
                 template.start = None;
             }
             template
@@ -138,9 +182,9 @@ pub(super) fn read(
             budget: startup.as_ref().map_or(0, probe::budget),
             probe: startup.map(probe::read),
         }),
+        ..Template::default()
     };
-    let texts = template.command.iter().chain(template.env.iter().flat_map(|(name, value)| [name, value]));
-    if texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX {
+    if template.is_too_large() {
         container.error("its command, args and env are larger than 32 KiB");
     }
     template
@@ -174,13 +218,18 @@ fn variable(entry: Field<'_>) -> Option<(String, String)> {
     }
     let field = entry.get("name").required();
     let name = field.text()?;
-    if ["PORT", "K_SERVICE", "K_CONFIGURATION", "K_REVISION"].contains(&name) {
-        return field.invalid(format_args!("{name} is set for each pod, and cannot be changed"));
-    }
-    if name.is_empty() || name.contains('=') {
-        return field.invalid(format_args!("{name:?} is not a variable's name"));
+    if let Some(problem) = variable_problem(name) {
+        return field.invalid(problem);
     }
     Some((name.to_owned(), entry.get("value").text().unwrap_or_default().to_owned()))
+}
+
+/// Why a service cannot set a variable of this name.
+pub(super) fn variable_problem(name: &str) -> Option<String> {
+    if ["PORT", "K_SERVICE", "K_CONFIGURATION", "K_REVISION"].contains(&name) {
+        return Some(format!("{name} is set for each pod, and cannot be changed"));
+    }
+    (name.is_empty() || name.contains(['=', '\0'])).then(|| format!("{name:?} is not a variable's name"))
 }
 
 /// The declared protocol and number, and the ways in which a probe may name the port.

@@ -1,6 +1,6 @@
 //! Reads a Service's `spec.traffic`.
 
-use super::manifest::{Name, label};
+use super::name::{Name, label};
 use super::yaml::{self, Field};
 use std::collections::BTreeSet;
 
@@ -14,11 +14,17 @@ pub(super) struct Target {
     pub(super) tag: Option<String>,
 }
 
+impl Target {
+    pub(super) fn all_to_latest() -> Vec<Target> {
+        vec![Target { revision: None, percent: 100, tag: None }]
+    }
+}
+
 /// `saved_as` is the name that a cluster gave the document's template, which is its latest revision here too.
 pub(super) fn read(list: &Field<'_>, saved_as: Option<&str>) -> Vec<Target> {
     let entries = list.items();
     if entries.is_empty() {
-        return vec![Target { revision: None, percent: 100, tag: None }];
+        return Target::all_to_latest();
     }
     let mut tags = BTreeSet::new();
     let mut targets = Vec::new();

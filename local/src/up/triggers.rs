@@ -40,8 +40,14 @@ impl<'a> Sources<'a> {
         self.credentials.get().is_some()
     }
 
-    /// `pod` is the template's `spec`.
-    pub(super) fn of(&self, service: &str, own: &Own<'_>, pod: &Field<'_>, template: &Template) -> Option<Triggers> {
+    /// `request` is the container's memory request.
+    pub(super) fn of(
+        &self,
+        service: &str,
+        own: &Own<'_>,
+        request: &Field<'_>,
+        template: &Template,
+    ) -> Option<Triggers> {
         let annotation = own.get(TRIGGERS);
         let mut objects = self.documents.iter().filter(|document| target(document) == Some(service));
         let (file, place) = match objects.next() {
@@ -61,8 +67,7 @@ impl<'a> Sources<'a> {
         credentials.variables.extend(template.env.iter().cloned());
         let file = File { credentials: Arc::new(credentials), ..file };
         let spec = file.check().map_err(|problem| place.error(problem)).ok()?;
-        let request = pod.get("containers").items().first()?.get("resources").get("requests").get("memory");
-        let memory = needs_request(&spec, Resource::Memory).then(|| template::thousandths(&request.required()));
+        let memory = needs_request(&spec, Resource::Memory).then(|| template::thousandths(&request.clone().required()));
         Some(Triggers { file, memory: memory.flatten(), can_wake: !spec.triggers.is_empty() })
     }
 }

@@ -1,8 +1,9 @@
-//! Reads the files again when they change, and on SIGHUP.
+//! Reads the files and the containers again when they change, and on SIGHUP.
 
 use super::defaults::Defaults;
 use super::guards;
 use super::manifest::{self, Edit};
+use crate::compose::Described;
 use crate::instance::overview::Overview;
 use platform::file::Watch;
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) struct Files {
     paths: Vec<PathBuf>,
+    containers: watch::Receiver<Described>,
     defaults: Defaults,
     watch: Watch,
     /// All that were ever named, because a refused edit leaves earlier ones in use.
@@ -25,14 +27,15 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn new(paths: Vec<PathBuf>, defaults: Defaults) -> Files {
-        Files { watch: Watch::on(paths.clone()), paths, defaults, password_files: BTreeSet::new() }
+    pub(super) fn new(paths: Vec<PathBuf>, containers: watch::Receiver<Described>, defaults: Defaults) -> Files {
+        Files { watch: Watch::on(paths.clone()), paths, containers, defaults, password_files: BTreeSet::new() }
     }
 
     pub(super) async fn read(&mut self) -> Edit {
         let paths = self.paths.clone();
         let defaults = self.defaults.clone();
-        let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &defaults)).await;
+        let containers = self.containers.borrow_and_update().clone();
+        let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &containers, &defaults)).await;
         let (edit, other_files) = match read {
             Ok(read) => read,
             Err(error) => return Edit { manifest: Err(vec![error.to_string()]), guards: Default::default() },
@@ -56,6 +59,8 @@ impl Files {
         loop {
             let is_asked = tokio::select! {
                 () = self.watch.touched() => false,
+                // A change of the containers has settled already.
+                Ok(()) = self.containers.changed() => true,
                 Some(()) = hangup.recv() => true,
             };
             self.watch.settle().await;

@@ -10,6 +10,7 @@ use hyper::body::Body as _;
 use plumbing::body::{Body, Origin};
 use plumbing::client::{Home, Received};
 use plumbing::internal::upgrade_offers;
+use plumbing::internal::{TunnelOptions, open_tunnel};
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::headers;
 use plumbing::message::reason_code::ReasonCode;
@@ -50,7 +51,9 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
         let close_frame = sidecar.settings.websocket_close_frame
             && protocol.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
         let guard = Box::new((ctx.slot, ctx.telemetry.tunnels()));
-        tunnel::open((client, app), close_frame, limits, &ctx.downstream.worker, &sidecar.tunnels, guard);
+        let revision = Some(sidecar.config.revision.clone());
+        let options = TunnelOptions { is_websocket: close_frame, limits, first_byte: None, stream: None, revision };
+        open_tunnel((client, app), options, &ctx.downstream.worker, &sidecar.tunnels, guard);
         return Response::from_parts(parts, Body::empty());
     }
     let bodiless = expected.head_only || matches!(parts.status.as_u16(), 101 | 204 | 304);

@@ -5,6 +5,7 @@ use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
 use crate::diagnostics::doze::DozeReport;
 use crate::diagnostics::needs::NeedsReport;
+use crate::diagnostics::sleep::WakeReport;
 use crate::diagnostics::status::{LimitStatus, limits, metric, tidy};
 use crate::diagnostics::text;
 use crate::scaler::decider::{Decider, path_name, ready, starting};
@@ -13,6 +14,7 @@ use crate::scaler::early::EarlyReports;
 use crate::scaler::history::{History, Record};
 use crate::scaler::kept::KeptReport;
 use crate::scaler::schedule::Schedule;
+use crate::scaler::wakes::Wake;
 use plumbing::runtime::clock;
 use policy::active::Active;
 use policy::collect::Collection;
@@ -54,6 +56,7 @@ pub(crate) struct Inquiry {
     pub(crate) early: EarlyReports,
     pub(crate) signals: Option<Arc<SignalSpec>>,
     pub(crate) needs: Option<NeedsReport>,
+    pub(crate) wake: Option<Box<Wake>>,
 }
 
 impl Inquiry {
@@ -76,6 +79,7 @@ impl Inquiry {
             early: decider.early.clone(),
             signals: decider.signals.as_ref().map(|signals| signals.spec.clone()),
             needs: NeedsReport::of(decider, deciders),
+            wake: decider.wakes.last.clone(),
         }
     }
 
@@ -99,6 +103,7 @@ impl Inquiry {
             backlog,
             doze: DozeReport::of(&self.view, now),
             needs: self.needs.clone(),
+            woken: self.woken(now, now),
             ..self.with_decisions(why, [before, newest, None])
         }
     }
@@ -112,7 +117,12 @@ impl Inquiry {
             return Err(Refused::TooEarly { revision: self.id.to_string(), since: self.history.since() });
         };
         let why = Why { undecided: at.since(current.last) > down_after(beat), ..self.head(at, now) };
-        Ok(self.with_decisions(why, [before, Some(current), after]))
+        Ok(Explanation { woken: self.woken(at, now), ..self.with_decisions(why, [before, Some(current), after]) })
+    }
+
+    /// Only the last wake-up is known.
+    fn woken(&self, at: Moment, now: Moment) -> Option<WakeReport> {
+        self.wake.as_deref().filter(|wake| wake.at <= at).map(|wake| WakeReport::of(wake, now))
     }
 
     /// Adds the explained decision with its predecessor and successor.
@@ -122,7 +132,7 @@ impl Inquiry {
         // Only the present profile is known.
         let profile = Some(self.backlog.profile().to_string()).filter(|text| !text.is_empty() && why.inputs.is_some());
         let why = Why { decision, before, after, ..why };
-        Explanation { why, signals, signals_before, signals_after, profile, backlog: None, doze: None, needs: None }
+        Explanation { signals, signals_before, signals_after, profile, ..Explanation::from(why) }
     }
 
     fn head(&self, at: Moment, now: Moment) -> Why {

@@ -27,6 +27,7 @@ pub(crate) mod tests;
 use super::doze::DozeReport;
 use super::needs::NeedsReport;
 use super::signals::SignalsReport;
+use super::sleep::WakeReport;
 use backlog::BacklogReport;
 pub(crate) use near::near;
 use policy::moment::Moment;
@@ -64,6 +65,9 @@ pub struct Explanation {
     /// Set if it needs another service, or another needs it now; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<NeedsReport>,
+    /// The last wake-up, if that was before the requested time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) woken: Option<WakeReport>,
 }
 
 impl From<Why> for Explanation {
@@ -77,6 +81,7 @@ impl From<Why> for Explanation {
             backlog: None,
             doze: None,
             needs: None,
+            woken: None,
         }
     }
 }

@@ -49,6 +49,9 @@ impl Block<'_> {
                 self.rows.add(label, &format!("{}: {}\n{reason}", self.period(other), outcome(other)));
             }
         }
+        if let Some(woken) = &self.whole.woken {
+            self.rows.add("woken", &format!("at {} by {}", self.clock(why.now - woken.since_seconds), woken.by));
+        }
         if let Some(since) = why.history_since {
             self.rows.add("history", &format!("since {}", self.clock(since)));
         }

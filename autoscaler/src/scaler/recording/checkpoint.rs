@@ -161,6 +161,8 @@ impl Decider {
             schedules: _,
             // Decisions do not read these.
             would_doze: _,
+            last_used: _,
+            wakes: _,
             durations: _,
             requested: _,
             history: _,

@@ -89,7 +89,7 @@ fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed()
     assert_eq!(figures(&lost, &["state", "ready", "rate"]), json!(["unknown", null, null]));
     assert_eq!(
         lost["sources"],
-        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": "not running", "notices": []}])
+        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": "not running", "has_problem": false, "notices": []}])
     );
 
     report(&mut model, "2.sock", instance);

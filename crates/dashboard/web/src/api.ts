@@ -14,12 +14,15 @@ export interface Source {
   error: string | null;
   /** Rejected edits of the files that an instance serves. */
   notices: string[];
+  /** A notice is about no single service, so it counts as a problem of its own. */
+  has_problem: boolean;
 }
 
 export type State =
   | "unknown"
   | "failing"
   | "trigger_failing"
+  | "edit_failed"
   | "blocked"
   | "waking"
   | "panic"
@@ -54,6 +57,15 @@ export interface Row {
   waiting_for: string[];
   /** The service that keeps it from zero. */
   needed_by: string | null;
+  /** Why its last edit has not taken effect. */
+  failed_edit: string | null;
+  last_used_seconds: number | null;
+  sleeps_in_seconds: number | null;
+  /** What keeps it from zero whatever its load. */
+  kept_by: "min-scale" | "needs" | "trigger" | null;
+  memory_bytes: number | null;
+  /** From 0 to 1. */
+  share_asleep: number | null;
 }
 
 export interface Decision {
@@ -73,7 +85,19 @@ export interface Service extends Row {
   rejections: Record<string, number> | null;
   cold_start_count: number | null;
   cold_starts: ColdStart[];
+  woken: { since_seconds: number; by: string } | null;
+  request_latency: Percentiles | null;
+  cold_start_latency: Percentiles | null;
+  /** The percentiles are the highest of several activators or revisions. */
+  latency_is_bound: boolean;
   history: History;
+}
+
+export interface Percentiles {
+  count: number;
+  p50_seconds: number;
+  p95_seconds: number;
+  p99_seconds: number;
 }
 
 export interface Revision {

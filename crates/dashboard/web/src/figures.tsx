@@ -1,13 +1,14 @@
 // The small parts that the overview and the service view share.
 
 import type { Row, State } from "./api";
-import { number } from "./format";
+import { ago, number, size, span } from "./format";
 
 export type Group = "problem" | "awake" | "asleep";
 
 export const STATES: Record<State, { label: string; group: Group; tone: string }> = {
   failing: { label: "Failing", group: "problem", tone: "bad" },
   trigger_failing: { label: "Trigger failing", group: "problem", tone: "bad" },
+  edit_failed: { label: "Edit failed", group: "problem", tone: "warn" },
   blocked: { label: "No room", group: "problem", tone: "warn" },
   unknown: { label: "Unknown", group: "problem", tone: "warn" },
   panic: { label: "Panic mode", group: "awake", tone: "panic" },
@@ -63,4 +64,33 @@ export function Place({ row: { url, place, is_worker } }: { row: Row }) {
 
 export function PathName({ path }: { path: string | null }) {
   return path === null ? <Unavailable /> : <>{path === "direct" ? "Direct" : "Activator"}</>;
+}
+
+const KEPT = { "min-scale": "never", needs: "needed", trigger: "triggered" };
+
+/** A dash where the figure does not apply, as the memory of a service that sleeps. */
+function OrDash({ row, text }: { row: Row; text: string | null }) {
+  if (text !== null) return <>{text}</>;
+  return row.share_asleep === null ? <Unavailable /> : <span class="muted">–</span>;
+}
+
+export function LastUsed({ row }: { row: Row }) {
+  const seconds = row.last_used_seconds;
+  // Load is reported once a second.
+  return <OrDash row={row} text={seconds === null ? null : ago(seconds < 2 ? 0 : seconds)} />;
+}
+
+export function SleepsIn({ row }: { row: Row }) {
+  const { kept_by, sleeps_in_seconds: seconds } = row;
+  if (kept_by !== null) return <>{KEPT[kept_by]}</>;
+  return <OrDash row={row} text={seconds === null ? null : seconds < 1 ? "soon" : span(seconds)} />;
+}
+
+export function Memory({ row }: { row: Row }) {
+  if (row.memory_bytes !== null) return <>{size(row.memory_bytes)}</>;
+  return row.ready === 0 ? <OrDash row={row} text={null} /> : <Unavailable />;
+}
+
+export function ShareAsleep({ row: { share_asleep } }: { row: Row }) {
+  return share_asleep === null ? <Unavailable /> : <>{Math.floor(share_asleep * 100)}%</>;
 }

@@ -34,6 +34,12 @@ export function ago(seconds: number): string {
   return seconds < 1 ? "now" : `${span(seconds)} ago`;
 }
 
+export function size(bytes: number): string {
+  const mebibytes = bytes / 2 ** 20;
+  if (mebibytes >= 10_000) return `${TENTHS.format(mebibytes / 1024)} GiB`;
+  return `${(mebibytes < 10 ? TENTHS : WHOLE).format(mebibytes)} MiB`;
+}
+
 export function clock(unixSeconds: number): string {
   return CLOCK.format(unixSeconds * 1000);
 }

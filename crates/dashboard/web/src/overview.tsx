@@ -2,7 +2,20 @@
 
 import { useEffect, useRef } from "preact/hooks";
 import type { Row } from "./api";
-import { Badge, Figure, InFlight, PathName, Place, Pods, STATES, Unavailable, type Group } from "./figures";
+import {
+  Badge,
+  Figure,
+  InFlight,
+  LastUsed,
+  Memory,
+  Place,
+  Pods,
+  ShareAsleep,
+  SleepsIn,
+  STATES,
+  Unavailable,
+  type Group,
+} from "./figures";
 import { ago, count, number, outcome } from "./format";
 import { Frame } from "./frame";
 import { useLive } from "./live";
@@ -26,11 +39,18 @@ const COLUMNS: Column[] = [
   { label: "Service", class: "name", key: (row) => row.name },
   // By group, so that a row keeps its place while its service scales.
   { label: "State", class: "state", key: (row) => GROUPS.findIndex(([group]) => group === STATES[row.state].group) },
-  { label: "Pods", class: "numeric", key: (row) => row.ready ?? -1 },
-  { label: "In flight", class: "numeric", key: (row) => row.in_flight ?? -1 },
-  { label: "Held", class: "numeric", key: (row) => row.held ?? -1 },
-  { label: "Req/s", class: "numeric", key: (row) => row.rate ?? -1 },
-  { label: "Path", class: "path", key: (row) => row.path ?? "" },
+  { label: "Pods", class: "numeric narrow", key: (row) => row.ready ?? -1 },
+  { label: "Last used", class: "numeric", key: (row) => -(row.last_used_seconds ?? Number.MAX_VALUE) },
+  {
+    label: "Sleeps in",
+    class: "numeric",
+    key: (row) => (row.kept_by ? Number.MAX_VALUE : (row.sleeps_in_seconds ?? -1)),
+  },
+  { label: "Memory", class: "numeric", key: (row) => row.memory_bytes ?? -1 },
+  { label: "Time asleep", class: "numeric", key: (row) => row.share_asleep ?? -1 },
+  { label: "In flight", class: "numeric narrow", key: (row) => row.in_flight ?? -1 },
+  { label: "Held", class: "numeric narrow", key: (row) => row.held ?? -1 },
+  { label: "Req/s", class: "numeric narrow", key: (row) => row.rate ?? -1 },
   { label: "Last decision", class: "decision", key: (row) => row.decision?.since_seconds ?? Number.MAX_VALUE },
 ];
 
@@ -52,6 +72,7 @@ interface Props {
 export function Overview(props: Props) {
   const live = useLive<Row[]>();
   const rows = live.update?.data;
+  const otherProblems = live.update?.sources.filter((source) => source.has_problem).length ?? 0;
   const total = (of: (row: Row) => number | null) => rows?.reduce((sum, row) => sum + (of(row) ?? 0), 0) ?? 0;
   return (
     <Frame live={live}>
@@ -73,13 +94,16 @@ export function Overview(props: Props) {
           For a cluster, use <code>zeroscale ui --kube</code>.
         </p>
       )}
-      {rows?.[0] && <Filters rows={rows} {...props} />}
+      {rows?.[0] && <Filters rows={rows} otherProblems={otherProblems} {...props} />}
       {rows?.[0] && <Table rows={rows} {...props} />}
     </Frame>
   );
 }
 
-function Filters({ rows, selection, select }: Props & { rows: Row[] }) {
+/** `otherProblems` counts the rejected edits that belong to no row. */
+function Filters({ rows, otherProblems, selection, select }: Props & { rows: Row[]; otherProblems: number }) {
+  const countOf = (group: Group | null) =>
+    rows.filter((row) => isIn(group, row)).length + (group === "problem" ? otherProblems : 0);
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
     const focusOnSlash = (event: KeyboardEvent) => {
@@ -109,7 +133,7 @@ function Filters({ rows, selection, select }: Props & { rows: Row[] }) {
             aria-pressed={selection.group === group}
             onClick={() => select({ ...selection, group, page: 0 })}
           >
-            {label} <span class="muted">{number(rows.filter((row) => isIn(group, row)).length)}</span>
+            {label} <span class="muted">{number(countOf(group))}</span>
           </button>
         ))}
       </div>
@@ -124,7 +148,7 @@ function Table({ rows, selection, select }: Props & { rows: Row[] }) {
   const shown = matches.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
   const severalPlaces = rows.some((row) => row.place !== rows[0]?.place);
   const sortBy = (column: number) => {
-    const descending = column === selection.column ? !selection.descending : COLUMNS[column]?.class === "numeric";
+    const descending = column === selection.column ? !selection.descending : isNumeric(column);
     select({ ...selection, column, descending, page: 0 });
   };
   const turnTo = (page: number) => select({ ...selection, page: Math.max(0, Math.min(page, pages - 1)) });
@@ -174,14 +198,21 @@ function Table({ rows, selection, select }: Props & { rows: Row[] }) {
   );
 }
 
+function isNumeric(column: number): boolean {
+  return COLUMNS[column]?.class.startsWith("numeric") ?? false;
+}
+
 function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
   const figures = [
     <Pods ready={row.ready} wanted={row.wanted} />,
+    <LastUsed row={row} />,
+    <SleepsIn row={row} />,
+    <Memory row={row} />,
+    <ShareAsleep row={row} />,
     <InFlight row={row} />,
     <Figure value={row.held} />,
     <Figure value={row.rate} />,
-    <PathName path={row.path} />,
-  ].slice(0, row.is_worker ? 1 : undefined);
+  ].slice(0, row.is_worker ? 5 : undefined);
   const problem = problemOf(row);
   return (
     <tr>
@@ -209,12 +240,17 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
 }
 
 /** A row has two lines, so the app's own words come before its command. */
-function problemOf({ trouble, failing_triggers }: Row): string | null {
-  if (trouble !== null) return trouble.split("; its last line on stderr: ").reverse().join(" — ");
-  return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || null;
+function problemOf({ trouble, failing_triggers, failed_edit }: Row): string | null {
+  if (trouble !== null)
+    return trouble
+      .split(/; its last line on std(?:err|out): /)
+      .reverse()
+      .join(" — ");
+  return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || failed_edit;
 }
 
-function remarkOf({ waiting_for, needed_by, doze, decision }: Row): string | undefined {
+function remarkOf({ state, is_worker, waiting_for, needed_by, doze, decision }: Row): string | undefined {
+  if (state === "asleep" && !is_worker) return "The next request wakes it";
   if (waiting_for.length > 0) return `waiting for ${waiting_for.join(", ")}`;
   if (doze === null && needed_by !== null) return `needed by ${needed_by}`;
   return doze ?? decision?.why;

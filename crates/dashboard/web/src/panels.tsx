@@ -1,7 +1,7 @@
 // The service view's lists: cold starts, rejections, revisions and decisions.
 
 import type { ComponentChildren } from "preact";
-import type { ColdStart, Revision, Service } from "./api";
+import type { ColdStart, Percentiles, Revision, Service } from "./api";
 import { Figure, PathName, Pods } from "./figures";
 import { ago, duration, number, outcome, shortName } from "./format";
 
@@ -25,6 +25,53 @@ export function Card({ title, note, children }: { title: string; note?: string; 
       </header>
       {children}
     </section>
+  );
+}
+
+export function Latency({ service }: { service: Service }) {
+  const rows: [string, Percentiles | null][] = [
+    ["Requests", service.request_latency],
+    ["Cold starts", service.cold_start_latency],
+  ];
+  if (service.request_latency === null) {
+    return (
+      <Card title="Latency">
+        <p class="muted">{service.cold_start_count === null ? NO_ACTIVATOR : "No request yet."}</p>
+      </Card>
+    );
+  }
+  const note = service.latency_is_bound ? "The highest of its activators and revisions" : "Until the response starts";
+  return (
+    <Card title="Latency" note={note}>
+      <table class="latency">
+        <thead>
+          <tr>
+            <td />
+            {["p50", "p95", "p99", "Count"].map((label) => (
+              <th key={label} scope="col" class="numeric">
+                {label}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(
+            ([label, times]) =>
+              times && (
+                <tr key={label}>
+                  <th scope="row">{label}</th>
+                  {[times.p50_seconds, times.p95_seconds, times.p99_seconds].map((seconds, index) => (
+                    <td key={index} class="numeric">
+                      {duration(seconds)}
+                    </td>
+                  ))}
+                  <td class="numeric">{number(times.count)}</td>
+                </tr>
+              ),
+          )}
+        </tbody>
+      </table>
+    </Card>
   );
 }
 
@@ -79,7 +126,7 @@ export function Rejections({ counts }: { counts: Service["rejections"] }) {
   const reasons = Object.entries(counts ?? {}).sort(([, a], [, b]) => b - a);
   const most = reasons[0]?.[1] ?? 1;
   return (
-    <Card title="Rejections" note="By the activator, since it started">
+    <Card title="Rejections" note="Since the activator started">
       {reasons.length === 0 ? (
         <p class="muted">{counts === null ? NO_ACTIVATOR : "None."}</p>
       ) : (

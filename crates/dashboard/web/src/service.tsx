@@ -3,12 +3,24 @@
 import type { ComponentChildren } from "preact";
 import type { History, Service } from "./api";
 import { Chart, type Line } from "./chart";
-import { Badge, Figure, InFlight, PathName, Place, Pods, Unavailable } from "./figures";
-import { count, number, span } from "./format";
+import {
+  Badge,
+  Figure,
+  InFlight,
+  LastUsed,
+  Memory,
+  PathName,
+  Place,
+  Pods,
+  ShareAsleep,
+  SleepsIn,
+  Unavailable,
+} from "./figures";
+import { ago, count, number, span } from "./format";
 import { Frame } from "./frame";
 import { SignalCharts } from "./signals";
 import { useLive } from "./live";
-import { Card, ColdStarts, Decisions, Rejections, Revisions } from "./panels";
+import { Card, ColdStarts, Decisions, Latency, Rejections, Revisions } from "./panels";
 
 const LOAD_LINES: Line[] = [
   { key: "stable", style: "area" },
@@ -62,6 +74,11 @@ function Details({ service }: { service: Service }) {
           <samp>{service.trouble}</samp>
         </p>
       )}
+      {service.failed_edit !== null && (
+        <p class="notice warn">
+          <strong>Its last edit has failed, and the earlier revision serves it.</strong>
+        </p>
+      )}
       {service.failing_triggers.map(([name, error]) => (
         <p key={name} class="notice bad">
           <strong>The trigger {name} fails.</strong>
@@ -105,6 +122,29 @@ function Details({ service }: { service: Service }) {
           <Saved history={service.history} />
         </Tile>
       </dl>
+      <dl class="card flush tiles use">
+        <Tile label="Last used">
+          <LastUsed row={service} />
+        </Tile>
+        <Tile label="Sleeps in">
+          <SleepsIn row={service} />
+        </Tile>
+        <Tile label="Memory">
+          <Memory row={service} />
+        </Tile>
+        <Tile label="Time asleep">
+          <ShareAsleep row={service} />
+        </Tile>
+        <Tile label="Last woken">
+          {service.woken === null ? (
+            <span class="muted">–</span>
+          ) : (
+            <>
+              {ago(service.woken.since_seconds)} <small class="muted">by {service.woken.by}</small>
+            </>
+          )}
+        </Tile>
+      </dl>
       <div class="grid">
         {!service.is_worker && (
           <Card title="Load" note={(METRICS[lead.metric] ?? lead.metric) + perPod}>
@@ -132,6 +172,7 @@ function Details({ service }: { service: Service }) {
         </Card>
         {!service.is_worker && (
           <div class="stack">
+            <Latency service={service} />
             <ColdStarts service={service} />
             <Rejections counts={service.rejections} />
             {service.revisions.length > 1 && <Revisions revisions={service.revisions} />}

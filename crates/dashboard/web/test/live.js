@@ -1,7 +1,7 @@
 // The page follows a few services under load.
 
 import assert from "node:assert/strict";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, writeFileSync } from "node:fs";
 import { eventually, inspect, names, print, row, service, testapp, withDashboard } from "./support.js";
 
 const MARKUP = "<img src=x onerror=alert(1)><b>no database</b>";
@@ -68,7 +68,8 @@ async function overviewMatches({ page, status }) {
   await eventually(async () => {
     const [shop, shown] = [await status("shop"), await row(page, "shop")];
     assert.deepEqual([shop.ready, shop.in_flight, shop.held, shop.path], [3, 6, 2, "activator"]);
-    assert.deepEqual([shown.pods, shown.inFlight, shown.held, shown.path], ["3", "6", "2", "Activator"]);
+    assert.deepEqual([shown.pods, shown.inFlight, shown.held, shown.lastUsed], ["3", "6", "2", "now"]);
+    assert.match(`${shown.sleepsIn}, ${shown.memory}, ${shown.asleep}`, /^[4-6] s, [\d.]+ MiB, \d\d?%$/);
     assert(shown.decision.endsWith(shop.decisions[0].why));
   });
   await eventually(async () => {
@@ -76,10 +77,10 @@ async function overviewMatches({ page, status }) {
     // Four clients send at most 80 requests of 50 ms per second.
     assert(busy.request_rate > 5 && busy.request_rate < 90, `${busy.request_rate} requests/s`);
     assert(Math.abs(Number(shown.rate) - busy.request_rate) < 0.06);
-    assert.deepEqual([shown.path, busy.path], ["Direct", "direct"]);
+    assert.equal(busy.path, "direct");
   });
-  const { state, pods, inFlight, held, rate } = await row(page, "idle");
-  assert.deepEqual([state, pods, inFlight, held, rate], ["Asleep", "0", "0", "0", "0"]);
+  const idle = Object.values(await row(page, "idle")).slice(0, -1);
+  assert.deepEqual(idle, ["Asleep", "0", "–", "–", "–", "100%", "0", "0", "0"]);
   assert((await row(page, "broken")).decision.includes(MARKUP));
   assert.equal(await page.locator("main img, main b").count(), 0);
   await inspect(page, "overview");
@@ -90,7 +91,7 @@ async function keyboardWorks({ page }) {
   await listed("broken", "busy", "shop", "idle");
   await page.getByRole("button", { name: "Held" }).press("Enter");
   await listed("shop", "broken", "busy", "idle");
-  await page.getByRole("button", { name: "Asleep" }).press("Space");
+  await page.getByRole("button", { name: /^Asleep/ }).press("Space");
   await listed("idle");
   await page.getByRole("button", { name: "All" }).press("Space");
   await page.keyboard.type("/SHO");
@@ -120,10 +121,14 @@ async function serviceViewsMatch({ page, send, status }) {
       shop.decisions.map(({ why }) => why),
     );
   });
-  assert.match(await page.locator(".tiles").textContent(), /saved[1-9]\d* \d+% less than 3 pods always on/);
+  assert.match(await page.locator(".tiles").first().textContent(), /saved[1-9]\d* \d+% less than 3 pods always on/);
 
   await open("busy");
   await card("Cold starts").getByText("1 in all").waitFor();
+  assert.match(await page.locator(".tiles").first().textContent(), /PathDirect/);
+  assert.match(await page.locator(".tiles.use").textContent(), /by GET \/ from 127\.0\.0\.1/);
+  const [p50] = await card("Latency").locator("tbody td").allTextContents();
+  assert.match(p50, /^(4[89]|[5-9]\d|\d{3}) ms$/, "its requests take 50 ms");
   const { start } = (await status("busy")).cold_starts[0].phase_seconds;
   const [value, unit] = (await page.locator(".phases div", { hasText: "App start" }).locator("dd").textContent()).split(
     " ",
@@ -145,8 +150,14 @@ async function serviceViewsMatch({ page, send, status }) {
 }
 
 async function badEditShows({ page, file }) {
+  const problems = (count) => page.getByRole("button", { name: `Problems ${count}` }).waitFor();
+  await problems(1);
+  writeFileSync(file, [...SERVICES.slice(0, -1), service("idle", ["false"])].join("\n---\n"));
+  await eventually(async () => assert.equal((await row(page, "idle")).state, "Edit failed"));
+  await problems(2);
   appendFileSync(file, "\n---\n{unclosed");
   await page.getByRole("alert").getByText("services.yaml").waitFor();
+  await problems(3);
 }
 
 async function lossesShow({ page, problems, up, ui }) {

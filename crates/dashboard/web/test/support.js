@@ -107,8 +107,9 @@ export async function eventually(check) {
 /** The overview's cells for a service. */
 export async function row(page, name) {
   const cells = page.locator("tbody tr", { has: page.locator(`a:text-is("${name}")`) }).locator("td");
-  const [state, pods, inFlight, held, rate, path, decision] = await cells.allTextContents();
-  return { state, pods, inFlight, held, rate, path, decision };
+  const [state, pods, lastUsed, sleepsIn, memory, asleep, inFlight, held, rate, decision] =
+    await cells.allTextContents();
+  return { state, pods, lastUsed, sleepsIn, memory, asleep, inFlight, held, rate, decision };
 }
 
 export function names(page) {

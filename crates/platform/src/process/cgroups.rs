@@ -38,7 +38,7 @@ pub(super) fn parent() -> Result<&'static Path, String> {
 
 /// The lowest memory limit of this process's cgroup and of those above it, in bytes.
 pub fn memory_limit() -> Option<usize> {
-    let own = locate(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))?;
+    let own = locate("memory", &read("/proc/self/cgroup"), &read("/proc/self/mountinfo"))?;
     let files =
         own.ancestors().flat_map(|cgroup| ["memory.max", "memory.limit_in_bytes"].map(|name| cgroup.join(name)));
     // Without a limit, v2 has the word `max` and v1 a huge number.
@@ -50,7 +50,7 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 fn prepare() -> Result<PathBuf, String> {
-    let own = locate(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"));
+    let own = locate("memory", &read("/proc/self/cgroup"), &read("/proc/self/mountinfo"));
     let own = own.ok_or("no memory cgroup is mounted")?;
     let is_writable = |path: &Path| access(path, Access::WRITE_OK).is_ok();
     let has_memory = |path: PathBuf| read(path).split_whitespace().any(|controller| controller == "memory");
@@ -86,11 +86,11 @@ fn prepare() -> Result<PathBuf, String> {
     beside.map(Path::to_owned).ok_or_else(|| format!("other programs share the cgroup {}; {ADVICE}", own.display()))
 }
 
-/// The directory of a process's memory cgroup, from its `cgroup` and `mountinfo` files.
-fn locate(cgroups: &str, mounts: &str) -> Option<PathBuf> {
-    let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
+/// The directory of a process's cgroup for a controller, from its `cgroup` and `mountinfo` files.
+pub(super) fn locate(controller: &str, cgroups: &str, mounts: &str) -> Option<PathBuf> {
+    let has_controller = |list: &str| list.split(',').any(|name| name == controller);
     let entries = || cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-    let of_v1 = entries().find(|(controllers, _)| has_memory(controllers));
+    let of_v1 = entries().find(|(controllers, _)| has_controller(controllers));
     let (_, own) = of_v1.or_else(|| entries().find(|(controllers, _)| controllers.is_empty()))?;
     mounts.lines().find_map(|line| {
         let (place, source) = line.split_once(" - ")?;
@@ -99,7 +99,8 @@ fn locate(cgroups: &str, mounts: &str) -> Option<PathBuf> {
         let root = place.next()?;
         let point = place.next()?;
         let kind = source.next()?;
-        let is_ours = if of_v1.is_some() { kind == "cgroup" && has_memory(source.nth(1)?) } else { kind == "cgroup2" };
+        let is_ours =
+            if of_v1.is_some() { kind == "cgroup" && has_controller(source.nth(1)?) } else { kind == "cgroup2" };
         let below = Path::new(own).strip_prefix(root).ok()?;
         is_ours.then(|| Path::new(point).join(below))
     })
@@ -153,7 +154,7 @@ mod tests {
             ("4:memory:/docker/12\n0::/x\n", hybrid, None),
             ("", "", None),
         ] {
-            assert_eq!(locate(cgroups, mounts), expected.map(PathBuf::from), "{cgroups}");
+            assert_eq!(locate("memory", cgroups, mounts), expected.map(PathBuf::from), "{cgroups}");
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The process platform's configuration, defaults and channels.
 
 use super::backoff::Backoff;
+use super::container::command::RunCommand;
+use super::container::existing::Container;
 use super::output::Output;
 use http::{HeaderName, HeaderValue};
 use policy::internal::{Dependency, ServiceSpec};
@@ -67,6 +69,8 @@ pub struct App {
     pub spec: Arc<ServiceSpec>,
     /// Program and arguments; `{port}` is replaced in each.
     pub command: Vec<OsString>,
+    /// An existing container that runs in place of a command.
+    pub container: Option<Container>,
     /// Working directory; `None` = that of `zeroscale`.
     pub cwd: Option<PathBuf>,
     /// Added to the inherited environment, before `PORT` and the `K_` variables.
@@ -100,6 +104,7 @@ impl App {
         App {
             revision,
             command,
+            container: None,
             cwd: None,
             env: Vec::new(),
             expand: false,
@@ -117,6 +122,11 @@ impl App {
             initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
             spec: Arc::new(spec),
         }
+    }
+
+    /// Whether its pods are containers, as far as its settings show.
+    pub fn is_in_container(&self) -> bool {
+        self.container.is_some() || RunCommand::parse(&self.command).is_some()
     }
 
     /// Whether its settings say that no other revision of its service may run beside it.

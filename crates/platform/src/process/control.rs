@@ -1,6 +1,8 @@
 //! Changes and inspects a running process platform.
 
 use super::config::App;
+use super::container::existing::ContainerRequest;
+use super::container::{ContainerCgroup, Located};
 use super::drain::Urgency;
 use super::inspect::Tree;
 use parking_lot::Mutex;
@@ -54,8 +56,11 @@ impl fmt::Display for Limit {
 #[non_exhaustive]
 pub struct PodProcess {
     pub pod: PodName,
-    /// The command's process, which leads the pod's process group.
+    /// The command's process, which leads the pod's process group; 0 if the pod has no command.
     pub pid: u32,
+    /// Set if the app runs in a container: its cgroup, or why that cannot be read.
+    #[doc(hidden)]
+    pub container: Option<Result<ContainerCgroup, String>>,
 }
 
 impl PodProcess {
@@ -69,11 +74,25 @@ impl PodProcess {
 #[derive(Debug, Default)]
 pub(super) struct Registry {
     pub(super) apps: BTreeMap<RevisionId, Arc<App>>,
-    pub(super) pids: BTreeMap<PodName, (RevisionId, u32)>,
+    pub(super) started: BTreeMap<PodName, StartedPod>,
     /// The revisions whose app has listened on its container's port.
     pub(super) pinned: BTreeSet<RevisionId>,
     pub(super) environment: Vec<(OsString, OsString)>,
+    /// Starts the existing containers.
+    pub(super) engine: Option<mpsc::Sender<ContainerRequest>>,
 }
+
+/// A pod that has become ready.
+#[derive(Debug)]
+pub(super) struct StartedPod {
+    pub(super) revision: RevisionId,
+    /// `None` for an existing container.
+    pub(super) pid: Option<u32>,
+    pub(super) container: Located,
+}
+
+/// Pending container requests; further pod starts wait.
+const CONTAINER_REQUESTS_MAX: usize = 64;
 
 /// Receives a command's outcome, after the snapshot that shows it.
 pub(super) type Reply = oneshot::Sender<Result<(), String>>;
@@ -82,6 +101,7 @@ pub(super) type Reply = oneshot::Sender<Result<(), String>>;
 pub(super) enum Command {
     Update(Vec<App>, Vec<RevisionId>, Reply),
     Pause(RevisionId, bool, Reply),
+    Keep(RevisionId, bool, Reply),
     Restart(RevisionId, Reply),
     Resume(RevisionId, Reply),
     Shed(RevisionId, PodName, Reply),
@@ -98,8 +118,20 @@ impl Control {
     /// The processes of a revision's pods, from their first readiness until they exit.
     pub fn processes(&self, revision: &RevisionId) -> Vec<PodProcess> {
         let registry = self.registry.lock();
-        let own = registry.pids.iter().filter(|(_, (owner, _))| owner == revision);
-        own.map(|(pod, (_, pid))| PodProcess { pod: pod.clone(), pid: *pid }).collect()
+        let own = registry.started.iter().filter(|(_, started)| started.revision == *revision);
+        let process = |(pod, started): (&PodName, &StartedPod)| PodProcess {
+            pod: pod.clone(),
+            pid: started.pid.unwrap_or(0),
+            container: started.container.get().cloned(),
+        };
+        own.map(process).collect()
+    }
+
+    /// Returns the requests of the apps that name a container. Call it before adding such an app.
+    pub fn container_requests(&self) -> mpsc::Receiver<ContainerRequest> {
+        let (sender, requests) = mpsc::channel(CONTAINER_REQUESTS_MAX);
+        self.registry.lock().engine = Some(sender);
+        requests
     }
 
     /// Whether two revisions of its service could not run together, as far as is known.
@@ -130,6 +162,11 @@ impl Control {
     /// If the revision is unknown or the platform has stopped.
     pub async fn pause(&self, revision: &RevisionId, paused: bool) -> Result<(), String> {
         self.send(|reply| Command::Pause(revision.clone(), paused, reply)).await
+    }
+
+    /// While kept, a revision has at least one pod, whatever is ordered.
+    pub async fn keep(&self, revision: &RevisionId, is_kept: bool) -> Result<(), String> {
+        self.send(|reply| Command::Keep(revision.clone(), is_kept, reply)).await
     }
 
     /// Replaces a revision's pods. An old pod drains once a new one is ready, or first if the pod

@@ -77,6 +77,12 @@ pub(super) fn exec_probe(command: &[OsString]) -> String {
 /// What to do about an app that opened `listeners` instead of `port` on loopback.
 pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
     const SHOWN_MAX: usize = 8;
+    if app.container.is_some() {
+        return "; make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port".to_owned();
+    }
+    if app.is_in_container() {
+        return "; raise --start-timeout, or publish the container's port, as in -p 127.0.0.1:{port}:8000".to_owned();
+    }
     let advice = match listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) {
         true => "make it listen on 127.0.0.1 or ::1",
         // Only the apps of a file have their variables expanded.
@@ -90,11 +96,13 @@ pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) 
     }
 }
 
-/// A suffix that quotes the app's last line on stderr, if there is one.
-pub(super) fn stderr_suffix(line: &str) -> String {
-    match line.trim() {
-        "" => String::new(),
-        line => format!("; its last line on stderr: {line}"),
+/// A suffix that quotes the app's last line on stderr. Some apps print their fatal error on stdout, so that
+/// stream's last line stands in if there is none.
+pub(super) fn output_suffix(stdout: &str, stderr: &str) -> String {
+    match (stdout.trim(), stderr.trim()) {
+        ("", "") => String::new(),
+        (line, "") => format!("; its last line on stdout: {line}"),
+        (_, line) => format!("; its last line on stderr: {line}"),
     }
 }
 

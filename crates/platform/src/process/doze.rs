@@ -1,7 +1,8 @@
 //! Lets a ready pod doze while that is ordered: pages it out, warms it up, and watches its memory.
 
 use super::cgroups::{self, PodCgroup};
-use super::config::Check;
+use super::config::{App, Check};
+use super::container::Located;
 use super::pod::{PodEvent, PodTask};
 use crate::cgroup::{Cgroup, Reclaimed, problem, swap_bytes};
 use plumbing::internal::WarmUp;
@@ -19,13 +20,16 @@ const STILL_SAVED: &str = "a dozing pod still has no cold start";
 
 /// What keeps this machine from giving a dozing pod's memory back, and what is saved all the same.
 pub fn obstacle() -> Option<String> {
-    match cgroups::parent() {
-        Err(cause) => Some(no_cgroup(&cause)),
-        Ok(_) if swap_bytes() == 0 => {
-            Some(format!("the machine has no swap, so only cached files are given back; {STILL_SAVED}"))
-        }
-        Ok(_) => None,
-    }
+    cgroups::parent().err().map(|cause| no_cgroup(&cause)).or_else(no_swap)
+}
+
+/// Like [`obstacle`]. A container has a cgroup already.
+pub(super) fn obstacle_for(app: &App) -> Option<String> {
+    if app.is_in_container() { no_swap() } else { obstacle() }
+}
+
+fn no_swap() -> Option<String> {
+    (swap_bytes() == 0).then(|| format!("the machine has no swap, so only cached files are given back; {STILL_SAVED}"))
 }
 
 fn no_cgroup(cause: &str) -> String {
@@ -36,18 +40,24 @@ fn no_cgroup(cause: &str) -> String {
 pub(super) async fn follow(
     pod: &PodTask,
     cgroup: Option<&Result<PodCgroup, String>>,
+    container: &Located,
     addresses: (SocketAddr, SocketAddr),
 ) -> Infallible {
     let mut ordered = pod.doze.clone();
     let ready_since = Instant::now();
-    // Memory stays charged to the cgroup in which a process allocated it.
-    let too_late = Err("the pod started before dozing was turned on; `zeroscale restart` replaces it".to_owned());
-    let cgroup = cgroup.unwrap_or(&too_late);
+    let cgroup = || match (container.get(), cgroup) {
+        (Some(Ok(container)), _) => Ok(&container.memory),
+        (None, Some(Ok(PodCgroup(cgroup)))) => Ok(cgroup),
+        (Some(Err(cause)), _) | (None, Some(Err(cause))) => Err(cause.as_str()),
+        (None, None) if pod.app.is_in_container() => Err("its container has not been found"),
+        // Memory stays charged to the cgroup in which a process allocated it.
+        (None, None) => Err("the pod started before dozing was turned on; `zeroscale restart` replaces it"),
+    };
     // An error means that the reconciler is gone, which stops the pod.
     while ordered.wait_for(|dozes| *dozes).await.is_ok() {
         let dozing = async {
             sleep(doze::wait(&pod.spec(), ready_since.elapsed())).await;
-            doze(pod, cgroup, addresses).await;
+            doze(pod, cgroup(), addresses).await;
             pending::<Infallible>().await
         };
         tokio::select! {
@@ -59,17 +69,17 @@ pub(super) async fn follow(
 }
 
 /// Returns when nothing is left to do but wait.
-async fn doze(pod: &PodTask, cgroup: &Result<PodCgroup, String>, (app, sidecar): (SocketAddr, SocketAddr)) {
+async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, (app, sidecar): (SocketAddr, SocketAddr)) {
     let mut state = Doze { since: (pod.shared.links.now)(), ..Doze::default() };
     let report = async |state: &Doze| {
         let memory = state.memory.map(|(before, after)| (doze::mebibytes(before), doze::mebibytes(after)));
         info!(pod = %pod.name, "pod dozing: {}", doze::describe(memory, &state.problems));
         pod.report(PodEvent::Doze(Some(Arc::new(state.clone())))).await;
     };
-    let cgroup: &Cgroup = match cgroup {
-        Ok(PodCgroup(cgroup)) if cgroup.processes() > 0 => cgroup,
+    let cgroup = match cgroup {
+        Ok(cgroup) if cgroup.processes() > 0 => cgroup,
         other => {
-            let cause = other.as_ref().err().map_or("the app's processes are not in their cgroup", String::as_str);
+            let cause = other.err().unwrap_or("the app's processes are not in their cgroup");
             return report(&Doze { problems: problem(reason::NO_CGROUP, no_cgroup(cause)), ..state }).await;
         }
     };

@@ -1,9 +1,11 @@
 //! Inspects an app's process tree and sockets through /proc.
 
 use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 /// Bound on the processes of one app that are inspected.
@@ -68,6 +70,12 @@ pub(super) fn has_socket(pid: u32, inode: u32) -> bool {
 /// The name of a process's program, which the kernel cuts at 15 bytes.
 pub(super) fn name(pid: u32) -> String {
     fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default().trim_end().to_owned()
+}
+
+/// The entries of a file in which each ends with NUL: `cmdline` or `environ`.
+pub(super) fn strings(pid: u32, file: &str) -> Vec<OsString> {
+    let bytes = fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
+    bytes.split(|byte| *byte == 0).map(|entry| OsStr::from_bytes(entry).to_owned()).collect()
 }
 
 pub(super) fn parent(pid: u32) -> Option<u32> {

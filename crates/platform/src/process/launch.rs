@@ -1,71 +1,74 @@
-//! Launches a pod's process with its port, arguments, environment and output pipes.
+//! Launches a pod's process or container with its port, arguments, environment and output pipes.
 
 use super::Shared;
 use super::cgroups::PodCgroup;
 use super::config::App;
+use super::container::Located;
+use super::container::existing::Handle;
+use super::container::run::Run;
 use super::describe;
 use super::exec::Exec;
-use super::expand::expand;
+use super::expand::{CommandLine, expand};
 use super::output::{LastLine, Pump, Stream};
 use super::port::Port;
-use super::reaper::{Launch, Process, Spawn};
+use super::reaper::{Launch, Spawn};
+use super::workload::Workload;
 use policy::world::PodName;
-use rustix::fs::{Access, access};
 use rustix::pipe::{PipeFlags, pipe_with};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::unix::pipe;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, timeout};
 
-/// A launched process with its port and output readers.
+/// A launched process or container with its port and output readers.
 pub(super) struct Launched {
-    pub(super) process: Process,
-    /// `None` for a worker.
+    pub(super) process: Workload,
+    /// `None` for a worker, and for an existing container.
     pub(super) port: Option<Port>,
     /// Where the app takes its busy lease.
     pub(super) lease: Option<Arc<TcpListener>>,
     pub(super) since: Instant,
     /// The command line, for messages.
     pub(super) command: String,
-    /// Set for an app that may doze. The error says why it has none.
+    /// Set for a process that may doze. The error says why it has none.
     pub(super) cgroup: Option<Result<PodCgroup, String>>,
+    pub(super) container: Located,
     pub(super) exec: Arc<Exec>,
-    last_line: Arc<LastLine>,
-    /// The readers of its output.
+    output: Readers,
+}
+
+/// The readers of an app's output.
+#[derive(Default)]
+struct Readers {
     pumps: JoinSet<()>,
-}
-
-/// What is replaced in a command.
-#[derive(Clone, Copy)]
-pub(super) struct CommandLine {
-    pub(super) port: Option<u16>,
-    pub(super) expand: bool,
-}
-
-impl CommandLine {
-    /// The program and its arguments.
-    pub(super) fn fill(self, command: &[OsString], env: &[(OsString, OsString)]) -> (OsString, Vec<OsString>) {
-        let mut parts = command.iter().map(|part| {
-            let part = self.port.map_or_else(|| part.clone(), |port| with_port(part, port));
-            if self.expand { expand(&part, env) } else { part }
-        });
-        (parts.next().unwrap_or_default(), parts.collect())
-    }
+    last_stdout: Arc<LastLine>,
+    last_stderr: Arc<LastLine>,
 }
 
 /// How long to wait for remaining output after a process exits.
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
-    /// Starts a process of `app` through the reaper.
     pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
+        let Some(container) = app.container.clone() else { return Launched::start_command(shared, pod, app).await };
+        let (output, pipes) = Readers::open(shared, pod, app)?;
+        let command = container.service.clone();
+        let engine = shared.registry.lock().engine.clone();
+        let since = Instant::now();
+        let process = Workload::Container(Handle::request(engine, container, app.spec.stop_timeout, pipes).await);
+        let line = CommandLine { port: None, expand: false };
+        let exec = Arc::new(Exec::like(&Spawn::default(), shared.reaper.clone(), line));
+        let container = Located::default();
+        Ok(Launched { process, port: None, lease: None, since, command, cgroup: None, container, exec, output })
+    }
+
+    /// Starts a process of `app` through the reaper.
+    async fn start_command(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
         let port = match app.fixed_port {
             _ if app.worker => None,
             Some(number) => Some(Port::fixed(number).await?),
@@ -78,70 +81,61 @@ impl Launched {
         let line = CommandLine { port: number, expand: app.expand };
         let (program, args) = line.fill(&app.command, &env);
         let command = describe::command_line(&program, &args);
-        let last_line = Arc::default();
-        let mut pumps = JoinSet::new();
-        let mut open = |stream, last_line| -> io::Result<OwnedFd> {
+        let (output, [stdout, stderr]) = Readers::open(shared, pod, app)?;
+        let cgroup = (!app.spec.doze.is_zero() && !app.is_in_container()).then(|| PodCgroup::create(pod));
+        let mut spawn = Spawn {
+            pod: pod.to_string(),
+            program,
+            args,
+            env,
+            cwd: app.cwd.clone(),
+            cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
+            soft_nofile: shared.config.reaper.soft_nofile,
+            keep_stdin_open: shared.config.keep_stdin_open,
+        };
+        let exec = Exec::like(&spawn, shared.reaper.clone(), line);
+        let run = Arc::new(Run::prepare(&mut spawn, &exec)?);
+        let since = Instant::now();
+        let process = shared.reaper.spawn(Launch { spawn, stdout, stderr }).await;
+        // Lets the spawn request go out before the caller sets up the probe and sidecar.
+        yield_now().await;
+        let exec = Arc::new(exec);
+        let container = Located::default();
+        let search = run.search(&process, number, exec.clone(), container.clone());
+        let process = Workload::Command { process, run, search };
+        Ok(Launched { process, port, lease, since, command, cgroup, container, exec, output })
+    }
+
+    /// Waits a little for the last output of a process that is gone.
+    pub(super) async fn finish_output(&mut self) {
+        let drained = async { while self.output.pumps.join_next().await.is_some() {} };
+        let _ = timeout(OUTPUT_LIMIT, drained).await;
+    }
+
+    /// A message suffix that quotes the app's last line.
+    pub(super) fn output_suffix(&self) -> String {
+        describe::output_suffix(&self.output.last_stdout.get(), &self.output.last_stderr.get())
+    }
+}
+
+impl Readers {
+    /// Also returns the write ends of standard output and standard error.
+    fn open(shared: &Shared, pod: &PodName, app: &App) -> io::Result<(Readers, [OwnedFd; 2])> {
+        let mut readers = Readers::default();
+        let mut open = |stream, last_line: &Arc<LastLine>| -> io::Result<OwnedFd> {
             let (from, to) = pipe_with(PipeFlags::CLOEXEC)?;
             let pump = Pump {
                 pod: Arc::clone(pod),
                 revision: app.revision.clone(),
                 stream,
                 output: shared.config.output.clone(),
-                last_line,
+                last_line: last_line.clone(),
             };
-            pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
+            readers.pumps.spawn(pump.run(pipe::Receiver::from_owned_fd(from)?));
             Ok(to)
         };
-        let cgroup = (!app.spec.doze.is_zero()).then(|| PodCgroup::create(pod));
-        let launch = Launch {
-            stdout: open(Stream::Stdout, None)?,
-            stderr: open(Stream::Stderr, Some(Arc::clone(&last_line)))?,
-            spawn: Spawn {
-                pod: pod.to_string(),
-                program,
-                args,
-                env,
-                cwd: app.cwd.clone(),
-                cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
-                soft_nofile: shared.config.reaper.soft_nofile,
-                keep_stdin_open: shared.config.keep_stdin_open,
-            },
-        };
-        let exec = Arc::new(Exec::like(&launch.spawn, shared.reaper.clone(), line));
-        let since = Instant::now();
-        let process = shared.reaper.spawn(launch).await;
-        // Lets the spawn request go out before the caller sets up the probe and sidecar.
-        yield_now().await;
-        Ok(Launched { process, port, lease, since, command, cgroup, exec, last_line, pumps })
-    }
-
-    /// Waits a little for the last output of a process that is gone.
-    pub(super) async fn finish_output(&mut self) {
-        let drained = async { while self.pumps.join_next().await.is_some() {} };
-        let _ = timeout(OUTPUT_LIMIT, drained).await;
-    }
-
-    /// A message suffix that quotes the app's last line on stderr.
-    pub(super) fn stderr_suffix(&self) -> String {
-        describe::stderr_suffix(&self.last_line.get())
-    }
-}
-
-/// Reports a command that cannot run before any request needs it. This is not
-/// fatal, because a build may still be producing the file.
-pub(super) fn warn_if_missing(app: &App) {
-    let Some(program) = app.command.first().filter(|program| !program.as_bytes().contains(&b'$')) else { return };
-    let cwd = app.cwd.clone().unwrap_or_default();
-    let runs = |file: PathBuf| file.is_file() && access(&file, Access::EXEC_OK).is_ok();
-    let (found, problem) = if program.as_bytes().contains(&b'/') {
-        (runs(cwd.join(program)), "is missing or not executable")
-    } else {
-        let own = app.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| path.clone());
-        let Some(path) = own.or_else(|| std::env::var_os("PATH")) else { return };
-        (std::env::split_paths(&path).any(|folder| runs(cwd.join(folder).join(program))), "is not in PATH")
-    };
-    if !found {
-        tracing::error!("the command `{}` {problem}; requests will fail until it can run", program.display());
+        let pipes = [open(Stream::Stdout, &readers.last_stdout)?, open(Stream::Stderr, &readers.last_stderr)?];
+        Ok((readers, pipes))
     }
 }
 
@@ -170,41 +164,4 @@ fn environment(shared: &Shared, app: &App, port: Option<u16>, lease_port: Option
     }
     all.extend(ours);
     all
-}
-
-/// `part` with each `{port}` replaced.
-fn with_port(part: &OsStr, port: u16) -> OsString {
-    const PLACEHOLDER: &[u8] = b"{port}";
-    let number = port.to_string();
-    let mut rest = part.as_bytes();
-    let mut whole = Vec::with_capacity(rest.len());
-    while let Some((first, after)) = rest.split_first() {
-        if let Some(after) = rest.strip_prefix(PLACEHOLDER) {
-            whole.extend_from_slice(number.as_bytes());
-            rest = after;
-        } else {
-            whole.push(*first);
-            rest = after;
-        }
-    }
-    OsString::from_vec(whole)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_port_placeholder_is_replaced() {
-        let cases = [
-            ("{port}", "81"),
-            ("--listen=[::]:{port},{port}", "--listen=[::]:81,81"),
-            ("{{port}}", "{81}"),
-            ("{por", "{por"),
-            ("", ""),
-        ];
-        for (given, want) in cases {
-            assert_eq!(with_port(OsStr::new(given), 81), want, "{given}");
-        }
-    }
 }

@@ -1,12 +1,14 @@
-//! The process platform: runs pods as local child processes.
+//! The process platform: runs pods as local child processes or containers.
 //!
 //! One reconciler task owns the state and publishes snapshots, and each pod has a task for its
 //! lifecycle. A [`reaper`] process is the pods' parent and kills them if `zeroscale` dies. The
 //! caller starts a sidecar for each `SidecarRequest`.
 
+mod await_container;
 mod backoff;
 pub(crate) mod cgroups;
 pub(crate) mod config;
+pub(crate) mod container;
 pub(crate) mod control;
 mod describe;
 pub(crate) mod doze;
@@ -24,12 +26,14 @@ mod pause;
 mod pod;
 mod port;
 mod probe;
+pub(crate) mod program;
 mod readiness;
 pub mod reaper;
 mod reconcile;
 mod revision;
 pub(crate) mod setup;
 mod worker;
+mod workload;
 
 pub use crate::released::process::{
     Config, Control, Extras, Links, Options, Readiness, SeatRequest, Service, start, start_controlled, start_with,

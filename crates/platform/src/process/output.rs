@@ -77,7 +77,7 @@ fn log(line: Line<'_>) {
     }
 }
 
-/// The last non-empty line on stderr, which often explains a crash.
+/// The last non-empty line of a stream, which often explains a crash.
 #[derive(Debug, Default)]
 pub(super) struct LastLine(Mutex<String>);
 
@@ -104,8 +104,7 @@ pub(super) struct Pump {
     pub(super) revision: RevisionId,
     pub(super) stream: Stream,
     pub(super) output: Output,
-    /// Stores the last line, for stderr only.
-    pub(super) last_line: Option<Arc<LastLine>>,
+    pub(super) last_line: Arc<LastLine>,
 }
 
 /// Bytes per read: the capacity of a pipe.
@@ -149,9 +148,7 @@ impl Pump {
             return;
         }
         let text = String::from_utf8_lossy(line);
-        if let Some(last) = &self.last_line {
-            last.set(&text);
-        }
+        self.last_line.set(&text);
         self.emit(self.stream, &text);
     }
 

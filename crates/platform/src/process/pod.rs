@@ -3,6 +3,9 @@
 
 use super::Shared;
 use super::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
+use super::container::Located;
+use super::container::existing::Endpoint;
+use super::control::StartedPod;
 use super::drain::{self, Desired};
 use super::exec::Exec;
 use super::health::Watched;
@@ -10,9 +13,9 @@ use super::inspect::Tree;
 use super::launch::Launched;
 use super::owner::{ContainerPort, Owner};
 use super::probe::{Miss, Probe};
-use super::readiness::{Passed, until_passed};
+use super::readiness::{Forwarder, Passed, until_passed};
 use super::reaper::{End, Exit};
-use super::{describe, doze, health, worker};
+use super::{await_container, describe, doze, health, worker};
 use parking_lot::Mutex;
 use plumbing::internal::listener;
 use policy::internal::ServiceSpec;
@@ -24,7 +27,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -109,7 +112,7 @@ impl PodTask {
     /// Runs until the pod is stopped and its processes are gone.
     pub(super) async fn run(mut self) {
         while !self.run_process().await {
-            self.shared.registry.lock().pids.remove(&self.name);
+            self.shared.registry.lock().started.remove(&self.name);
             let wait = self.shared.config.backoff.wait(self.failures);
             tokio::select! {
                 () = drain::stop_requested(&mut self.desired) => break,
@@ -154,9 +157,10 @@ impl PodTask {
             }
         };
         let mut sidecar = None;
-        let (run_end, ready_for) = match launched.port.as_ref().map(|port| port.address()) {
-            Some(app) => self.serve(&mut launched, app, &mut sidecar).await,
-            None => worker::run(self, &mut launched).await,
+        let (run_end, ready_for) = match await_container::endpoint(self, &mut launched).await {
+            Ok(Some(endpoint)) => self.serve(&mut launched, endpoint, &mut sidecar).await,
+            Ok(None) => worker::run(self, &mut launched).await,
+            Err(run_end) => (run_end, None),
         };
         if ready_for.is_some_and(|time| time >= self.shared.config.backoff.reset_after) {
             self.failures = 0;
@@ -204,14 +208,14 @@ impl PodTask {
     async fn serve(
         &self,
         launched: &mut Launched,
-        app: SocketAddr,
+        endpoint: Endpoint,
         sidecar: &mut Option<Seat>,
     ) -> (RunEnd, Option<Duration>) {
-        let Started { took, passed, owner, sidecar: given } = match self.start_up(launched, app).await {
+        let Started { took, passed, owner, sidecar: given } = match self.start_up(launched, endpoint).await {
             Ok(started) => started,
             Err(run_end) => return (run_end, None),
         };
-        if passed.app.port() != app.port() {
+        if passed.app.port() != endpoint.address.port() {
             self.report(PodEvent::Pinned(passed.app.port())).await;
         }
         let ready_since = Instant::now();
@@ -222,22 +226,30 @@ impl PodTask {
         (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
-    pub(super) async fn ready(&self, pid: Option<u32>, port: Option<u16>, address: SocketAddr, start_took: Duration) {
+    pub(super) async fn ready(
+        &self,
+        pid: Option<u32>,
+        container: Located,
+        port: Option<u16>,
+        address: SocketAddr,
+        start_took: Duration,
+    ) {
         info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
-        let entry = pid.map(|pid| (self.name.clone(), (self.app.revision.clone(), pid)));
-        self.shared.registry.lock().pids.extend(entry);
+        let started = StartedPod { revision: self.app.revision.clone(), pid, container };
+        self.shared.registry.lock().started.insert(self.name.clone(), started);
         self.report(PodEvent::Ready { address, start_took }).await;
     }
 
     /// Waits concurrently for the probes to pass and for the sidecar to start.
-    async fn start_up(&self, launched: &mut Launched, app: SocketAddr) -> Result<Started, RunEnd> {
+    async fn start_up(&self, launched: &mut Launched, endpoint: Endpoint) -> Result<Started, RunEnd> {
+        let app = endpoint.address;
         let since = launched.since;
         let exec = launched.exec.clone();
         let started = launched.process.started();
         let progress = Mutex::new(Progress::default());
         let probed = async {
             let pid = started.await;
-            let passed = self.probe(app, pid, &exec, &progress).await;
+            let passed = self.probe(endpoint, pid, &exec, &progress).await;
             // The user vouches for a fixed port, which a daemon may open for the command.
             let mut owner =
                 if self.app.fixed_port.is_none() { pid.map(|pid| Owner::new(self.name.clone(), pid)) } else { None };
@@ -261,29 +273,35 @@ impl PodTask {
             biased;
             end = launched.process.ended() => Err(RunEnd::Ended(end)),
             () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
-            outcome = timeout(self.app.start_timeout, both) => outcome.unwrap_or_else(|_| {
+            outcome = timeout_at(since + self.app.start_timeout, both) => outcome.unwrap_or_else(|_| {
                 Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock())))
             }),
         }
     }
 
     /// Waits for the startup probe, and then for the readiness probe.
-    async fn probe(&self, app: SocketAddr, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
+    async fn probe(&self, endpoint: Endpoint, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
+        let app = endpoint.address;
         let crowd = &self.shared.crowd;
-        let waits = if self.shared.config.wait_for_forwarders { pid } else { None };
+        let forwarder = match pid {
+            _ if !self.shared.config.wait_for_forwarders => Forwarder::None,
+            _ if endpoint.is_published => Forwarder::Engine,
+            Some(pid) => Forwarder::Possible(pid),
+            None => Forwarder::None,
+        };
         let missed = |miss| progress.lock().miss = Some(miss);
         let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
         let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
         if let Some(Startup { check, attempt }) = &self.app.startup {
             let startup = Probe { check, attempt: *attempt, ..readiness };
-            let passed = until_passed(startup, crowd, waits, container_port.take(), missed).await;
+            let passed = until_passed(startup, crowd, forwarder, container_port.take(), missed).await;
             if *readiness.check == Check::Tcp {
                 return passed;
             }
             readiness.app = passed.app;
             progress.lock().has_started = true;
         }
-        until_passed(readiness, crowd, waits, container_port, missed).await
+        until_passed(readiness, crowd, forwarder, container_port, missed).await
     }
 
     async fn request_sidecar(&self, app: SocketAddr, lease: Option<Arc<TcpListener>>) -> io::Result<Seat> {
@@ -298,14 +316,16 @@ impl PodTask {
     async fn while_ready(&self, launched: &mut Launched, sidecar: &mut Seat, watched: Watched) -> RunEnd {
         let Watched { app, start_took, .. } = watched;
         self.previous_sidecar.iter().for_each(CancellationToken::cancel);
-        self.ready(launched.process.pid(), Some(app.port()), sidecar.address, start_took).await;
+        launched.process.on_ready()();
+        self.ready(launched.process.pid(), launched.container.clone(), Some(app.port()), sidecar.address, start_took)
+            .await;
         let mut desired = self.desired.clone();
         let watching = async {
             health::watch(self, watched).await;
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
-        let dozing = doze::follow(self, launched.cgroup.as_ref(), (app, sidecar.address));
+        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, (app, sidecar.address));
         tokio::select! {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),
@@ -322,9 +342,7 @@ impl PodTask {
     async fn crashed(&mut self, mut launched: Launched, end: End, was_ready: bool) {
         let kind = TroubleKind::StartFailed;
         let exit = match end {
-            End::Failed(text) => {
-                return self.failed(Failure { kind, text: text.to_string() }).await;
-            }
+            End::Failed(text) => return self.failed(Failure { kind, text: text.to_string() }).await,
             End::Exited(exit) => exit,
         };
         let ran = launched.since.elapsed();
@@ -336,14 +354,16 @@ impl PodTask {
         }
         launched.finish_output().await;
         let command = &launched.command;
-        let stderr_suffix = launched.stderr_suffix();
+        let output_suffix = launched.output_suffix();
+        let may_be_detached = exit == Exit::Code(0) && launched.process.is_run_command();
         let exit = describe::exit(exit);
         let busy = self
             .app
             .container_port
             .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
         let hint = busy.map(|port| format!("; in case it ignores $PORT: its containerPort {port} is in use"));
-        let text = format!("`{command}` {exit} after {ran:.1?}{}{stderr_suffix}", hint.unwrap_or_default());
+        let hint = hint.or(may_be_detached.then(|| "; if it has -d or --detach, leave that out".to_owned()));
+        let text = format!("`{command}` {exit} after {ran:.1?}{}{output_suffix}", hint.unwrap_or_default());
         self.count_failure(text, was_ready).await;
     }
 
@@ -379,9 +399,14 @@ impl PodTask {
             None => format!("`{command}` did not respond on port {port} within {limit:?}"),
             Some(miss) => format!("`{command}` did not {} within {limit:?}: {miss}", describe::check(check, port)),
         };
-        let refused = !progress.passed && progress.miss == Some(Miss::Refused);
+        let is_unopened = match progress.miss {
+            Some(Miss::Refused) => true,
+            Some(Miss::Closed) => self.app.container.is_some(),
+            _ => false,
+        };
+        let refused = !progress.passed && is_unopened;
         let hint = refused.then(|| describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()));
-        let text = text + &hint.unwrap_or_default() + &launched.stderr_suffix();
+        let text = text + &hint.unwrap_or_default() + &launched.output_suffix();
         Failure { kind: TroubleKind::StartTimeout, text }
     }
 

@@ -1,17 +1,18 @@
 //! Probes a starting app until it passes, and sets the intervals between the attempts.
 
 use super::config::Check;
+use super::container::command::delegates_its_port;
 use super::inspect::Tree;
 use super::owner::ContainerPort;
 use super::pause::Pause;
 use super::probe::{Miss, Probe};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
@@ -33,12 +34,21 @@ impl Passed {
     }
 }
 
-/// Probes the address, `::1` and the container's port until an attempt passes; `missed` gets each
-/// failure. Given the app's `pid`, a TCP probe must also pass [`stays_open`].
+/// What may accept a TCP probe's connection while the app does not listen yet.
+#[derive(Clone, Copy)]
+pub(super) enum Forwarder {
+    None,
+    /// The command with this PID may be a port forwarder, or have started one.
+    Possible(u32),
+    /// A container engine publishes the port.
+    Engine,
+}
+
+/// Probes the address, `::1` and the container's port until an attempt passes; `missed` gets each failure.
 pub(super) async fn until_passed(
     probe: Probe<'_>,
     crowd: &Crowd,
-    pid: Option<u32>,
+    forwarder: Forwarder,
     mut container_port: Option<ContainerPort>,
     missed: impl Fn(Miss),
 ) -> Passed {
@@ -49,7 +59,7 @@ pub(super) async fn until_passed(
     loop {
         let mut app = probe.app;
         let mut outcome = probe.once().await;
-        if matches!(outcome, Err(Miss::Refused)) && app.is_ipv4() {
+        if matches!(outcome, Err(Miss::Refused)) && app.ip() == Ipv4Addr::LOCALHOST {
             app.set_ip(Ipv6Addr::LOCALHOST.into());
             outcome = Probe { app, ..probe }.once().await;
         }
@@ -60,10 +70,10 @@ pub(super) async fn until_passed(
             outcome = Probe { app, ..probe }.once().await;
         }
         if let Ok(Some(stream)) = &mut outcome {
-            if pid.is_none() || stays_open(stream, pid, open_since.is_some(), &pause).await {
-                let _ = stream.shutdown().await;
-            } else {
-                outcome = Err(Miss::Closed);
+            let open_for = open_since.map(|since: Instant| since.elapsed());
+            match reaches_app(stream, forwarder, open_for, probe.attempt, &pause).await {
+                Ok(()) => _ = stream.shutdown().await,
+                Err(miss) => outcome = Err(miss),
             }
         }
         let miss = match outcome {
@@ -80,6 +90,47 @@ pub(super) async fn until_passed(
     }
 }
 
+/// Checks that the app is behind an open connection. `open_for` is the time since one first failed that check.
+async fn reaches_app(
+    stream: &mut TcpStream,
+    forwarder: Forwarder,
+    open_for: Option<Duration>,
+    attempt: Duration,
+    pause: &Pause,
+) -> Result<(), Miss> {
+    match forwarder {
+        Forwarder::None => return Ok(()),
+        Forwarder::Engine => {}
+        Forwarder::Possible(pid) => {
+            let tree = Tree::of(Some(pid));
+            let has_socket = tree.has_tcp_socket();
+            if has_socket || !delegates_its_port(&tree) {
+                let is_likely = open_for.is_some() || !has_socket;
+                return stays_open(stream, pid, tree, is_likely, pause).await.then_some(()).ok_or(Miss::Closed);
+            }
+        }
+    }
+    // Docker's proxy holds a connection for 3 s if the container's network is not up yet, so early attempts are short.
+    let limit = (open_for.unwrap_or_default() / 2).max(RESPONSE_WAIT_MIN).min(attempt);
+    timeout(limit, responds(stream)).await.unwrap_or(Err(Miss::Silent))
+}
+
+/// The shortest wait for a response through a published port.
+const RESPONSE_WAIT_MIN: Duration = Duration::from_millis(200);
+/// It asks for no resource, so it changes nothing in the app.
+const OPTIONS: &[u8] =
+    b"OPTIONS * HTTP/1.1\r\nHost: localhost\r\nUser-Agent: zeroscale-probe\r\nConnection: close\r\n\r\n";
+
+/// Any response passes: an error shows the app too, and so do the settings of one that speaks only HTTP/2.
+async fn responds(stream: &mut TcpStream) -> Result<(), Miss> {
+    stream.write_all(OPTIONS).await.map_err(|_| Miss::Closed)?;
+    // It takes a usual response whole, because closing with unread data would reset the app's connection.
+    match stream.read(&mut vec![0; 16 << 10]).await {
+        Ok(1..) => Ok(()),
+        _ => Err(Miss::Closed),
+    }
+}
+
 /// How long a connection to a likely port forwarder must stay open.
 const FORWARDER_WAIT: Duration = Duration::from_millis(100);
 /// The same for an app whose threads keep running.
@@ -90,16 +141,15 @@ const BUSY_WAIT: Duration = Duration::from_millis(20);
 ///
 /// A fixed wait would lengthen every cold start. Once all of the app's threads
 /// sleep, it has done what it will do with the connection. That shortcut does not
-/// hold if another program owns the port (`docker run -p`).
-async fn stays_open(stream: &TcpStream, pid: Option<u32>, failed_before: bool, pause: &Pause) -> bool {
+/// hold if a forwarder `is_likely`: another program has the port, or an earlier connection was closed.
+async fn stays_open(stream: &TcpStream, pid: u32, mut tree: Tree, is_likely: bool, pause: &Pause) -> bool {
     let began = Instant::now();
-    let mut tree = Tree::of(pid);
-    if failed_before || !tree.has_tcp_socket() {
+    if is_likely {
         let _ = timeout(FORWARDER_WAIT, stream.readable()).await;
     }
     while tree.busy && began.elapsed() < BUSY_WAIT && peek(stream) == Err(Errno::AGAIN) {
         pause.wait((began.elapsed() / 4).max(Duration::from_micros(100))).await;
-        tree = Tree::of(pid);
+        tree = Tree::of(Some(pid));
     }
     matches!(peek(stream), Ok(1..) | Err(Errno::AGAIN))
 }

@@ -7,7 +7,7 @@ use super::drain::{Desired, Urgency};
 use super::names::Names;
 use super::pod::{PodEvent, PodTask, Report};
 use super::revision::Revision;
-use super::{HARD_MAX_PODS, Shared, doze, launch, needs};
+use super::{HARD_MAX_PODS, Shared, doze, needs, program};
 use policy::internal::{Order, Snapshot};
 use policy::revision::RevisionId;
 use policy::world::PodName;
@@ -130,7 +130,8 @@ impl Reconciler {
             return false;
         };
         // No pod is started only to doze.
-        let wanted = if !revision.takes_orders() || (doze && revision.ordered == 0) { 0 } else { wanted };
+        revision.last_order = if doze && revision.ordered == 0 { 0 } else { wanted };
+        let wanted = revision.desired_pods();
         revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
         let is_first = !std::mem::replace(&mut revision.has_had_order, true);
         let scaled = revision.ordered != wanted;
@@ -171,6 +172,14 @@ impl Reconciler {
                 });
                 self.replies.push(reply);
             }
+            Command::Keep(id, is_kept, reply) => {
+                self.revisions.entry(id).and_modify(|revision| {
+                    revision.is_kept = is_kept;
+                    revision.want(revision.desired_pods(), now);
+                    revision.shrink(&[], now);
+                });
+                self.replies.push(reply);
+            }
             Command::Restart(id, reply) => {
                 self.revisions.entry(id).and_modify(|revision| revision.restart(reply, now));
             }
@@ -207,7 +216,7 @@ impl Reconciler {
         let app = Arc::new(app);
         let old = self.shared.registry.lock().apps.insert(id.clone(), app.clone());
         let begins_to_doze = !app.spec.doze.is_zero() && old.is_none_or(|old| old.spec.doze.is_zero());
-        if let Some(obstacle) = begins_to_doze.then(doze::obstacle).flatten() {
+        if let Some(obstacle) = begins_to_doze.then(|| doze::obstacle_for(&app)).flatten() {
             warn!(revision = %id, "doze: {obstacle}");
         }
         if let Some(revision) = self.revisions.get_mut(&id) {
@@ -217,7 +226,7 @@ impl Reconciler {
                 revision.stop(now);
             }
         } else {
-            launch::warn_if_missing(&app);
+            program::warn_if_missing(&app);
             self.revisions.insert(id, Revision::new(app, now));
         }
     }
@@ -238,7 +247,7 @@ impl Reconciler {
             && let Some(revision) = self.revisions.get_mut(&revision)
         {
             revision.remove(&pod);
-            self.shared.registry.lock().pids.remove(&pod);
+            self.shared.registry.lock().started.remove(&pod);
         }
     }
 

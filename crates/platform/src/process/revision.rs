@@ -20,6 +20,10 @@ pub(super) struct Revision {
     pub(super) ordered: u32,
     /// False while `ordered` is still the app's initial count.
     pub(super) has_had_order: bool,
+    /// The autoscaler's count, which applies unless the revision is paused or kept.
+    pub(super) last_order: u32,
+    /// It has at least one pod, whatever is ordered.
+    pub(super) is_kept: bool,
     /// As ordered, but at most one pod once the app has listened on its container's port.
     wanted: u32,
     /// When it last began to want a pod.
@@ -65,6 +69,8 @@ impl Revision {
         Revision {
             ordered: initial,
             has_had_order: false,
+            last_order: initial,
+            is_kept: false,
             wanted: initial,
             wanted_since: now,
             pinned: None,
@@ -88,6 +94,10 @@ impl Revision {
     /// Whether orders can start pods.
     pub(super) fn takes_orders(&self) -> bool {
         !(self.paused || self.removed || self.app.standby)
+    }
+
+    pub(super) fn desired_pods(&self) -> u32 {
+        if self.takes_orders() { self.last_order.max(u32::from(self.is_kept)) } else { 0 }
     }
 
     fn is_exclusive(&self) -> bool {
@@ -203,6 +213,8 @@ impl Revision {
 
     /// Drains all pods.
     pub(super) fn stop(&mut self, now: Moment) {
+        self.last_order = 0;
+        self.is_kept = false;
         self.want(0, now);
         self.shrink(&[], now);
     }
@@ -354,7 +366,7 @@ impl Revision {
             path: self.path,
             trouble: with_needs.or_else(|| self.trouble.clone()),
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
-            is_kept_awake: self.is_waiting && self.ordered > 0 && !self.has_had_order,
+            is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
             over_limit: self.over_limit(),
             ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };

@@ -42,7 +42,7 @@ fn check(config: &Config) -> io::Result<()> {
         let revision = &app.revision;
         let problem = if !seen.insert(revision) {
             "is listed twice"
-        } else if app.command.first().is_none_or(|program| program.is_empty()) {
+        } else if app.container.is_none() && app.command.first().is_none_or(|program| program.is_empty()) {
             "has no command"
         } else if !is_path(&app.readiness) {
             "has an invalid readiness path"

@@ -26,10 +26,12 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
     let started = launched.process.started();
     let since = launched.since;
     let exec = launched.exec.clone();
+    let container = launched.container.clone();
+    let on_ready = launched.process.on_ready();
     let probe = pod.app.worker_probe.as_ref();
     let ready_since = probe.map_or_else(|| OnceLock::from(since), |_| OnceLock::new());
     let working = async {
-        let Some(pid) = started.await else { return std::future::pending().await };
+        let pid = started.await;
         if let Some(probe) = probe {
             if let Err(timed_out) = until_passed(pod, probe, &exec).await {
                 return timed_out;
@@ -40,7 +42,8 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
             sleep(READY_MIN).await;
         }
         let start_took = since.elapsed();
-        pod.ready(Some(pid), None, NO_ADDRESS, start_took).await;
+        on_ready();
+        pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
         match probe {
             Some(probe) => match watch(pod, probe, &exec, start_took).await {},
             None => std::future::pending().await,
@@ -51,7 +54,7 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         end = launched.process.ended() => RunEnd::Ended(end),
         () = drain::stop_requested(&mut desired) => RunEnd::Stop,
         timed_out = working => {
-            let text = format!("`{}` {timed_out}{}", launched.command, launched.stderr_suffix());
+            let text = format!("`{}` {timed_out}{}", launched.command, launched.output_suffix());
             RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
         }
     };

@@ -25,10 +25,19 @@ pub struct Deadlines {
     sending: bool,
     /// `idle` is the progress timeout, which runs only while the upstream is awaited.
     spares_slow_client: bool,
+    /// The upstream is a sidecar with the same timeouts, less [`Deadlines::SIDECAR_MARGIN`].
+    follows_sidecar: bool,
     sleep: Box<Sleep>,
 }
 
+/// How much later than a sidecar its activator may have seen the last byte.
+const TRANSIT_MAX: std::time::Duration = std::time::Duration::from_millis(100);
+
 impl Deadlines {
+    /// What an activator adds to its timeouts so that the sidecar's fire first: the sidecar knows more about the app.
+    #[doc(hidden)]
+    pub const SIDECAR_MARGIN: std::time::Duration = std::time::Duration::from_secs(1);
+
     /// Starts the timeouts now.
     pub fn start(wheel: &Wheel, timeouts: &Timeouts) -> Deadlines {
         Deadlines::since(wheel, timeouts, Instant::now())
@@ -51,6 +60,7 @@ impl Deadlines {
             upload: None,
             sending: false,
             spares_slow_client: false,
+            follows_sidecar: false,
             // The first poll moves it to the earliest deadline.
             sleep: timer.unwrap_or_else(|| Box::new(wheel.sleep_until(total))),
         }
@@ -77,6 +87,20 @@ impl Deadlines {
                 reason => return Poll::Ready(reason),
             }
         }
+    }
+
+    /// Says whether the timeouts include [`Deadlines::SIDECAR_MARGIN`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_follows_sidecar(&mut self, follows: bool) {
+        self.follows_sidecar = follows;
+    }
+
+    /// The timeout that explains a body which breaks off now. A sidecar has no way to name it.
+    #[cold]
+    pub(crate) fn expired_at_sidecar(&self) -> Option<ReasonCode> {
+        let (due, reason) = self.earliest();
+        (self.follows_sidecar && due <= Instant::now() + Deadlines::SIDECAR_MARGIN + TRANSIT_MAX).then_some(reason)
     }
 
     /// The timer, for the next request.

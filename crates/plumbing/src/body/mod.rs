@@ -276,7 +276,10 @@ impl Carried {
                 let load = state.load.take();
                 drop(state);
                 match end {
-                    Some(Err(error)) => Poll::Ready(Some(Err(error))),
+                    Some(Err(error)) => {
+                        let timeout = load.and_then(|load| load.deadlines.expired_at_sidecar());
+                        Poll::Ready(Some(Err(timeout.map(Reason::from_timeout).map_or(error, BodyError::Limit))))
+                    }
                     _ => {
                         load.into_iter().for_each(Load::complete);
                         Poll::Ready(None)

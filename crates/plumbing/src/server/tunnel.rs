@@ -11,6 +11,7 @@ use crate::runtime::wheel::Wheel;
 use crate::server::graceful_close::GracefulClose;
 use crate::server::worker::Worker;
 use parking_lot::Mutex;
+use policy::revision::RevisionId;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,6 +40,8 @@ pub struct TunnelOptions {
     pub first_byte: Option<Duration>,
     /// Records the data that passes, so that a quiet connection can be recognised.
     pub stream: Option<OpenStream>,
+    /// For the log.
+    pub revision: Option<RevisionId>,
 }
 
 /// Time allowed for the closing handshake.
@@ -72,7 +75,8 @@ pub fn open_expecting(
     tunnels: &Shutdown,
     guard: Guard,
 ) {
-    open_tunnel(sides, TunnelOptions { is_websocket, limits, first_byte, stream: None }, worker, tunnels, guard);
+    let options = TunnelOptions { is_websocket, limits, first_byte, stream: None, revision: None };
+    open_tunnel(sides, options, worker, tunnels, guard);
 }
 
 /// [`open`] with all options.
@@ -110,7 +114,7 @@ pub async fn join<P>(client: OnUpgrade, pod: P, limits: Limits, wheel: Wheel, gu
 where
     P: AsyncRead + AsyncWrite + Unpin,
 {
-    let options = TunnelOptions { is_websocket: false, limits, first_byte: None, stream: None };
+    let options = TunnelOptions { is_websocket: false, limits, first_byte: None, stream: None, revision: None };
     relay(client, pod, options, wheel, guard, None).await;
 }
 
@@ -119,7 +123,7 @@ where
 async fn relay<P>(
     client: OnUpgrade,
     mut pod: P,
-    TunnelOptions { is_websocket, limits, first_byte, stream }: TunnelOptions,
+    TunnelOptions { is_websocket, limits, first_byte, stream, revision }: TunnelOptions,
     wheel: Wheel,
     guard: Guard,
     timed_out: Option<CancellationToken>,
@@ -159,7 +163,7 @@ async fn relay<P>(
         () = silent => ReasonCode::IdleTimeout,
         Some(()) = mute => ReasonCode::FirstByteTimeout,
     };
-    tracing::info!(%reason, "an upgraded connection was closed");
+    tracing::info!(revision = revision.map(tracing::field::display), %reason, "an upgraded connection was closed");
     if let Some(timed_out) = timed_out {
         timed_out.cancel();
         tokio::select! { _ = copying => {}, () = wheel.sleep(LAST_WORDS) => {} }

@@ -1,9 +1,18 @@
-//! Durations as Knative's settings write them: `60s`, `1m30s`, `1.5h`, `500ms`.
+//! Durations as Knative's settings write them: `60s`, `1m30s`, `1.5h`, `500ms`. Days, as in `7d`, are ours.
 
 use std::time::Duration;
 
-const UNITS: [(&str, f64); 8] =
-    [("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("μs", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
+const UNITS: [(&str, f64); 9] = [
+    ("ns", 1e-9),
+    ("us", 1e-6),
+    ("µs", 1e-6),
+    ("μs", 1e-6),
+    ("ms", 1e-3),
+    ("s", 1.0),
+    ("m", 60.0),
+    ("h", 3600.0),
+    ("d", 86400.0),
+];
 
 /// Longest duration that is accepted: 100 years, far from any overflow.
 const SECONDS_MAX: f64 = 100.0 * 365.25 * 86400.0;
@@ -85,9 +94,16 @@ mod tests {
 
     #[test]
     fn go_duration_syntax_is_parsed() {
-        for (text, millis) in
-            [("60s", 60_000), ("1m30s", 90_000), ("1.5h", 5_400_000), ("500ms", 500), ("0", 0), ("0s", 0), (".5s", 500)]
-        {
+        for (text, millis) in [
+            ("60s", 60_000),
+            ("1m30s", 90_000),
+            ("1.5h", 5_400_000),
+            ("500ms", 500),
+            ("0", 0),
+            ("0s", 0),
+            (".5s", 500),
+            ("1d12h", 129_600_000),
+        ] {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
         }
     }

@@ -140,7 +140,7 @@ impl Children {
     /// ones with the last pod.
     fn members(&self, id: ProcessId, table: &ProcessTable) -> Vec<Entry> {
         let alone = self.by_id.len() == 1;
-        let children = table.children(getpid()).iter();
+        let children = table.own_children(getpid());
         let ours = children.filter(|entry| match self.owner(entry) {
             Owner::Child(owner) => owner == id,
             Owner::Dead => true,

@@ -107,6 +107,10 @@ impl Process {
         self.status.borrow().pid
     }
 
+    pub(in crate::process) fn has_ended(&self) -> bool {
+        self.status.borrow().end.is_some()
+    }
+
     /// Waits for the PID; `None` if the process could not be started.
     pub(in crate::process) fn started(&self) -> impl Future<Output = Option<u32>> + use<> {
         let mut status = self.status.clone();

@@ -31,6 +31,10 @@ use std::time::Duration;
 /// The variable that names the pod in all its processes, so that the reaper can attribute orphans.
 const POD_VARIABLE: &str = "ZEROSCALE_POD";
 
+/// systemd meant these for `zeroscale`; gunicorn, for one, would act on them.
+pub(super) const SYSTEMD_VARIABLES: [&str; 5] =
+    ["LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "NOTIFY_SOCKET"];
+
 /// How long the reaper keeps sending SIGKILL. A process that survives it belongs to another user or
 /// is stuck in the kernel.
 const SWEEP_LIMIT: Duration = Duration::from_secs(5);

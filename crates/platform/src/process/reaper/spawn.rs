@@ -1,7 +1,7 @@
 //! Spawns a pod's process, and explains why if that fails.
 
 use super::protocol::Spawn;
-use super::{POD_VARIABLE, raw};
+use super::{POD_VARIABLE, SYSTEMD_VARIABLES, raw};
 use crate::process::describe;
 use rustix::process::{Pid, getpid};
 use std::fs::File;
@@ -14,8 +14,7 @@ use std::process::{ChildStdin, Command, Stdio};
 /// Starts the process as the leader of a new group. The error is a message for users.
 pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
     let mut command = Command::new(&spawn.program);
-    // systemd meant these for `zeroscale`; gunicorn, for one, would act on them.
-    for name in ["LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "NOTIFY_SOCKET"] {
+    for name in SYSTEMD_VARIABLES {
         command.env_remove(name);
     }
     command

@@ -17,7 +17,13 @@ pub(super) struct Entry {
     pub(super) group: Option<Pid>,
     session: Option<Pid>,
     zombie: bool,
+    /// It has the name of one of [`SHARED_DAEMONS`].
+    may_be_shared: bool,
 }
+
+/// Podman's client starts these for all containers of the user: the DNS server of its networks, and the holder of
+/// its rootless namespaces. Killing one with a pod would break the other containers.
+const SHARED_DAEMONS: [&str; 3] = ["aardvark-dns", "catatonit", "podman pause"];
 
 /// A snapshot of all processes.
 pub(super) struct ProcessTable {
@@ -61,8 +67,15 @@ impl ProcessTable {
     }
 
     /// Children of `pid`, zombies included.
-    pub(super) fn children(&self, pid: Pid) -> &[Entry] {
+    fn children(&self, pid: Pid) -> &[Entry] {
         self.by_parent.get(&pid.as_raw_pid()).map_or(&[], Vec::as_slice)
+    }
+
+    /// The children of a subreaper that are its to kill. A shared daemon has left its session, and a command of
+    /// the same name has not.
+    pub(super) fn own_children(&self, reaper: Pid) -> impl Iterator<Item = &Entry> {
+        let session = entry_of(reaper).and_then(|entry| entry.session);
+        self.children(reaper).iter().filter(move |child| !child.may_be_shared || child.session == session)
     }
 
     /// `top` and its descendants, without zombies.
@@ -82,7 +95,7 @@ impl ProcessTable {
 
     /// The descendants of `pid`, without zombies.
     pub(super) fn descendants(&self, pid: Pid) -> Vec<Entry> {
-        self.children(pid).iter().flat_map(|child| self.subtree(*child)).collect()
+        self.own_children(pid).flat_map(|child| self.subtree(*child)).collect()
     }
 }
 
@@ -98,7 +111,8 @@ fn pid_of(number: i32) -> Option<Pid> {
 /// Parses /proc/PID/stat. The command name, in parentheses, may contain any character.
 fn parse(stat: &str) -> Option<Entry> {
     let (pid, rest) = stat.split_once(' ')?;
-    let mut fields = rest.rsplit_once(')')?.1.split_ascii_whitespace();
+    let (name, fields) = rest.rsplit_once(')')?;
+    let mut fields = fields.split_ascii_whitespace();
     let state = fields.next()?;
     let mut number = || fields.next()?.parse::<i32>().ok();
     Some(Entry {
@@ -107,6 +121,7 @@ fn parse(stat: &str) -> Option<Entry> {
         group: pid_of(number()?),
         session: pid_of(number()?),
         zombie: matches!(state, "Z" | "X"),
+        may_be_shared: SHARED_DAEMONS.contains(&name.trim_start_matches('(')),
     })
 }
 
@@ -135,8 +150,7 @@ pub(super) fn kill_adopted(reapers: impl Fn() -> BTreeSet<i32>) -> usize {
         // Read after the scan, so that every reaper in the table is known.
         let reapers = reapers();
         let orphans = table
-            .children(getpid())
-            .iter()
+            .own_children(getpid())
             .filter(|child| child.session != ours && !reapers.contains(&child.pid.as_raw_pid()));
         let mut left = 0;
         for orphan in orphans {

@@ -8,7 +8,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use resolve::{Given, Problem, change, sleep_after};
+pub use resolve::{Given, Problem, change, idle_time, sleep_after};
 pub use table::*;
 
 use crate::duration;

@@ -133,6 +133,11 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     new
 }
 
+/// How long the last pod stays after the last request, before it dozes or stops.
+pub fn idle_time(spec: &ServiceSpec) -> Duration {
+    spec.windows.stable + spec.scale.scale_down_delay + spec.bounds.retention
+}
+
 /// Makes the last pod stop `time` after the last request. That takes the stable window, the
 /// scale-down delay and the retention in turn, so the retention gets what the others leave.
 ///

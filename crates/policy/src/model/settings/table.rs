@@ -8,7 +8,7 @@ use crate::model::service::USUAL_TIMEOUT;
 use crate::revision::{Metric, NO_LIMIT, WindowSpec};
 
 /// An upper bound from here on only guards against overflow, and is not documented.
-pub(super) const UNBOUNDED: f64 = i32::MAX as f64;
+pub const UNBOUNDED: f64 = i32::MAX as f64;
 const ANY: f64 = u32::MAX as f64;
 /// The least step above a bound that is itself excluded.
 const STEP: f64 = 1e-9;

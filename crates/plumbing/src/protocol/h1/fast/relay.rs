@@ -206,7 +206,10 @@ impl Relay {
         let wire = &mut *upstream.connection.0;
         match ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
             Ok(1..) => self.consume_input(Instant::now()),
-            Ok(0) | Err(_) => return Poll::Ready(Some(Err(Ended::Broken))),
+            Ok(0) | Err(_) => {
+                let timeout = upstream.deadlines.expired_at_sidecar().map(Reason::from_timeout);
+                return Poll::Ready(Some(Err(timeout.map_or(Ended::Broken, Ended::Limit))));
+            }
         }
         Poll::Ready(Some(Ok(())))
     }

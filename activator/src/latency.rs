@@ -1,0 +1,70 @@
+//! A revision's distribution of times, and its percentiles.
+
+use hdrhistogram::Histogram;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// One digit gives buckets whose middle is within about 3 % of any value in them, and keeps a histogram below 4 KiB.
+const SIGNIFICANT_DIGITS: u8 = 1;
+
+/// In microseconds. It allocates nothing before the first value, and grows with the largest.
+#[derive(Default)]
+pub(crate) struct Latency(Option<Box<Histogram<u64>>>);
+
+/// The percentiles of a revision's times since the activator started.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Percentiles {
+    /// The number of times that were measured.
+    pub count: u64,
+    pub p50_seconds: f64,
+    pub p95_seconds: f64,
+    pub p99_seconds: f64,
+}
+
+impl Latency {
+    #[inline]
+    pub(crate) fn record(&mut self, time: Duration) {
+        let micros = time.as_secs() * 1_000_000 + u64::from(time.subsec_micros());
+        // A histogram that resizes itself takes any value.
+        let _ = self.0.get_or_insert_with(empty).record(micros);
+    }
+
+    pub(crate) fn percentiles(&self) -> Option<Percentiles> {
+        let histogram = self.0.as_ref()?;
+        let seconds = |quantile| histogram.median_equivalent(histogram.value_at_quantile(quantile)) as f64 / 1e6;
+        let [p50_seconds, p95_seconds, p99_seconds] = [0.5, 0.95, 0.99].map(seconds);
+        Some(Percentiles { count: histogram.len(), p50_seconds, p95_seconds, p99_seconds })
+    }
+}
+
+#[cold]
+fn empty() -> Box<Histogram<u64>> {
+    Box::new(Histogram::new(SIGNIFICANT_DIGITS).expect("the number of digits is valid"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_are_close_to_those_of_the_sorted_times() {
+        assert_eq!((size_of::<Latency>(), Latency::default().percentiles()), (size_of::<usize>(), None));
+        for seed in 0..100 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let digits = 3.0 + random.f64() * 8.0;
+            let count = random.usize(1..2000);
+            let mut times = Vec::from_iter((0..count).map(|_| 100 + 10_f64.powf(random.f64() * digits) as u64));
+            let mut latency = Latency::default();
+            times.iter().for_each(|micros| latency.record(Duration::from_micros(*micros)));
+            times.sort_unstable();
+            let found = latency.percentiles().unwrap();
+            assert_eq!(found.count, count as u64);
+            for (quantile, seconds) in [(0.5, found.p50_seconds), (0.95, found.p95_seconds), (0.99, found.p99_seconds)]
+            {
+                let exact = times[(quantile * count as f64).ceil() as usize - 1] as f64 / 1e6;
+                assert!((seconds / exact - 1.0).abs() < 0.032, "seed {seed}: {seconds} for {exact}");
+            }
+        }
+    }
+}

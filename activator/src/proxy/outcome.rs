@@ -1,0 +1,62 @@
+//! Records how long a revision took to respond, and whether its response then failed.
+
+use super::context::RequestContext;
+use crate::revision::Revision;
+use http::{HeaderMap, StatusCode};
+use plumbing::body::meter::{Ended, Meter};
+use plumbing::message::headers::REASON;
+use plumbing::message::reason_code::ReasonCode;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The head of the app's response has arrived `at` that time.
+#[inline]
+pub(super) fn responded(ctx: &RequestContext, at: Instant) {
+    if ctx.revision.plain.is_none() {
+        ctx.revision.events.lock().requests.record(at.saturating_duration_since(ctx.session.arrived));
+    }
+}
+
+/// The reason code of a response that a sidecar has sent in place of the app's.
+#[inline]
+pub(super) fn of_sidecar(ctx: &RequestContext, status: StatusCode, fields: &HeaderMap) -> Option<ReasonCode> {
+    let may_be_ours = status.is_server_error() && ctx.revision.plain.is_none();
+    if may_be_ours { ReasonCode::from_name(fields.get(REASON)?.as_bytes()) } else { None }
+}
+
+/// Notes a response that a timeout cuts off, or that its pod breaks off.
+pub(super) struct Cutoff(pub(super) Arc<Revision>);
+
+impl Meter for Cutoff {
+    fn passed(&mut self, _: usize) {}
+
+    fn ended(&mut self, how: Ended, _: Instant) {
+        match how {
+            Ended::Limit(reason) => self.0.note_failure(reason.into()),
+            Ended::Broken => self.0.note_failure(ReasonCode::BadAnswer),
+            Ended::Whole | Ended::Left => {}
+        }
+    }
+}
+
+/// A meter with a [`Cutoff`] beside it, without the box that a pair of meters has.
+pub(super) struct WithCutoff<M>(pub(super) M, pub(super) Cutoff);
+
+impl<M: Meter> Meter for WithCutoff<M> {
+    fn passed(&mut self, bytes: usize) {
+        self.0.passed(bytes);
+    }
+
+    fn trailers(&mut self, fields: &HeaderMap) {
+        self.0.trailers(fields);
+    }
+
+    fn stalled(&mut self) {
+        self.0.stalled();
+    }
+
+    fn ended(&mut self, how: Ended, at: Instant) {
+        self.0.ended(how, at);
+        self.1.ended(how, at);
+    }
+}

@@ -1,0 +1,45 @@
+//! One line about a service, which the page's table and `zeroscale status` have in common.
+
+use serde::Serialize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    Unknown,
+    Failing,
+    TriggerFailing,
+    EditFailed,
+    Blocked,
+    Waking,
+    Panic,
+    ScalingUp,
+    ScalingDown,
+    Running,
+    Dozing,
+    Asleep,
+}
+
+/// A figure that no source supplies is `None`.
+#[derive(Debug)]
+pub struct Summary {
+    pub namespace: String,
+    pub name: String,
+    pub state: State,
+    pub ready: u64,
+    pub wanted: Option<u64>,
+    pub usage: Usage,
+    /// Why its pods do not start, or why a trigger cannot be read.
+    pub error: Option<String>,
+}
+
+/// When a service is used, and what it takes.
+#[derive(Debug, Default, Serialize)]
+pub struct Usage {
+    pub last_used_seconds: Option<f64>,
+    pub sleeps_in_seconds: Option<f64>,
+    /// What keeps it from zero whatever its load: `min-scale`, `needs` or `trigger`.
+    pub kept_by: Option<String>,
+    pub memory_bytes: Option<u64>,
+    /// From 0 to 1.
+    pub share_asleep: Option<f64>,
+}

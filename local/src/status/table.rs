@@ -1,0 +1,109 @@
+//! Formats `status` as a table, with one row for each service.
+
+use super::layout;
+use super::units::{ago, rough_span, size};
+use crate::admin::report::Instance;
+use dashboard::internal::{State, Summary, summaries};
+use std::fmt::Write;
+
+const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN", "MEMORY"];
+
+pub(super) fn instances(all: &[Instance]) -> String {
+    let of_instance = |instance| {
+        let rows = summarize(std::slice::from_ref(instance));
+        format!("{}\n{}", layout::heading(instance), table(&rows, |row| row.name.clone()))
+    };
+    with_hint(all.iter().map(of_instance).collect::<Vec<_>>().join("\n"), "zeroscale status NAME")
+}
+
+pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
+    let text = if all.is_empty() {
+        String::new()
+    } else {
+        table(&summarize(all), |row| format!("{}/{}", row.namespace, row.name))
+    };
+    with_hint(text, "zeroscale status --kube NAME")
+}
+
+fn with_hint(text: String, command: &str) -> String {
+    if text.is_empty() { text } else { format!("{text}\nFor details: {command}\n") }
+}
+
+/// The dashboard reads the statuses, so that both show a service alike.
+fn summarize(statuses: &[impl serde::Serialize]) -> Vec<Summary> {
+    summaries(&Vec::from_iter(statuses.iter().flat_map(serde_json::to_vec)))
+}
+
+fn table(services: &[Summary], name: impl Fn(&Summary) -> String) -> String {
+    let rows = services.iter().map(|service| cells(service, name(service)));
+    let rows = Vec::from_iter([HEADINGS.map(str::to_owned)].into_iter().chain(rows));
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: [usize; HEADINGS.len()] = std::array::from_fn(width);
+    let mut text = String::new();
+    for row in &rows {
+        let padded = Vec::from_iter(row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")));
+        let _ = writeln!(text, "{}", padded.join("  ").trim_end());
+    }
+    for service in services {
+        if let Some(error) = &service.error {
+            let _ = writeln!(text, "error: {}: {}", name(service), input::printable(error));
+        }
+    }
+    text
+}
+
+fn cells(service: &Summary, name: String) -> [String; HEADINGS.len()] {
+    let Summary { ready, usage, .. } = service;
+    let pods = match service.wanted {
+        Some(wanted) if wanted != *ready => format!("{ready}/{wanted}"),
+        _ => ready.to_string(),
+    };
+    let sleeps_in = match (usage.kept_by.as_deref(), usage.sleeps_in_seconds) {
+        (Some("min-scale"), _) => Some("never".to_owned()),
+        (Some("needs"), _) => Some("needed".to_owned()),
+        (Some(_), _) => Some("triggered".to_owned()),
+        (None, Some(..1.0)) => Some("soon".to_owned()),
+        (None, seconds) => seconds.map(rough_span),
+    };
+    let [last_used, sleeps_in, memory] = [usage.last_used_seconds.map(ago), sleeps_in, usage.memory_bytes.map(size)]
+        .map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
+    [name, state(service).to_owned(), pods, last_used, sleeps_in, memory]
+}
+
+fn state(service: &Summary) -> &'static str {
+    match service.state {
+        State::Unknown => "unknown",
+        State::Failing => "failing",
+        State::TriggerFailing => "trigger failing",
+        State::EditFailed => "edit failed",
+        State::Blocked => "no room",
+        State::Waking => "waking",
+        State::ScalingUp => "scaling up",
+        // Panic mode is the usual response to a burst, and no fault.
+        State::Panic if service.wanted > Some(service.ready) => "scaling up",
+        State::Panic | State::Running => "running",
+        State::ScalingDown if service.wanted == Some(0) => "stopping",
+        State::ScalingDown => "scaling down",
+        State::Dozing => "dozing",
+        State::Asleep => "asleep",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_instance_of_an_earlier_release_has_a_row_without_the_newer_figures() {
+        let expected = "\
+zeroscale 0.1.0, pid 17, up 75.2 s, listening on http://127.0.0.1:8080
+
+SERVICE  STATE       PODS  LAST USED  SLEEPS IN  MEMORY
+shop     scaling up  1/2   -          -          -
+
+For details: zeroscale status NAME
+";
+        assert_eq!(instances(&[layout::sample()]), expected);
+        assert_eq!(instances(&[]), "");
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads the settings that an entry of `apps` and a container's labels have in common. Each is a key with its
+//! name in the table of settings.
+
+use super::annotations::{self, DOZE_WARM, Own, SLEEP_AFTER, WORKER};
+use super::defaults::Defaults;
+use super::probe::Probe;
+use super::template::{self, Start, Template};
+use super::yaml::{self, Field};
+use knative::annotations::metric;
+use policy::internal::settings::{self, CONCURRENCY, Given, MAX_SCALE, METRIC, Platform, Setting, TARGET};
+
+const READINESS_PATH: &str = "readiness-path";
+const APP_PROTOCOL: &str = "app-protocol";
+const CPU_REQUEST: &str = "cpu-request";
+pub(super) const MEMORY_REQUEST: &str = "memory-request";
+
+/// The keys of both forms.
+pub(super) fn keys() -> impl Iterator<Item = &'static str> {
+    let settings = settings::ALL.iter().map(|setting| setting.name);
+    settings.chain(annotations::short_names()).chain([READINESS_PATH, APP_PROTOCOL, CPU_REQUEST, MEMORY_REQUEST])
+}
+
+/// A template without a command. With `one_pod`, which says why, the service cannot have more.
+pub(super) fn template(own: &Own<'_>, defaults: &Defaults, one_pod: Option<&str>) -> Template {
+    let mut template = Template {
+        concurrency: defaults.concurrency(),
+        worker: yaml::boolean(&own.get(WORKER)).unwrap_or(false),
+        h2c: protocol(&own.get(APP_PROTOCOL)),
+        millicores: template::thousandths(&own.get(CPU_REQUEST)),
+        probe: Probe::of_path(&own.get(READINESS_PATH)),
+        start: Some(Start::default()),
+        ..Template::default()
+    };
+    for key in [SLEEP_AFTER, DOZE_WARM] {
+        let field = own.get(key);
+        let text = if field.is_list() { Some(yaml::texts(&field).join(" ")) } else { field.text().map(str::to_owned) };
+        template.annotations.extend(text.map(|text| (key.to_owned(), text.trim().to_owned())));
+    }
+    let mut given = given(own, &mut template);
+    if let Some(reason) = one_pod {
+        if given.get(&MAX_SCALE).is_some_and(|pods| pods.0 != 1.0) {
+            own.get(MAX_SCALE.name).error(format_args!("must be 1, because {reason}"));
+        }
+        given.set(&MAX_SCALE, 1);
+    }
+    for setting in settings::ALL {
+        given.get(setting).into_iter().for_each(|value| store(&mut template, setting, setting.text(value)));
+    }
+    check(own, &given, &template, defaults);
+    template
+}
+
+/// The values that are valid by themselves.
+fn given(own: &Own<'_>, template: &mut Template) -> Given {
+    let mut given = Given::default();
+    for setting in settings::ALL {
+        own.get(setting.name).text().into_iter().for_each(|text| given.read(setting, text.trim()));
+    }
+    // The table has only the metrics of requests. The target of a resource is no number of requests.
+    let metric = own.get(METRIC.name).text().map(|text| text.trim().to_ascii_lowercase());
+    if let Some(resource) = metric.filter(|metric| [metric::CPU, metric::MEMORY].contains(&metric.as_str())) {
+        store(template, &METRIC, resource);
+        given.remove(&METRIC);
+    }
+    for problem in given.check() {
+        own.get(problem.setting.name).error(problem.message(|bound| bound.name.to_owned()));
+        given.remove(problem.setting);
+    }
+    given
+}
+
+/// Puts a value where a Knative Service has it, if that has a place for it.
+fn store(template: &mut Template, setting: &'static Setting, text: String) {
+    if *setting == CONCURRENCY {
+        template.concurrency = text.parse().unwrap_or(u32::MAX);
+    } else if setting.annotation.is_empty() {
+        template.settings.insert(setting.name.to_owned(), text);
+    } else {
+        template.annotations.insert(setting.annotation.to_owned(), text);
+    }
+}
+
+/// Reports a value that is above another, or above a flag's.
+fn check(own: &Own<'_>, given: &Given, template: &Template, defaults: &Defaults) {
+    let mut all = defaults.settings_for(template);
+    all.extend(given);
+    // `revision::check` compares the target, as only it knows the metric.
+    all.remove(&TARGET);
+    let (_, problems) = all.resolve("", Platform::Local);
+    for problem in problems.iter().filter(|problem| given.get(problem.setting).is_some()) {
+        own.get(problem.setting.name).error(problem.message(|bound| bound.name.to_owned()));
+    }
+}
+
+fn protocol(field: &Field<'_>) -> Option<bool> {
+    match field.text()?.trim() {
+        "auto" => None,
+        "http1" => Some(false),
+        "h2c" => Some(true),
+        other => field.invalid(format_args!("{other:?} is not auto, http1 or h2c")),
+    }
+}

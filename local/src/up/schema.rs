@@ -1,0 +1,93 @@
+//! Generates the JSON Schema of the short form, so that editors know the keys that `up` reads.
+
+use super::{apps, flat};
+use policy::internal::settings::{ALL, Kind, METRIC, Platform, Setting, UNBOUNDED};
+use serde_json::{Map, Value, json};
+
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.schema.json");
+const DURATION: &str = r"^(0|([0-9]*\.?[0-9]+(ns|us|µs|ms|s|m|h|d))+)$";
+
+fn of_setting(setting: &Setting) -> Value {
+    let mut schema = match setting.kind {
+        _ if *setting == METRIC => json!({"enum": ["concurrency", "rps", "cpu", "memory"]}),
+        Kind::Choice(["false", "true"]) => json!({"type": "boolean"}),
+        Kind::Choice(words) => json!({"enum": words}),
+        Kind::Count => json!({"type": "integer"}),
+        Kind::Number => json!({"type": "number"}),
+        Kind::Percent => json!({"type": ["number", "string"]}),
+        Kind::Duration => json!({"anyOf": [{"type": "string", "pattern": DURATION}, {"const": 0}]}),
+    };
+    if matches!(setting.kind, Kind::Count | Kind::Number | Kind::Percent) {
+        schema["minimum"] = json!(setting.range.start());
+        if *setting.range.end() < UNBOUNDED {
+            schema["maximum"] = json!(setting.range.end());
+        }
+    }
+    let default = setting.default_text(Platform::Local);
+    schema["description"] = format!("{}. Values: {}. Default: {default}.", setting.help, setting.range_text()).into();
+    schema
+}
+
+fn of_other(key: &str) -> Value {
+    let text = json!({"type": "string"});
+    let words = json!({"type": ["string", "array"], "items": {"type": ["string", "number", "boolean"]}});
+    let port = json!({"type": "integer", "minimum": 1, "maximum": 65535});
+    let quantity = json!({"type": ["string", "number"]});
+    let list = json!({"type": ["string", "array"]});
+    let mapping = json!({"type": ["string", "object"]});
+    let (mut schema, description) = match key {
+        "command" => (words, "A line for the shell, or a list of a program and its arguments. It serves HTTP on $PORT"),
+        "directory" => (text, "The working directory, relative to this file"),
+        "environment" => (json!({"type": ["object", "array"]}), "Variables. Write $(PORT) to use another one"),
+        "environment-file" => (words, "Files with lines of NAME=value, relative to this file"),
+        "app-port" => (port, "The port of an app that ignores $PORT. It limits the service to one pod"),
+        "app-protocol" => (json!({"enum": ["auto", "http1", "h2c"]}), "The HTTP version that the app speaks"),
+        "readiness-path" => (text, "A pod is ready when a GET of this path returns 200 to 399"),
+        "readiness-command" => (words, "A pod is ready when this command exits with 0"),
+        "sleep-after" => (json!({"type": "string", "pattern": DURATION}), "The idle time before the last pod stops"),
+        "doze-warm" => (words, "Paths to GET once a dozing pod is paged out"),
+        "port" => (port, "A port of zeroscale for this service alone"),
+        "hosts" => (words, "Host names beside NAME.localhost"),
+        "guards" => (mapping, "Who may reach the service"),
+        "needs" => (list, "The services that wake and sleep with this one"),
+        "worker" => (json!({"type": "boolean"}), "The command serves no requests"),
+        "triggers" => (json!({"type": ["string", "array", "object"]}), "Event sources that wake and scale the service"),
+        "static-responses" => (list, "Responses that do not wake the service"),
+        "waiting-page" => (mapping, "A page for browsers while the service starts"),
+        "affinity" => (mapping, "Which requests prefer the same pod"),
+        "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as 250m"),
+        "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as 512Mi"),
+        _ => panic!("{key} has no schema"),
+    };
+    schema["description"] = format!("{description}.").into();
+    schema
+}
+
+#[test]
+fn the_published_schema_has_every_key() {
+    let of_key =
+        |key: &str| ALL.iter().find(|setting| setting.name == key).map_or_else(|| of_other(key), |it| of_setting(it));
+    let properties = Map::from_iter(flat::keys().chain(apps::KEYS).map(|key| (key.to_owned(), of_key(key))));
+    let app =
+        json!({"type": "object", "required": ["command"], "properties": properties, "additionalProperties": false});
+    let schema = json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "Apps for zeroscale up",
+        "type": "object",
+        "properties": {
+            "apps": {
+                "description": "The services, by name.",
+                "type": "object",
+                "propertyNames": {"pattern": "^[a-z]([a-z0-9-]{0,46}[a-z0-9])?$"},
+                "additionalProperties": app,
+            },
+            "ingress": {"description": "Further ports, with or without TLS.", "type": "object"},
+        },
+    });
+    let text = serde_json::to_string_pretty(&schema).unwrap() + "\n";
+    if std::env::var_os("UPDATE_GENERATED").is_some() {
+        std::fs::write(FILE, &text).unwrap();
+    }
+    let published: Value = serde_json::from_str(&std::fs::read_to_string(FILE).unwrap()).unwrap();
+    assert!(published == schema, "the schema is out of date; run this test with UPDATE_GENERATED=1");
+}

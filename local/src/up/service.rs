@@ -1,0 +1,130 @@
+//! One service of the manifest, and the checks that apply however it was written.
+
+use super::annotations::{GUARDS, HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
+use super::defaults::Defaults;
+use super::guards;
+use super::mistakes::Mistake;
+use super::name::Name;
+use super::needs;
+use super::revision;
+use super::template::Template;
+use super::traffic::Target;
+use super::triggers::{self, Sources, Triggers};
+use super::yaml::{self, Field};
+use policy::compat::Compat;
+use routes::internal::Guards;
+use routes::{Host, ServiceRules};
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub(super) struct Service {
+    /// Where its name is written, as the start of an error.
+    pub(super) place: String,
+    /// The last is the latest. Those before it have names.
+    pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
+    pub(super) traffic: Vec<Target>,
+    /// Beside `NAME.localhost`.
+    pub(super) hosts: Vec<Host>,
+    pub(super) port: Option<(u16, String)>,
+    pub(super) rules: Option<Arc<ServiceRules>>,
+    /// They do not apply to its siblings' requests.
+    pub(super) guards: Option<Arc<Guards>>,
+    /// It has no route and no URL.
+    pub(super) worker: bool,
+    pub(super) triggers: Option<Arc<Triggers>>,
+    pub(super) needs: Vec<needs::Entry>,
+    /// Another service needs it.
+    pub(super) is_dependency: bool,
+}
+
+/// What the readers of all forms share.
+pub(super) struct Context<'a> {
+    pub(super) defaults: &'a Defaults,
+    pub(super) sources: Sources<'a>,
+    /// The services that others need.
+    pub(super) dependencies: BTreeSet<String>,
+    pub(super) notes: Vec<String>,
+    pub(super) mistakes: Vec<Mistake>,
+    /// The certificate, key and environment files that were named.
+    pub(super) other_files: Vec<PathBuf>,
+}
+
+/// A Knative Service, an entry of `apps` or a container, as far as its own reader takes it.
+pub(super) struct Draft<'a> {
+    /// `None` if it is invalid.
+    pub(super) name: Option<Name>,
+    pub(super) own: Own<'a>,
+    pub(super) template: Template,
+    pub(super) memory_request: Field<'a>,
+    pub(super) needs: Vec<needs::Entry>,
+}
+
+impl Draft<'_> {
+    /// Returns the name, and a service whose traffic goes to its one unnamed template. Relative paths start
+    /// at `folder`.
+    pub(super) fn finish(self, folder: &Path, context: &Context<'_>) -> Option<(String, Service)> {
+        let Draft { name, own, mut template, memory_request, needs } = self;
+        let text = name.as_ref().map_or("", |(name, _)| name);
+        let is_dependency = context.dependencies.contains(text);
+        let triggers = context.sources.of(text, &own, &memory_request, &template);
+        if triggers::imply_bounds(&mut template, triggers.as_ref(), is_dependency) {
+            own.get(WORKER).error(
+                "nothing would wake it; add triggers with an event source, or a min-scale of 1, \
+                 or name it in the needs of another service",
+            );
+        }
+        if !needs.is_empty() && context.defaults.compat == Compat::Strict {
+            own.get(NEEDS).error("--compat strict scales on requests only");
+        }
+        let admission = if own.is_knative() { revision::admit(&template, context.defaults) } else { Vec::new() };
+        for (key, problem) in revision::check(&template, admission, triggers.is_some(), context.defaults) {
+            own.get(&key).error(problem);
+        }
+        let worker = template.worker;
+        if worker {
+            let fields = OF_REQUESTS.iter().map(|key| own.get(key));
+            fields.filter(yaml::is_set).for_each(|field| field.error("a worker serves no requests"));
+        }
+        let (name, place) = name?;
+        let guards = guards::read(&own.get(GUARDS), folder);
+        let service = Service {
+            place,
+            templates: vec![(None, Arc::new(template))],
+            traffic: Target::all_to_latest(),
+            hosts: hosts(&own.get(HOSTS)),
+            port: port(&own.get(PORT)).map(|port| (port, own.get(PORT).place())),
+            rules: Some(own.rules()).filter(|rules| *rules != ServiceRules::default()).map(Arc::new),
+            worker,
+            triggers: triggers.map(Arc::new),
+            needs,
+            is_dependency,
+            guards: if own.has_mistyped_guards() { Some(Guards::closed()) } else { guards },
+        };
+        Some((name, service))
+    }
+}
+
+impl Service {
+    /// Whether both can be documents of one Service, because their templates have different names.
+    pub(super) fn may_follow(&self, earlier: &Service) -> bool {
+        let revision = |(name, _): &(Option<Name>, _)| name.as_ref().map(|(name, _)| name.clone());
+        let latest = self.templates.last().and_then(revision);
+        latest.is_some() && earlier.templates.iter().map(revision).all(|other| other.is_some() && other != latest)
+    }
+}
+
+pub(super) fn port(field: &Field<'_>) -> Option<u16> {
+    field.parse("a port number").map(NonZeroU16::get)
+}
+
+pub(super) fn hosts(field: &Field<'_>) -> Vec<Host> {
+    let parse = |field: &Field<'_>| {
+        let hosts = field.words().into_iter().map(|host| host.parse().map_err(|error| field.error(error)));
+        Some(hosts.flatten().collect())
+    };
+    // `*.example` is not valid YAML, so only a JSON array is parsed again.
+    let is_array = field.words().first().is_some_and(|first| first.starts_with("[\""));
+    if is_array { field.embedded(parse) } else { parse(field) }.unwrap_or_default()
+}
