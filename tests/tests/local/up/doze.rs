@@ -38,7 +38,7 @@ async fn a_dozing_app_is_paged_out_stays_whole_and_wakes_in_the_same_process() {
     assert_eq!(doze["problems"], json!({}));
     let requests = std::fs::read_to_string(instance.file("requests")).unwrap();
     assert_eq!(requests, format!("/first\n{}{}", "/one\n".repeat(3), "/two?a=b\n".repeat(3)));
-    for line in ["status", "why web"] {
+    for line in ["status web", "why web"] {
         assert!(output(&instance, line).await.contains(doze["summary"].as_str().unwrap()), "{line}");
     }
 

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::io::Write;
 
 async fn until_in_status(instance: &Instance, text: &str) {
-    wait_for(text, async || output(instance, "status").await.contains(text)).await.unwrap();
+    wait_for(text, async || output(instance, "status --details").await.contains(text)).await.unwrap();
 }
 
 #[tokio::test]

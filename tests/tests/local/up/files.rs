@@ -24,6 +24,7 @@ fn check(text: impl AsRef<[u8]>) -> Result<String, String> {
 
 fn check_with_notes(text: impl AsRef<[u8]>) -> Result<[String; 2], String> {
     let file = File::with(text);
+    std::os::unix::fs::symlink("/bin/true", file.folder.path().join("app")).unwrap();
     let mut command = zeroscale(["check", "--state-dir=state", "services.yaml"]).unwrap();
     let output = command.current_dir(file.folder.path()).output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
@@ -157,5 +158,10 @@ fn the_examples_are_valid() {
     let files =
         examples.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "yaml"));
     let output = zeroscale(["check"]).unwrap().args(files).output().unwrap();
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    // This machine need not have the examples' programs.
+    let is_about_program = |note: &str| note.contains(".command: `");
+    assert!(
+        output.status.success() && String::from_utf8_lossy(&output.stderr).lines().all(is_about_program),
+        "{output:?}"
+    );
 }

@@ -1,5 +1,7 @@
 //! `zeroscale up`, `check` and the commands for daily use.
 
+mod apps;
+mod containers;
 mod daily;
 mod doze;
 mod edits;
@@ -15,6 +17,7 @@ mod room;
 mod serving;
 mod state;
 mod stateful;
+mod status;
 mod workers;
 
 use serde_json::{Value, json};
@@ -97,7 +100,7 @@ async fn text(address: SocketAddr, service: &str) -> String {
 }
 
 async fn until_status_has(instance: &Instance, part: &str) {
-    wait_for(part, async || output(instance, "status").await.contains(part)).await.unwrap();
+    wait_for(part, async || output(instance, "status --details").await.contains(part)).await.unwrap();
 }
 
 /// Runs a command that finds this instance.

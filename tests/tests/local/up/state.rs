@@ -44,7 +44,7 @@ async fn a_lost_name_is_refused_and_not_given_again() {
         );
 
         file.save(version(2, None));
-        let status = output(&file.up(&flags(&file)).await, "status").await;
+        let status = output(&file.up(&flags(&file)).await, "status --details").await;
         assert_eq!(status.contains("web-00001"), content.is_none(), "{status}");
     }
 }
@@ -75,7 +75,7 @@ async fn a_service_that_comes_back_continues_its_numbering() {
         crash(file.up(&flags(&file)).await).await;
     }
     file.save(version(2, None));
-    assert!(output(&file.up(&flags(&file)).await, "status").await.contains("web-00002"));
+    assert!(output(&file.up(&flags(&file)).await, "status --details").await.contains("web-00002"));
 }
 
 #[tokio::test]
@@ -87,5 +87,5 @@ async fn a_template_that_a_release_saved_keeps_its_name() {
     let template = json!({"command": ["true"], "directory": file.folder.path(), "probe": probe});
     let saved = json!({"services": {"web": {"generation": 7, "revisions": [["web-00007", template]]}}});
     std::fs::write(folder(&file).join("revisions.json"), saved.to_string()).unwrap();
-    assert!(output(&file.up(&flags(&file)).await, "status").await.contains("web-00007"));
+    assert!(output(&file.up(&flags(&file)).await, "status --details").await.contains("web-00007"));
 }

@@ -108,7 +108,7 @@ fn diagnostics_need_the_users_own_permission() {
     until("the binding", || as_user("status").is_ok());
     let id = format!("{}/web", ns.0);
     assert_eq!(items(&parse(&as_user("status --json").unwrap())[0]["revisions"]).len(), 1);
-    assert_contains(&as_user("status").unwrap(), &id);
+    assert_contains(&as_user("status --details").unwrap(), &id);
     assert_contains(&as_user("why web").unwrap(), &id);
     let update = dashboard(&format!("KUBECONFIG={folder}/config zeroscale ui --kube -n {}", ns.0));
     assert_eq!(items(&update["data"]).iter().map(|row| text(&row["id"])).collect::<Vec<_>>(), [&id]);

@@ -1,0 +1,140 @@
+//! Containers as pods, on real Docker and Podman. `ZEROSCALE_TEST_STEPS` sets the number of wake-ups.
+
+use super::*;
+use std::io::Write;
+use std::process::Command;
+use std::time::Duration;
+
+/// Defines a test for each engine. It runs itself again beside that engine, which `ENGINE` then names.
+macro_rules! on_both_engines {
+    ($scenario:ident $(, $variable:literal)?) => {
+        mod $scenario {
+            #[test]
+            fn on_docker() {
+                super::beside("docker", &[$($variable)?], super::$scenario);
+            }
+
+            #[test]
+            fn on_podman() {
+                super::beside("podman", &[$($variable)?], super::$scenario);
+            }
+        }
+    };
+}
+
+mod commands;
+mod compose;
+mod readings;
+
+const ENGINE: &str = "ZEROSCALE_TEST_ENGINE";
+/// `tests/with-engine` exits with it where the engine cannot run.
+const UNAVAILABLE: i32 = 77;
+/// BusyBox's server, which as PID 1 ignores SIGTERM. Its one page prints `$TEXT`.
+const SERVER: &str = r"mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho\necho %s\n' $TEXT >/tmp/cgi-bin/page; \
+    chmod +x /tmp/cgi-bin/page; exec httpd -f -p 8000 -h /tmp";
+
+fn beside(engine: &'static str, variables: &[&str], scenario: impl AsyncFnOnce(Engine)) {
+    if std::env::var_os(ENGINE).is_some() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        return runtime.block_on(scenario(Engine(engine)));
+    }
+    // Two engines at a time, because each start of a container takes a core for a moment.
+    static TURNS: [std::sync::Mutex<()>; 2] = [const { std::sync::Mutex::new(()) }; 2];
+    let _turn = TURNS[usize::from(engine == "docker")].lock();
+    let test = std::thread::current().name().unwrap().to_owned();
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/with-engine"));
+    command.arg(engine).arg(std::env::current_exe().unwrap()).args(["--exact", &test, "--nocapture"]);
+    command.env(ENGINE, engine).envs(variables.iter().map(|name| (name, "1")));
+    let output = command.env("ZEROSCALE_BIN_DIR", binaries::zeroscale().unwrap().parent().unwrap()).output().unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    if output.status.code() == Some(UNAVAILABLE) {
+        return writeln!(std::io::stdout(), "SKIPPED {test}: {}", stderr.replace('\n', " ")).unwrap();
+    }
+    assert!(output.status.success() && stdout.contains(" 1 passed"), "{stderr}");
+    eprint!("{stderr}");
+}
+
+#[derive(Clone, Copy)]
+struct Engine(&'static str);
+
+impl Engine {
+    /// The output of the engine's client.
+    fn run(self, line: &str) -> String {
+        checked(Command::new(self.0).args(line.split(' ')))
+    }
+
+    fn inspect(self, container: &str) -> Value {
+        serde_json::from_str::<Value>(&self.run(&format!("inspect {container}"))).unwrap()[0].take()
+    }
+
+    /// The names of the containers that `ps` lists with these flags, sorted.
+    fn names(self, flags: &str) -> Vec<String> {
+        let names = self.run(&format!("ps {flags}--format {{{{.Names}}}}"));
+        let mut names = Vec::from_iter(names.lines().map(str::to_owned));
+        names.sort();
+        names
+    }
+
+    async fn until_listed(self, flags: &str, expected: &[&str]) {
+        let list = async || {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            self.names(flags)
+        };
+        poll(6 * TIMEOUT, list, |names| names == expected).await.unwrap();
+    }
+}
+
+fn checked(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+fn rounds() -> usize {
+    std::env::var("ZEROSCALE_TEST_STEPS").map_or(2, |rounds| rounds.parse().unwrap())
+}
+
+/// The text of [`SERVER`]'s page.
+async fn page(instance: &Instance, service: &str) -> String {
+    let response = post(instance.address, service, "/cgi-bin/page").await;
+    assert!(response.is_good(), "{}", response.text);
+    let body = response.text.split_once("\r\n\r\n").unwrap().1;
+    // The body may be in chunks.
+    body.lines().find_map(|line| line.strip_prefix("page:")).unwrap_or(body).to_owned()
+}
+
+/// A Compose project in a folder of its own.
+struct Project {
+    name: &'static str,
+    file: File,
+}
+
+impl Project {
+    fn create(name: &'static str, text: &str) -> Project {
+        let project = Project { name, file: File::with(text) };
+        project.compose("create");
+        project
+    }
+
+    /// Its services are in JSON, in which `$` is escaped for Compose.
+    fn with_services(name: &'static str, services: Value) -> Project {
+        Project::create(name, &json!({"services": services}).to_string().replace('$', "$$"))
+    }
+
+    fn compose(&self, line: &str) -> String {
+        let mut command = Command::new("docker-compose");
+        checked(command.args(["--project-name", self.name, "--file"]).arg(&self.file.path).args(line.split(' ')))
+    }
+
+    async fn up(&self, flags: &str) -> Instance {
+        let line = format!("up --listen 127.0.0.1:0 --compose {} {flags}", self.name);
+        Instance::launch(&mut zeroscale(line.split_whitespace()).unwrap()).await.unwrap()
+    }
+}
+
+/// A Compose service that runs a script.
+fn script(script: &str, more: Value) -> Value {
+    let mut service = json!({"image": "localhost/base:1", "command": ["sh", "-c", script], "stop_grace_period": "1s"});
+    service.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    service
+}

@@ -1,0 +1,130 @@
+//! What `status`, `why` and the log say about use, wake-ups and failures.
+
+use super::*;
+use crate::support::{python, until_logged};
+
+fn app(command: &[OsString], more: Value) -> Value {
+    let mut app = json!({"command": Vec::from_iter(command.iter().map(|word| word.to_str().unwrap()))});
+    app.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    app
+}
+
+async fn up(apps: Value) -> (File, Instance) {
+    let file = File::with(json!({"apps": apps}).to_string());
+    let instance = file.up("").await;
+    (file, instance)
+}
+
+/// The cells of a service's row.
+async fn row(instance: &Instance, service: &str) -> Vec<String> {
+    let table = output(instance, "status").await;
+    let line = table.lines().find(|line| line.starts_with(&format!("{service} "))).unwrap();
+    line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn ten_services_fit_in_a_small_table() {
+    let test_app = TestApp::new("").unwrap();
+    let names = (0..10).map(|number| format!("a-rather-long-name-{number}"));
+    let mut apps = Value::from_iter(names.map(|name| (name, app(&test_app.command, json!({"sleep-after": "10m"})))));
+    apps["a-rather-long-name-1"]["needs"] = "a-rather-long-name-2".into();
+    apps["a-rather-long-name-3"]["min-scale"] = 1.into();
+    let (_file, instance) = up(apps).await;
+    assert!(post(instance.address, "a-rather-long-name-1", "/").await.is_good());
+
+    let is_measured = |cells: &Vec<String>| cells[1] == "running" && cells[5].ends_with(" MiB");
+    let used = poll(TIMEOUT, async || row(&instance, "a-rather-long-name-1").await, is_measured).await.unwrap();
+    assert!(used[2] == "1" && (used[3] == "now" || used[3].ends_with(" s ago")) && used[4] == "10 min", "{used:?}");
+    assert_eq!(row(&instance, "a-rather-long-name-0").await[1..], ["asleep", "0", "-", "-", "-"]);
+    assert_eq!(row(&instance, "a-rather-long-name-2").await[4], "needed");
+    assert_eq!(row(&instance, "a-rather-long-name-3").await[4], "never");
+    let table = output(&instance, "status").await;
+    assert!(table.lines().count() <= 15 && table.lines().all(|line| line.chars().count() <= 80), "{table}");
+}
+
+#[tokio::test]
+async fn each_kind_of_waker_is_named_in_the_log_and_by_status_and_why() {
+    let test_app = TestApp::new("").unwrap();
+    let always = json!([{"type": "cron", "name": "day", "metadata": {"timezone": "UTC", "start": "0 0 1 1 *", "end": "59 23 31 12 *", "desiredReplicas": "1"}}]);
+    let (_file, instance) = up(json!({
+        "web": app(&test_app.command, json!({"needs": "api"})),
+        "api": app(&test_app.command, json!({})),
+        "manual": app(&test_app.command, json!({})),
+        "timed": app(&test_app.command, json!({"triggers": always})),
+        "dozer": app(&test_app.command, json!({"sleep-after": "1s", "doze": "1h"})),
+    }))
+    .await;
+    post(instance.address, "web", "/hook/\u{202e}<b>?token=secret").await;
+    post(instance.address, "web", "/later").await;
+    output(&instance, "wake manual").await;
+    post(instance.address, "dozer", "/first").await;
+    poll(3 * TIMEOUT, async || row(&instance, "dozer").await, |cells| cells[1] == "dozing").await.unwrap();
+    post(instance.address, "dozer", "/second").await;
+
+    for (service, waker) in [
+        ("web", "POST /hook/%E2%80%AE%3Cb%3E from 127.0.0.1"),
+        ("api", "web, which needs it"),
+        ("manual", "`zeroscale wake`"),
+        ("timed", "the trigger day"),
+        ("dozer", "POST /second from 127.0.0.1"),
+    ] {
+        until_logged(&instance, &format!("woken by {waker} revision=default/{service}-00001")).await;
+        for command in ["status", "why"] {
+            let text = output(&instance, &format!("{command} {service}")).await;
+            assert!(text.contains(&format!(" by {waker}\n")) && !text.contains("secret"), "{text}");
+        }
+    }
+    assert!(!instance.output().contains("secret"));
+}
+
+#[tokio::test]
+async fn percentiles_tell_slow_requests_from_fast_ones() {
+    let test_app = TestApp::new("").unwrap();
+    let (_file, instance) =
+        up(json!({"web": app(&test_app.command, json!({})), "unused": app(&test_app.command, json!({}))})).await;
+    for path in ["/"; 27].into_iter().chain(["/work/1000"; 3]) {
+        assert!(post(instance.address, "web", path).await.is_good());
+    }
+    let status: Value = serde_json::from_str(&output(&instance, "status --json").await).unwrap();
+    let [unused, web] = &status[0]["revisions"].as_array().unwrap()[..] else { panic!("{status}") };
+    let seconds = |key: &str| web["request_latency"][key].as_f64().unwrap();
+    assert!(seconds("p50_seconds") < 0.9 && seconds("p95_seconds") > 0.96 && seconds("p99_seconds") > 0.96, "{web}");
+    assert_eq!([&web["request_latency"]["count"], &web["cold_start_latency"]["count"]], [30, 1]);
+    assert!(unused.get("request_latency").is_none() && unused.get("cold_start_latency").is_none());
+    let details = output(&instance, "status web").await;
+    assert!(details.contains("latency      p50 ") && details.contains("cold starts  p50 "), "{details}");
+}
+
+#[tokio::test]
+async fn timeouts_and_failed_starts_leave_a_trace_with_the_services_name() {
+    let test_app = TestApp::new("").unwrap();
+    let stalls = "server, held = listen(), []
+while True:
+    connection, _ = server.accept()
+    if connection.recv(9999).startswith(b'POST'):
+        connection.sendall(b'HTTP/1.1 200 OK\\r\\ncontent-length: 99\\r\\n\\r\\nhalf'); held.append(connection)";
+    let (_file, instance) = up(json!({
+        "slow": app(&test_app.command, json!({"timeout": "1s"})),
+        "stalled": app(&python(stalls), json!({"idle-timeout": "1s"})),
+        "broken": {"command": "echo cannot lock the queue; exit 1"},
+    }))
+    .await;
+    assert_eq!(post(instance.address, "slow", "/work/60000").await.reason(), Some("total_timeout"));
+    let _ = Request::get("").body(1).send_to("stalled.localhost", instance.address).await;
+    assert_eq!(post(instance.address, "broken", "/").await.reason(), Some("start_failed"));
+
+    for (service, reason) in [("slow", "total_timeout"), ("stalled", "idle_timeout"), ("broken", "start_failed")] {
+        until_logged(&instance, &format!("a request failed revision=default/{service}-00001 reason={reason}")).await;
+        assert!(output(&instance, &format!("status {service}")).await.contains(&format!("failed       1 {reason}")));
+    }
+    // A later request takes the fast path, which counts its failures by itself.
+    let _ = Request::get("").body(1).send_to("stalled.localhost", instance.address).await;
+    let details = async || output(&instance, "status stalled").await;
+    poll(TIMEOUT, details, |text| text.contains("failed       2 idle_timeout")).await.unwrap();
+    let table = output(&instance, "status").await;
+    assert!(
+        table.contains("error: broken: ") && table.contains("its last line on stdout: cannot lock the queue"),
+        "{table}"
+    );
+    assert!(output(&instance, "status broken").await.contains("zeroscale logs broken"));
+}
