@@ -3,5 +3,7 @@
 mod links;
 mod page;
 mod readme;
+mod shell;
+mod tutorial;
 
 use tests::support::repository;

@@ -41,5 +41,6 @@ mod system {
     mod needs;
     mod rollout;
     mod size;
+    mod tutorial;
 }
 mod without_nodes;
