@@ -3,9 +3,12 @@
 //! The dotenv libraries substitute `$NAME` in values, which silently changes passwords and hashes. Here a value is
 //! literal, as in systemd's `EnvironmentFile`.
 
+/// A name and its value.
+type Variable = (String, String);
+
 /// # Errors
 /// The line and the problem. It never quotes a value, which may be a secret.
-pub(super) fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
+pub(super) fn parse(text: &str) -> Result<Vec<Variable>, String> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut variables = Vec::new();
     let mut rest = text.trim_start();
@@ -21,7 +24,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// The variable at the start of `text`, unless that is a comment, and the text after it.
-fn entry(text: &str) -> Result<(Option<(String, String)>, &str), &'static str> {
+fn entry(text: &str) -> Result<(Option<Variable>, &str), &'static str> {
     let (line, next) = first_line(text);
     if line.starts_with('#') {
         return Ok((None, next));

@@ -96,7 +96,7 @@ fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed()
     let replaced = overview(&mut model, 3.0);
     assert_eq!(
         replaced["sources"],
-        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": null, "notices": []}])
+        json!([{"name": "127.0.0.1:8080", "kind": "instance", "error": null, "has_problem": false, "notices": []}])
     );
     assert_eq!(replaced["data"][0]["state"], "running");
 

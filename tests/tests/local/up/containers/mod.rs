@@ -48,7 +48,9 @@ fn beside(engine: &'static str, variables: &[&str], scenario: impl AsyncFnOnce(E
     let output = command.env("ZEROSCALE_BIN_DIR", binaries::zeroscale().unwrap().parent().unwrap()).output().unwrap();
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     if output.status.code() == Some(UNAVAILABLE) {
-        return writeln!(std::io::stdout(), "SKIPPED {test}: {}", stderr.replace('\n', " ")).unwrap();
+        // `tests::skip` would fail in CI, whose machine may forbid engines. The harness would capture `println!`.
+        let line = format!("SKIPPED {test}: {}\n", stderr.replace('\n', " "));
+        return std::io::stdout().write_all(line.as_bytes()).unwrap();
     }
     assert!(output.status.success() && stdout.contains(" 1 passed"), "{stderr}");
     eprint!("{stderr}");
