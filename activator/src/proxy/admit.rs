@@ -10,7 +10,6 @@ use plumbing::admission::limiter::Acquisition;
 use plumbing::body::Body;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
-use plumbing::runtime::clock;
 use plumbing::server::refusal::Refusal;
 use routes::Affinity;
 use std::borrow::Cow;
@@ -66,7 +65,7 @@ fn request_slot(
     head: &impl RequestHead,
 ) -> Result<Admission, Refusal> {
     let shared = &session.activator.shared;
-    let arrived = clock::at(session.arrived);
+    let arrived = session.arrived_at;
     if revision.plain.is_some() {
         let slot = Slot::Requested(revision.limiter.ask_at(arrived));
         if slot.must_wait() && revision.is_at_zero() {

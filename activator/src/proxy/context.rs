@@ -16,8 +16,10 @@ use plumbing::internal::{Budget, Charge, Upload};
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
+use plumbing::runtime::clock;
 use plumbing::runtime::wheel::Sleep;
 use plumbing::server::downstream::Downstream;
+use policy::moment::Moment;
 use routes::internal::Rule;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -28,6 +30,8 @@ pub(super) struct Session {
     pub(super) downstream: Arc<Downstream>,
     pub(super) telemetry: RequestTelemetry,
     pub(super) arrived: Instant,
+    /// The same time. It is converted once, because that costs about 100 instructions.
+    pub(super) arrived_at: Moment,
     /// Our own responses become a gRPC status.
     pub(super) is_grpc: bool,
     /// It came with forwarding headers, or by HTTP/1.0, which nginx forwards in.
@@ -63,6 +67,7 @@ impl Session {
             downstream,
             telemetry,
             arrived,
+            arrived_at: clock::at(arrived),
             is_grpc: false,
             forwarded: false,
             seems_local: false,

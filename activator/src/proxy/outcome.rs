@@ -6,14 +6,15 @@ use http::{HeaderMap, StatusCode};
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::message::headers::REASON;
 use plumbing::message::reason_code::ReasonCode;
+use policy::moment::Moment;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// The head of the app's response has arrived `at` that time.
 #[inline]
-pub(super) fn responded(ctx: &RequestContext, at: Instant) {
+pub(super) fn responded(ctx: &RequestContext, at: Moment) {
     if ctx.revision.plain.is_none() {
-        ctx.revision.events.lock().requests.record(at.saturating_duration_since(ctx.session.arrived));
+        ctx.revision.events.lock().requests.record(at.since(ctx.session.arrived_at));
     }
 }
 

@@ -20,7 +20,6 @@ use plumbing::message::target::{self, AsItCame};
 use plumbing::message::view::RequestHead;
 use plumbing::message::{head, headers, scrape};
 use plumbing::protocol::h1::FastRequest;
-use plumbing::runtime::clock;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::grpc_status;
 use plumbing::server::refusal::Refusal;
@@ -32,13 +31,13 @@ static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST
 
 /// The codec has sanitized a fast request already, and sends probes to the general path.
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
-    let arrived = Instant::now();
-    let telemetry = activator.shared.observed(|observer| observer.begin_fast(request, &downstream, clock::at(arrived)));
-    Session {
-        forwarded: request.was_forwarded(),
-        head_bytes: memory::own_head_bytes(request.head_bytes() + request.body_bytes()),
-        ..Session::new(activator, downstream, telemetry, arrived)
-    }
+    let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
+    let shared = &session.activator.shared;
+    session.telemetry =
+        shared.observed(|observer| observer.begin_fast(request, &session.downstream, session.arrived_at));
+    session.forwarded = request.was_forwarded();
+    session.head_bytes = memory::own_head_bytes(request.head_bytes() + request.body_bytes());
+    session
 }
 
 /// Prepares a request for the next hop, or responds to it.

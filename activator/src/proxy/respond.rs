@@ -17,7 +17,6 @@ use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
 use std::sync::atomic::Ordering;
-use tokio::time::Instant;
 
 pub(super) fn respond(
     ctx: &mut RequestContext,
@@ -28,7 +27,7 @@ pub(super) fn respond(
     let (mut parts, mut body) = response.into_parts();
     match outcome::of_sidecar(ctx, parts.status, &parts.headers) {
         Some(reason) => ctx.revision.note_failure(reason),
-        None => outcome::responded(ctx, Instant::now()),
+        None => outcome::responded(ctx, clock::now()),
     }
     let shared = &ctx.session.activator.shared;
     let guarded = ctx.session.guarded.take();
@@ -86,12 +85,13 @@ pub(super) fn relay(
 ) -> Box<Relay> {
     let status = response.status().as_u16();
     let received = response.came_at();
-    outcome::responded(ctx, received);
+    let received_at = clock::at(received);
+    outcome::responded(ctx, received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
     let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());
-    session.telemetry.answered_fast(status, clock::at(received));
+    session.telemetry.answered_fast(status, received_at);
     deadlines.answered_at(received);
     let meter = WithCutoff(session.telemetry.take().meter(status, |_| drop(guard)), Cutoff(ctx.revision.clone()));
     session.matched.iter().for_each(|matched| matched.filter_response(&mut response));

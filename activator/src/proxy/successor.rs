@@ -3,7 +3,6 @@
 use super::admit;
 use super::context::{RequestContext, Slot};
 use crate::revision::Revision;
-use plumbing::runtime::clock;
 use std::sync::Arc;
 
 fn find(ctx: &RequestContext) -> Option<Arc<Revision>> {
@@ -23,7 +22,7 @@ pub(super) fn move_request(ctx: &mut RequestContext) -> bool {
     let (in_flight, wake) = admit::count(&ctx.session, &successor, || None);
     ctx.admission.in_flight = Some(in_flight);
     ctx.admission.wake = wake;
-    ctx.admission.slot = Slot::Requested(successor.limiter.ask_at(clock::at(ctx.session.arrived)));
+    ctx.admission.slot = Slot::Requested(successor.limiter.ask_at(ctx.session.arrived_at));
     ctx.revision = successor;
     true
 }
