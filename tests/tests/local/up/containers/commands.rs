@@ -14,9 +14,7 @@ fn in_script(command: Vec<OsString>) -> Vec<OsString> {
     ["sh", "-c", r#""$@"; echo done"#, "sh"].map(OsString::from).into_iter().chain(command).collect()
 }
 
-on_both_engines!(no_request_is_lost_and_no_container_outlives_its_pod);
-
-async fn no_request_is_lost_and_no_container_outlives_its_pod(engine: Engine) {
+pub(super) async fn no_request_is_lost_and_no_container_outlives_its_pod(engine: Engine) {
     // Without --rm, a container that stayed would keep the next from having its name.
     let named = run_command(engine, "--name app -p 127.0.0.1:{port}:8000");
     let scripted = in_script(run_command(engine, "--rm -p 127.0.0.1:{port}:8000"));
@@ -39,9 +37,7 @@ async fn no_request_is_lost_and_no_container_outlives_its_pod(engine: Engine) {
     }
 }
 
-on_both_engines!(a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched);
-
-async fn a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched(engine: Engine) {
+pub(super) async fn a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched(engine: Engine) {
     let never_listens = format!("{} run -p 127.0.0.1:{{port}}:8000 localhost/base:1 sleep 1000", engine.0);
     let never_listens = Vec::from_iter(never_listens.split(' ').map(OsString::from));
     let instance = Instance::start("--start-timeout 3s --stop-timeout 1s", &never_listens).await.unwrap();

@@ -12,9 +12,7 @@ async fn until_asleep(engine: Engine, instance: &Instance, others: &[&str]) {
     instance.until_zero().await.unwrap();
 }
 
-on_both_engines!(a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation, "POSTGRES");
-
-async fn a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation(engine: Engine) {
+pub(super) async fn a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation(engine: Engine) {
     let shop = Project::create("shop", STACK);
     // A container of an image that Compose has built gets these labels too.
     let labels = "--label com.docker.compose.project=shop --label com.docker.compose.service=web";
@@ -64,9 +62,7 @@ async fn a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation(engine: En
     assert_eq!(engine.inspect("outsider")["State"], outsider);
 }
 
-on_both_engines!(what_goes_wrong_is_named_and_passes);
-
-async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
+pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     let server = |more: Value| {
         let mut server = script(SERVER, more);
         server["environment"] = json!({"TEXT": "page:hello"});

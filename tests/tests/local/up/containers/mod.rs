@@ -1,59 +1,70 @@
-//! Containers as pods, on real Docker and Podman. `ZEROSCALE_TEST_STEPS` sets the number of wake-ups.
+//! Containers as pods, on real Docker and Podman.
+//!
+//! `ZEROSCALE_TEST_SCENARIO` selects one scenario, and `ZEROSCALE_TEST_STEPS` sets the number of wake-ups.
 
 use super::*;
 use std::io::Write;
 use std::process::Command;
 use std::time::Duration;
 
-/// Defines a test for each engine. It runs itself again beside that engine, which `ENGINE` then names.
-macro_rules! on_both_engines {
-    ($scenario:ident $(, $variable:literal)?) => {
-        mod $scenario {
-            #[test]
-            fn on_docker() {
-                super::beside("docker", &[$($variable)?], super::$scenario);
-            }
-
-            #[test]
-            fn on_podman() {
-                super::beside("podman", &[$($variable)?], super::$scenario);
-            }
-        }
-    };
-}
-
 mod commands;
 mod compose;
 mod readings;
 
-const ENGINE: &str = "ZEROSCALE_TEST_ENGINE";
+/// A test runs itself again beside an engine, once for each of its scenarios. This variable then names the scenario.
+const INNER: &str = "ZEROSCALE_TEST_INNER_SCENARIO";
+const POSTGRES_SCENARIO: &str = "stack";
 /// `tests/with-engine` exits with it where the engine cannot run.
 const UNAVAILABLE: i32 = 77;
 /// BusyBox's server, which as PID 1 ignores SIGTERM. Its one page prints `$TEXT`.
 const SERVER: &str = r"mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho\necho %s\n' $TEXT >/tmp/cgi-bin/page; \
     chmod +x /tmp/cgi-bin/page; exec httpd -f -p 8000 -h /tmp";
 
-fn beside(engine: &'static str, variables: &[&str], scenario: impl AsyncFnOnce(Engine)) {
-    if std::env::var_os(ENGINE).is_some() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        return runtime.block_on(scenario(Engine(engine)));
+#[test]
+fn on_docker() {
+    scenarios(Engine("docker"));
+}
+
+#[test]
+fn on_podman() {
+    scenarios(Engine("podman"));
+}
+
+/// They run in turn, because each start of a container takes a core for a moment. As tests of their own they would
+/// occupy all of the harness's threads while they wait.
+fn scenarios(engine: Engine) {
+    let _ = beside(engine, "wakes", commands::no_request_is_lost_and_no_container_outlives_its_pod)
+        && beside(engine, "cut-short", commands::a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched)
+        && beside(engine, POSTGRES_SCENARIO, compose::a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation)
+        && beside(engine, "failures", compose::what_goes_wrong_is_named_and_passes);
+}
+
+/// Runs a scenario beside a new engine. Returns false, and marks the test as skipped, if the engine cannot run here.
+fn beside(engine: Engine, name: &str, scenario: impl AsyncFnOnce(Engine)) -> bool {
+    if let Ok(inner) = std::env::var(INNER) {
+        if inner == name {
+            tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(scenario(engine));
+        }
+        return true;
     }
-    // Two engines at a time, because each start of a container takes a core for a moment.
-    static TURNS: [std::sync::Mutex<()>; 2] = [const { std::sync::Mutex::new(()) }; 2];
-    let _turn = TURNS[usize::from(engine == "docker")].lock();
+    if std::env::var("ZEROSCALE_TEST_SCENARIO").is_ok_and(|selected| selected != name) {
+        return true;
+    }
     let test = std::thread::current().name().unwrap().to_owned();
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/with-engine"));
-    command.arg(engine).arg(std::env::current_exe().unwrap()).args(["--exact", &test, "--nocapture"]);
-    command.env(ENGINE, engine).envs(variables.iter().map(|name| (name, "1")));
+    command.arg(engine.0).arg(std::env::current_exe().unwrap()).args(["--exact", &test, "--nocapture"]);
+    command.env(INNER, name).env("POSTGRES", if name == POSTGRES_SCENARIO { "1" } else { "" });
     let output = command.env("ZEROSCALE_BIN_DIR", binaries::zeroscale().unwrap().parent().unwrap()).output().unwrap();
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     if output.status.code() == Some(UNAVAILABLE) {
-        // `tests::skip` would fail in CI, whose machine may forbid engines. The harness would capture `println!`.
+        // A skip for a missing tool would fail in CI, whose machine may forbid engines. `println!` would be captured.
         let line = format!("SKIPPED {test}: {}\n", stderr.replace('\n', " "));
-        return std::io::stdout().write_all(line.as_bytes()).unwrap();
+        std::io::stdout().write_all(line.as_bytes()).unwrap();
+        return false;
     }
-    assert!(output.status.success() && stdout.contains(" 1 passed"), "{stderr}");
+    assert!(output.status.success() && stdout.contains(" 1 passed"), "{name}: {stderr}");
     eprint!("{stderr}");
+    true
 }
 
 #[derive(Clone, Copy)]

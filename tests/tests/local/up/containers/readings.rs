@@ -56,7 +56,7 @@ mod with_swap {
     use super::*;
 
     fn hold_swap() -> Option<Option<Swap>> {
-        match std::env::var_os(ENGINE) {
+        match std::env::var_os(INNER) {
             Some(_) => Some(None),
             None => Swap::add(concat!(env!("CARGO_MANIFEST_DIR"), "/hold-swap"), 512).map(Some),
         }
@@ -65,13 +65,13 @@ mod with_swap {
     #[test]
     fn on_docker() {
         let Some(_swap) = hold_swap() else { return };
-        beside("docker", &[], usage_is_the_containers_own);
+        beside(Engine("docker"), "readings", usage_is_the_containers_own);
     }
 
     #[test]
     fn on_podman() {
         let Some(_swap) = hold_swap() else { return };
-        beside("podman", &[], usage_is_the_containers_own);
+        beside(Engine("podman"), "readings", usage_is_the_containers_own);
     }
 }
 
