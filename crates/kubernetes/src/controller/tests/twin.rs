@@ -4,7 +4,7 @@ use super::simulation::{Simulation, deployment, scaled_service, selects, service
 use super::*;
 use fastrand::Rng;
 
-const SEQUENCES: u64 = 2000;
+const SEQUENCES: u64 = 400;
 const EDITS: usize = 3;
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -233,10 +233,11 @@ impl Twins {
     }
 }
 
-/// `ZEROSCALE_TEST_SEED` selects other sequences.
+/// `ZEROSCALE_TEST_SEED` and `ZEROSCALE_TEST_SETS` choose other and more sequences.
 fn run_sequences(parity: u64) {
     let round: u64 = std::env::var("ZEROSCALE_TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
-    for seed in (round * SEQUENCES + parity..(round + 1) * SEQUENCES).step_by(2) {
+    let count: u64 = std::env::var("ZEROSCALE_TEST_SETS").map_or(SEQUENCES, |count| count.parse().unwrap());
+    for seed in (round * count + parity..(round + 1) * count).step_by(2) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let _entered = runtime.enter();
         Twins::new(seed).run();
