@@ -21,6 +21,11 @@ fn status_shows_each_instance_and_finds_one_by_name() {
 
     let (code, shown, faults) = status(&world, &[]);
     assert_eq!((code, faults.as_str()), (Some(0), ""), "{shown}");
+    for part in [&shop.address, &blog.address, "shop     running  1", "blog     asleep  0"] {
+        assert!(shown.contains(part), "{part:?} is not in\n{shown}");
+    }
+    let (code, shown, faults) = status(&world, &["--details"]);
+    assert_eq!((code, faults.as_str()), (Some(0), ""), "{shown}");
     for part in [&shop.address, &blog.address, "shop (default/shop-00001)", "1 wanted, 1 ready", "blog (", "0 wanted"] {
         assert!(shown.contains(part), "{part:?} is not in\n{shown}");
     }
