@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | reading the files and containers | [`watch`], [`yaml`], [`manifest`] |
 //! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
-//! | the short form, and a container's labels | [`apps`], [`env_file`], [`containers`], [`flat`] |
+//! | the short form, and a container's labels | [`apps`], [`env_file`], [`containers`](mod@containers), [`flat`] |
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`guards`], [`mistakes`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`running`], [`ports`] |
