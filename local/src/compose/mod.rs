@@ -11,6 +11,7 @@
 mod adopt;
 #[cfg(feature = "compose")]
 mod claims;
+// `up` names these types in every build, but only the engine's client creates them.
 #[cfg_attr(not(feature = "compose"), allow(dead_code))]
 pub(crate) mod container;
 #[cfg(feature = "compose")]

@@ -90,6 +90,7 @@ impl Engine {
 
     async fn until_listed(self, flags: &str, expected: &[&str]) {
         let list = async || {
+            // Each poll starts the engine's client, which would otherwise take a core from the containers.
             tokio::time::sleep(Duration::from_millis(200)).await;
             self.names(flags)
         };
