@@ -22,9 +22,9 @@ test *arguments:
 cluster *arguments:
     tests/cluster/run "$@"
 
-# Run everything that must pass, as root
-ci:
-    bash .ci/run
+# Run everything that must pass, or only lint, test or cluster, as root
+ci *part:
+    bash .ci/run "$@"
 
 # Check the dependencies against published advisories
 advisories:

@@ -15,8 +15,13 @@ concurrency:
 
 jobs:
   checks:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, test, cluster]
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 90
     container:
       # The scripts install Debian's packages, as root.
       image: rust:1.95-bookworm
@@ -30,10 +35,16 @@ jobs:
         with:
           node-version: 20
       - uses: actions/setup-go@v6
+        if: matrix.part == 'cluster'
         with:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: bash .ci/run
+      # Keeps the compiled dependencies, by toolchain and lock file.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.part }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      - run: bash .ci/run ${{ matrix.part }}
