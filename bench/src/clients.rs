@@ -1,9 +1,9 @@
-//! Load generators: wrk, oha and h2load for saturation, and our own for fixed rates and short
-//! rounds.
+//! Load generators: wrk, oha and h2load for saturation, and our own for fixed rates and WebSocket.
 
 use crate::load::{Outcome, Pace, Plan, Request};
 use crate::peers::{Features, Protocol, myself};
-use crate::process::{CLIENTS, find, output};
+use crate::process::find;
+use crate::turns::{self, Finished};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -48,6 +48,10 @@ impl Work {
 
     /// By our own client.
     pub(crate) fn own(&self, to: SocketAddr, pace: Pace, time: Duration) -> anyhow::Result<Outcome> {
+        self.own_client(to, pace, time)?.run()
+    }
+
+    pub(crate) fn own_client(&self, to: SocketAddr, pace: Pace, time: Duration) -> anyhow::Result<Client> {
         let plan = Plan {
             to,
             request: self.request.clone(),
@@ -58,20 +62,19 @@ impl Work {
             hosts: 0,
             each_once: false,
         };
-        own(self.protocol, &plan)
+        Client::own(self.protocol, &plan)
     }
 
-    /// By wrk or h2load, as many as the proxy takes; latencies are wrk's.
-    pub(crate) fn saturate(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
+    /// A client that sends as many requests as the proxy takes. `time` must be whole seconds, for wrk.
+    pub(crate) fn saturating(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
         match self.protocol {
-            Protocol::Http1 if self.request.websocket => self.own(to, Pace::Closed, time),
-            Protocol::Http1 if find("wrk").is_some() && time.subsec_nanos() == 0 => self.wrk(to, time, folder),
+            Protocol::Http1 if !self.request.websocket && find("wrk").is_some() => self.wrk(to, time, folder),
             Protocol::Http2 if find("h2load").is_some() => self.h2load(to, time, folder),
-            _ => self.own(to, Pace::Closed, time),
+            _ => self.own_client(to, Pace::Closed, time),
         }
     }
 
-    pub(crate) fn wrk(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
+    pub(crate) fn wrk(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
         let mut command = Command::new(find("wrk").context("wrk is missing")?);
         command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1);
         command.arg("-t1").arg(format!("-c{}", self.connections)).arg(format!("-d{}", time.as_secs())).arg("--latency");
@@ -88,11 +91,12 @@ impl Work {
             std::fs::write(&script, format!("local count = {}\n{ROTATE_HOSTS}", self.features.routes))?;
             command.arg("-s").arg(script);
         }
-        wrk_outcome(&output(command.arg(self.url(to)), CLIENTS, time + PATIENCE)?)
+        command.arg(self.url(to));
+        Ok(Client { command, time, format: Format::Wrk })
     }
 
     /// Unlike wrk, oha lets us check the size of the bodies.
-    pub(crate) fn oha(&self, to: SocketAddr, time: Duration) -> anyhow::Result<Outcome> {
+    pub(crate) fn oha(&self, to: SocketAddr, time: Duration) -> anyhow::Result<Client> {
         let mut command = Command::new(find("oha").context("oha is missing")?);
         command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1).args([
             "--no-tui",
@@ -108,14 +112,15 @@ impl Work {
                 _ => command.arg("-H").arg(format!("{name}: {value}")),
             };
         }
-        oha_outcome(&output(command.arg(self.url(to)), CLIENTS, time + PATIENCE)?, self.request.expected as u64)
+        command.arg(self.url(to));
+        Ok(Client { command, time, format: Format::Oha { body_bytes: self.request.expected as u64 } })
     }
 
     fn url(&self, to: SocketAddr) -> String {
         format!("{}://{to}{}", self.features.scheme(), self.request.path)
     }
 
-    fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Outcome> {
+    fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
         let mut command = Command::new(find("h2load").context("h2load is missing")?);
         command.arg("-t1").arg(format!("-c{}", self.connections)).arg(format!("-m{}", self.streams));
         command.arg(format!("--duration={}ms", time.as_millis()));
@@ -132,21 +137,62 @@ impl Work {
             command.arg("-d").arg(file);
         }
         command.arg(self.url(to));
-        let mut outcome = h2load_outcome(&output(&mut command, CLIENTS, time + PATIENCE)?)?;
-        outcome.seconds = time.as_secs_f64();
-        Ok(outcome)
+        Ok(Client { command, time, format: Format::H2load })
     }
 }
 
-/// Runs our own client as a process on the clients' processor.
-pub(crate) fn own(protocol: Protocol, plan: &Plan) -> anyhow::Result<Outcome> {
-    let kind = match protocol {
-        Protocol::Http1 => "load",
-        Protocol::Http2 => "load-http2",
-    };
-    let mut command = Command::new(myself()?);
-    command.arg(kind).arg(serde_json::to_string(plan)?);
-    Ok(serde_json::from_str(&output(&mut command, CLIENTS, plan.time + PATIENCE)?)?)
+/// A load generator that is ready to start.
+pub(crate) struct Client {
+    command: Command,
+    time: Duration,
+    format: Format,
+}
+
+/// The format of a load generator's report.
+#[derive(Clone, Copy)]
+enum Format {
+    Own,
+    Wrk,
+    H2load,
+    Oha { body_bytes: u64 },
+}
+
+impl Client {
+    pub(crate) fn own(protocol: Protocol, plan: &Plan) -> anyhow::Result<Client> {
+        let kind = match protocol {
+            Protocol::Http1 => "load",
+            Protocol::Http2 => "load-http2",
+        };
+        let mut command = Command::new(myself()?);
+        command.arg(kind).arg(serde_json::to_string(plan)?);
+        Ok(Client { command, time: plan.time, format: Format::Own })
+    }
+
+    pub(crate) fn run(self) -> anyhow::Result<Outcome> {
+        Client::run_in_turns(vec![self]).remove(0)
+    }
+
+    /// With several clients the latencies are meaningless, because they include the others' turns.
+    pub(crate) fn run_in_turns(clients: Vec<Client>) -> Vec<anyhow::Result<Outcome>> {
+        let longest = clients.iter().map(|client| client.time).max().unwrap_or_default();
+        let formats: Vec<Format> = clients.iter().map(|client| client.format).collect();
+        let commands = clients.into_iter().map(|client| client.command).collect();
+        let results = turns::run(commands, longest + PATIENCE);
+        results.into_iter().zip(formats).map(|(finished, format)| format.read(&finished?)).collect()
+    }
+}
+
+impl Format {
+    fn read(self, Finished { stdout, ran }: &Finished) -> anyhow::Result<Outcome> {
+        let outcome = match self {
+            Format::Own => serde_json::from_str(stdout)?,
+            Format::Wrk => wrk_outcome(stdout)?,
+            Format::H2load => h2load_outcome(stdout)?,
+            Format::Oha { body_bytes } => oha_outcome(stdout, body_bytes)?,
+        };
+        // A client's own clock also ran while it was paused.
+        Ok(Outcome { seconds: ran.as_secs_f64(), ..outcome })
+    }
 }
 
 fn oha_outcome(text: &str, body_bytes: u64) -> anyhow::Result<Outcome> {

@@ -27,8 +27,32 @@ pub(crate) struct Judged {
     pub(crate) against: Option<Peer>,
     pub(crate) goal: f64,
     pub(crate) figures: Option<Summary>,
-    /// `None`: it was not measured.
-    pub(crate) met: Option<bool>,
+    pub(crate) verdict: Verdict,
+    /// The verdict as earlier versions wrote it to JSON: `None` unless it is met or missed.
+    met: Option<bool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Verdict {
+    Met,
+    Missed,
+    /// The goal is inside the 95 % interval, or a ratio has too few rounds for one.
+    Undecided,
+    NotMeasured,
+}
+
+impl Verdict {
+    pub(crate) const ALL: [Verdict; 4] = [Verdict::Met, Verdict::Missed, Verdict::Undecided, Verdict::NotMeasured];
+
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Verdict::Met => "met",
+            Verdict::Missed => "missed",
+            Verdict::Undecided => "undecided",
+            Verdict::NotMeasured => "not measured",
+        }
+    }
 }
 
 const NOBODY: &[Peer] = &[];
@@ -36,7 +60,7 @@ const KNATIVE: &[Peer] = &[Peer::Knative];
 const FLOOR: &[Peer] = &[Peer::Floor];
 const NGINX: &[Peer] = &[Peer::Nginx];
 const HAPROXY: &[Peer] = &[Peer::Haproxy];
-const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy];
+pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy];
 
 /// CPU time of the sidecar: row, peers, goal.
 const CPU: &[(&str, &[Peer], f64)] = &[
@@ -147,31 +171,58 @@ pub(crate) fn under_second_load(book: &Book) -> Vec<Goal> {
     all().into_iter().map(|goal| Goal { measure: measure(&goal), ..goal }).collect()
 }
 
+/// Whether each figure that a goal of this row is about is precise, as far as it was measured.
+pub(crate) fn are_precise(book: &Book, row: &str) -> bool {
+    let goals = all().into_iter().filter(|goal| goal.row == row);
+    goals.filter_map(|goal| goal.judge(book).figures).all(|figures| figures.is_precise())
+}
+
+/// The ratios of ours to the best of these peers, which is the one that makes the ratio highest.
+/// The peers' own medians would not tell, since a dropped round shifts them by the host's speed in it.
+pub(crate) fn against_best(
+    book: &Book,
+    row: &str,
+    measure: &str,
+    ours: Peer,
+    peers: &[Peer],
+) -> Option<(Peer, Summary)> {
+    let ratios = peers.iter().filter_map(|peer| Some((*peer, Summary::of(&book.ratios(row, measure, ours, *peer))?)));
+    ratios.max_by(|(_, one), (_, other)| one.median.total_cmp(&other.median))
+}
+
 impl Goal {
     pub(crate) fn row(&self) -> &'static str {
         self.row
     }
 
     pub(crate) fn judge(&self, book: &Book) -> Judged {
-        let median = |peer: &&Peer| book.summary(self.row, self.measure, **peer).map(|summary| summary.median);
-        let measured = self.against.iter().filter(|peer| median(peer).is_some());
-        let best = measured.min_by(|a, b| median(a).partial_cmp(&median(b)).unwrap_or(std::cmp::Ordering::Equal));
-        let values = match (best, self.against) {
-            (Some(theirs), _) => book.ratios(self.row, self.measure, self.ours, *theirs),
-            (None, []) => {
-                book.find(self.row, self.measure, self.ours).map(|series| series.values()).unwrap_or_default()
-            }
-            (None, _) => Vec::new(),
+        let best = against_best(book, self.row, self.measure, self.ours, self.against);
+        let figures = match self.against {
+            [] => book.summary(self.row, self.measure, self.ours),
+            _ => best.map(|(_, ratios)| ratios),
         };
-        let figures = Summary::of(&values);
+        let verdict = figures.map_or(Verdict::NotMeasured, |figures| self.verdict(figures));
         Judged {
             row: self.row,
             measure: self.measure,
             ours: self.ours,
-            against: best.or(self.against.first()).copied(),
+            against: best.map(|(peer, _)| peer).or(self.against.first().copied()),
             goal: self.at_most,
-            met: figures.map(|figures| figures.median <= self.at_most),
             figures,
+            verdict,
+            met: matches!(verdict, Verdict::Met | Verdict::Missed).then_some(verdict == Verdict::Met),
+        }
+    }
+
+    fn verdict(&self, figures: Summary) -> Verdict {
+        match figures.interval {
+            Some(interval) if interval.high <= self.at_most => Verdict::Met,
+            Some(interval) if interval.low > self.at_most => Verdict::Missed,
+            Some(_) => Verdict::Undecided,
+            None if !self.against.is_empty() => Verdict::Undecided,
+            // Counts and sizes are measured once or a few times, because they hardly vary.
+            None if figures.median <= self.at_most => Verdict::Met,
+            None => Verdict::Missed,
         }
     }
 }
@@ -180,17 +231,20 @@ impl Goal {
 mod tests {
     use super::*;
 
-    fn book() -> Book {
+    /// The host's speed differs from round to round, for all peers alike.
+    fn book(ratios: &[f64]) -> Book {
         let mut book = Book::default();
-        for (round, (ours, nginx, haproxy)) in
-            [(8.0, 10.0, 12.0), (9.0, 10.0, 11.0), (7.0, 10.0, 13.0)].iter().enumerate()
-        {
-            book.add("get-0", CPU_SATURATED, Peer::QueueProxy, round, *ours);
-            book.add("get-0", CPU_SATURATED, Peer::Nginx, round, *nginx);
-            book.add("get-0", CPU_SATURATED, Peer::Haproxy, round, *haproxy);
+        for (round, ratio) in ratios.iter().enumerate() {
+            let nginx = 10.0 + (round % 3) as f64 * 4.0;
+            book.add("get-0", CPU_SATURATED, Peer::QueueProxy, round, nginx * ratio);
+            book.add("get-0", CPU_SATURATED, Peer::Nginx, round, nginx);
+            book.add("get-0", CPU_SATURATED, Peer::Haproxy, round, nginx * 1.2);
         }
         book
     }
+
+    const STEADY: &[f64] = &[0.79, 0.8, 0.81, 0.8, 0.79, 0.81];
+    const UNSTEADY: &[f64] = &[0.7, 0.8, 0.9, 0.8, 0.7, 0.9];
 
     fn goal(against: &'static [Peer], at_most: f64) -> Goal {
         Goal { row: "get-0", measure: CPU_SATURATED.0, ours: Peer::QueueProxy, against, at_most }
@@ -198,16 +252,56 @@ mod tests {
 
     #[test]
     fn the_better_of_two_is_who_counts() {
-        let judged = goal(BETTER, 0.88).judge(&book());
-        assert_eq!((judged.against, judged.met), (Some(Peer::Nginx), Some(true)));
-        assert_eq!(judged.figures.unwrap().median, 0.8);
-        assert_eq!(goal(BETTER, 0.79).judge(&book()).met, Some(false));
+        let judged = goal(BETTER, 0.88).judge(&book(STEADY));
+        assert_eq!(judged.against, Some(Peer::Nginx));
+        assert!((judged.figures.unwrap().median - 0.8).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_goal_inside_the_interval_is_undecided() {
+        let verdict = |ratios, at_most| goal(BETTER, at_most).judge(&book(ratios)).verdict;
+        assert_eq!(verdict(STEADY, 0.88), Verdict::Met);
+        assert_eq!(verdict(STEADY, 0.75), Verdict::Missed);
+        assert_eq!(verdict(STEADY, 0.805), Verdict::Undecided);
+        assert_eq!(verdict(UNSTEADY, 0.88), Verdict::Undecided);
+        assert_eq!(verdict(UNSTEADY, 0.75), Verdict::Undecided);
+        assert_eq!(verdict(&STEADY[..5], 0.88), Verdict::Undecided);
     }
 
     #[test]
     fn who_is_missing_is_not_judged() {
-        assert_eq!(goal(KNATIVE, 0.1).judge(&book()).met, None);
-        assert_eq!(goal(&[], 8.0).judge(&book()).met, Some(true));
+        assert_eq!(goal(KNATIVE, 0.1).judge(&book(STEADY)).verdict, Verdict::NotMeasured);
+    }
+
+    #[test]
+    fn a_figure_without_a_peer_needs_no_interval() {
+        assert_eq!(goal(NOBODY, 8.0).judge(&book(&[0.5])).verdict, Verdict::Met);
+        assert_eq!(goal(NOBODY, 4.0).judge(&book(&[0.5])).verdict, Verdict::Missed);
+    }
+
+    #[test]
+    fn a_row_is_precise_once_its_measured_ratios_are() {
+        assert!(are_precise(&book(STEADY), "get-0"));
+        assert!(!are_precise(&book(UNSTEADY), "get-0"));
+        assert!(!are_precise(&book(&STEADY[..5]), "get-0"));
+    }
+
+    /// Stopping at the first narrow interval favours rounds that agree by chance.
+    #[test]
+    fn a_goal_at_the_true_ratio_is_rarely_decided_although_rounds_stop_early() {
+        const RUNS: usize = 400;
+        let mut draw = fastrand::Rng::with_seed(1);
+        for spread in [0.02, 0.1, 0.3] {
+            let mut decided = 0;
+            for _ in 0..RUNS {
+                let mut ratios = Vec::new();
+                while ratios.len() < 30 && !Summary::of(&ratios).is_some_and(|all| all.is_precise()) {
+                    ratios.push(0.9 * (1.0 + spread * (draw.f64() - draw.f64())));
+                }
+                decided += usize::from(goal(NGINX, 0.9).judge(&book(&ratios)).verdict != Verdict::Undecided);
+            }
+            assert!(decided <= RUNS / 10, "{decided} of {RUNS} with a spread of {spread}");
+        }
     }
 
     #[test]

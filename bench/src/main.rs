@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | the floor proxy, the backend, the load generator: processes of their own | [`floor`], [`direct`], [`load`] |
 //! | what is measured, and how each of it is started | [`peers`] |
-//! | what clients do | [`clients`] |
+//! | what clients do, and how they share a round | [`clients`], [`turns`] |
 //! | what is measured of it, row by row | [`rows`] |
 //! | CPU time, memory, switches, from the kernel | [`accounts`] |
 //! | figures, goals, tables | [`book`], [`goals`], [`report`] |
@@ -19,6 +19,7 @@ mod crowd;
 mod direct;
 mod floor;
 mod goals;
+mod interval;
 mod load;
 mod options;
 mod peers;
@@ -31,6 +32,7 @@ mod sample;
 mod session;
 mod stream;
 mod summary;
+mod turns;
 mod websocket;
 
 use anyhow::Context;
@@ -132,12 +134,9 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     for (what, lines) in [("missing", &book.missing), ("not counted", &book.dropped), ("note", &book.notes)] {
         lines.iter().for_each(|line| text.push_str(&format!("{what}: {line}\n")));
     }
-    let met = judged.iter().filter(|judged| judged.met == Some(true)).count();
-    let missed = judged.iter().filter(|judged| judged.met == Some(false)).count();
-    let unknown = judged.len() - met - missed;
     text.push_str(&format!("written: {} {} and compare.md\n", json.display(), chart.display()));
     let took = began.elapsed().as_secs_f64();
-    text.push_str(&format!("{met} met, {missed} missed, {unknown} not measured, {took:.0} s\n"));
+    text.push_str(&format!("{}, {took:.0} s\n", report::totals(&judged)));
     tell(&text);
     if options.pages {
         report::page::update(book, &judged, &second_load)?;

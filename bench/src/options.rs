@@ -1,15 +1,15 @@
 //! The command line.
 
-use crate::rows;
+use crate::{interval, rows};
 use anyhow::{Context, bail, ensure};
 use std::path::PathBuf;
 
 pub(crate) const HELP: &str = "\
 bench/compare [FLAGS]: measures the components beside their peers, on this machine.
 
---quick          3 short rounds, fewer peers
+--quick          6 short rounds, fewer peers
 --only ROW       this row; may be given several times
---rounds N       interleaved rounds (7; quick: 3)
+--rounds N       the most rounds of a row (30); a row ends once its ratios are within 3 %
 --peers A,B      only these: direct floor queue-proxy activator both ingress
                  nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
@@ -26,6 +26,7 @@ pub(crate) struct Options {
     pub(crate) quick: bool,
     /// None at all means every row.
     pub(crate) only: Vec<String>,
+    /// The most rounds of one row.
     pub(crate) rounds: usize,
     /// None at all means every peer.
     pub(crate) peers: Vec<String>,
@@ -58,7 +59,7 @@ impl Options {
                 _ => bail!("there is no flag {flag}"),
             }
         }
-        let rounds = rounds.unwrap_or(if quick { 3 } else { 7 });
+        let rounds = rounds.unwrap_or(if quick { interval::VALUES_MIN } else { 30 });
         ensure!(!pages || only.is_empty(), "--pages needs every row, so it does not go with --only");
         Ok(Options { quick, only, rounds, peers, out, pages })
     }
@@ -80,7 +81,7 @@ mod tests {
     fn flags() {
         let options = parse("--quick --only get-1k --only limit --peers floor,nginx").unwrap();
         assert!(options.quick && options.wants("limit") && !options.wants("get-0"));
-        assert_eq!((options.rounds, options.peers.len()), (3, 2));
+        assert_eq!((options.rounds, options.peers.len()), (6, 2));
         assert!(parse("").unwrap().wants("get-0"));
         assert_eq!(parse("--rounds 9").unwrap().rounds, 9);
     }

@@ -4,7 +4,6 @@ use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setpriority_process, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::fs::File;
-use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -124,38 +123,6 @@ pub(crate) fn is_free(at: SocketAddr) -> anyhow::Result<()> {
         std::thread::sleep(LOOK);
     }
     Ok(())
-}
-
-/// Runs a program to its end on one processor; what it wrote.
-pub(crate) fn output(command: &mut Command, processor: usize, at_most: Duration) -> anyhow::Result<String> {
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let name = command.get_program().to_string_lossy().into_owned();
-    let mut child = on(processor, || command.spawn()).with_context(|| format!("starting {name}"))?;
-    let mut stdout = child.stdout.take().context("a pipe")?;
-    let reader = std::thread::spawn(move || {
-        let mut text = String::new();
-        let _ = stdout.read_to_string(&mut text);
-        text
-    });
-    let began = Instant::now();
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if began.elapsed() > at_most {
-            child.kill()?;
-            child.wait()?;
-            bail!("{name} does not end");
-        }
-        std::thread::sleep(LOOK);
-    };
-    let text = reader.join().unwrap_or_default();
-    if !status.success() {
-        let mut error = String::new();
-        let _ = child.stderr.take().map(|mut stderr| stderr.read_to_string(&mut error));
-        bail!("{name} ended with {status}: {} {}", error.trim(), text.trim());
-    }
-    Ok(text)
 }
 
 /// What is done or started within is bound to this processor, if there is more than one.

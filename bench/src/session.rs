@@ -6,6 +6,7 @@ use crate::load::{Outcome, Pace};
 use crate::options::Options;
 use crate::peers::{self, Peer, Running, Setup};
 use crate::process::Process;
+use crate::{goals, interval};
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -91,6 +92,16 @@ impl Session {
             }
         }
         started
+    }
+
+    /// Whether the row needs this round, counted from 0, to make its figures precise.
+    pub(crate) fn needs_round(&self, row: &str, round: usize) -> bool {
+        round < self.fewest_rounds() || (round < self.options.rounds && !goals::are_precise(&self.book, row))
+    }
+
+    /// The rounds that give an interval at all. Figures without a goal get no more.
+    pub(crate) fn fewest_rounds(&self) -> usize {
+        self.options.rounds.min(interval::VALUES_MIN)
     }
 
     /// The order of a round.

@@ -1,5 +1,6 @@
-//! The five-number summary of a measure's rounds.
+//! The five-number summary of a measure's rounds, and the interval of their median.
 
+use crate::interval::Interval;
 use serde::Serialize;
 
 /// See the module.
@@ -11,6 +12,7 @@ pub(crate) struct Summary {
     pub(crate) upper: f64,
     pub(crate) max: f64,
     pub(crate) count: usize,
+    pub(crate) interval: Option<Interval>,
 }
 
 impl Summary {
@@ -25,7 +27,12 @@ impl Summary {
             let (below, above) = (position.floor() as usize, position.ceil() as usize);
             sorted[below] + (sorted[above] - sorted[below]) * position.fract()
         };
-        Some(Summary { min, lower: at(0.25), median: at(0.5), upper: at(0.75), max, count: sorted.len() })
+        let interval = Interval::of_median(&sorted);
+        Some(Summary { min, lower: at(0.25), median: at(0.5), upper: at(0.75), max, count: sorted.len(), interval })
+    }
+
+    pub(crate) fn is_precise(&self) -> bool {
+        self.interval.is_some_and(|interval| interval.is_precise(self.median))
     }
 }
 

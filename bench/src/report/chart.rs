@@ -1,8 +1,9 @@
 //! The goals as a chart: each figure divided by its goal, so that one line
-//! tells what is met. A box from quartile to quartile, whiskers to the ends.
+//! tells what is met. The box is the 95 % interval, and the whiskers reach the extremes.
 
 use super::table::number;
-use crate::goals::Judged;
+use crate::goals::{Judged, Verdict};
+use crate::interval::Interval;
 use std::fmt::Write;
 
 const LINE: f64 = 22.0;
@@ -16,7 +17,7 @@ const SPAN: f64 = 4.0;
 pub(crate) fn svg(judged: &[Judged]) -> String {
     let shown: Vec<&Judged> = judged.iter().filter(|judged| judged.figures.is_some()).collect();
     let height = MARGIN * 2.0 + LINE * shown.len() as f64;
-    let width = LABELS + PLOT + 90.0;
+    let width = LABELS + PLOT + 230.0;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
          font-family=\"sans-serif\" font-size=\"12\">\n<rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n"
@@ -31,11 +32,16 @@ pub(crate) fn svg(judged: &[Judged]) -> String {
     for (index, judged) in shown.iter().enumerate() {
         let Some(figures) = judged.figures else { continue };
         let middle = MARGIN + LINE * (index as f64 + 0.5);
-        let colour = if judged.met == Some(true) { "#2a7f3f" } else { "#c0392b" };
+        let colour = match judged.verdict {
+            Verdict::Met => "#2a7f3f",
+            Verdict::Missed => "#c0392b",
+            Verdict::Undecided | Verdict::NotMeasured => "#777",
+        };
         let against = judged.against.map_or(String::new(), |peer| format!(" / {}", peer.name()));
         let label = format!("{}: {}, {}{against}", judged.row, judged.measure, judged.ours.name());
+        let interval = figures.interval.unwrap_or(Interval { low: figures.min, high: figures.max });
         let [min, lower, median, upper, max] =
-            [figures.min, figures.lower, figures.median, figures.upper, figures.max].map(|at| place(at / judged.goal));
+            [figures.min, interval.low, figures.median, interval.high, figures.max].map(|at| place(at / judged.goal));
         let baseline = middle + 4.0;
         let _ = writeln!(
             svg,
@@ -58,7 +64,7 @@ pub(crate) fn svg(judged: &[Judged]) -> String {
             svg,
             "<text x=\"{:.1}\" y=\"{baseline:.1}\">{} (≤ {})</text>",
             LABELS + PLOT + 5.0,
-            number(figures.median),
+            super::result(judged),
             number(judged.goal)
         );
     }

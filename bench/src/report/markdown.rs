@@ -4,7 +4,6 @@ use super::table::number;
 use crate::book::{Book, Series};
 use crate::goals::Judged;
 use crate::peers::Peer;
-use crate::summary::Summary;
 use std::fmt::Write;
 
 /// Goals; the same at an equal rate; medians of all peers.
@@ -20,24 +19,20 @@ pub(crate) fn text(book: &Book, judged: &[Judged], equal: &[Judged]) -> String {
 
 fn goals(text: &mut String, title: &str, judged: &[Judged]) {
     let _ = writeln!(text, "## {title}\n");
-    let _ = writeln!(text, "| row | what | ours ÷ theirs | min | quartiles | max | median | goal | |");
-    let _ = writeln!(text, "| --- | --- | --- | --- | --- | --- | --- | --- | --- |");
+    let _ = writeln!(text, "| row | what | ours ÷ theirs | median (95 % interval) | rounds | goal | |");
+    let _ = writeln!(text, "| --- | --- | --- | --- | --- | --- | --- |");
     for judged in judged {
         let against = judged.against.map_or(String::new(), |peer| format!(" ÷ {}", peer.name()));
-        let verdict = match judged.met {
-            Some(true) => "met",
-            Some(false) => "missed",
-            None => "not measured",
-        };
-        let figures = match judged.figures {
-            Some(Summary { min, lower, median, upper, max, .. }) => {
-                let [min, lower, median, upper, max] = [min, lower, median, upper, max].map(number);
-                format!("{min} | {lower}–{upper} | {max} | **{median}**")
-            }
-            None => "| | |".to_owned(),
-        };
-        let (row, measure, ours, goal) = (judged.row, judged.measure, judged.ours.name(), number(judged.goal));
-        let _ = writeln!(text, "| {row} | {measure} | {ours}{against} | {figures} | ≤ {goal} | {verdict} |");
+        let cells = [
+            judged.row.to_owned(),
+            judged.measure.to_owned(),
+            format!("{}{against}", judged.ours.name()),
+            super::result(judged),
+            judged.figures.map_or(0, |figures| figures.count).to_string(),
+            format!("≤ {}", number(judged.goal)),
+            judged.verdict.text().to_owned(),
+        ];
+        let _ = writeln!(text, "| {} |", cells.join(" | "));
     }
     text.push('\n');
 }

@@ -2,7 +2,7 @@
 
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
-use crate::goals::Judged;
+use crate::goals::{BETTER, Judged, Verdict, against_best};
 use crate::peers::Peer;
 use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
@@ -47,37 +47,40 @@ fn median(book: &Book, row: &str, measure: &str, peer: Peer) -> String {
 }
 
 fn headlines(book: &Book) -> String {
-    let mut text = "| | Zeroscale | nginx | HAProxy | Knative |\n| --- | --- | --- | --- | --- |\n".to_owned();
+    let mut text = "| | Zeroscale | nginx | HAProxy | Knative | Ratio to the better of nginx and HAProxy |\n\
+                    | --- | --- | --- | --- | --- | --- |\n"
+        .to_owned();
     for &(label, row, (measure, _), ours) in HEADLINES {
         let cells = [ours, Peer::Nginx, Peer::Haproxy, Peer::Knative].map(|peer| median(book, row, measure, peer));
-        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
+        let ratio = against_best(book, row, measure, ours, BETTER).map(|(_, ratios)| super::ratio(ratios));
+        let _ = writeln!(text, "| {label} | {} | {} |", cells.join(" | "), ratio.unwrap_or_default());
     }
     text
 }
 
 fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
-    let count = |met| judged.iter().filter(|goal| goal.met == met).count();
     let mut text = format!(
-        "Goals: {} met, {} missed, {} not measured.\n\n\
-         | Row | Measure | Compared with | Result (quartiles) | Goal | Second load |\n\
+        "Goals: {}.\n\n\
+         | Row | Measure | Compared with | Result (95 % interval) | Goal | Second load |\n\
          | --- | --- | --- | --- | --- | --- |\n",
-        count(Some(true)),
-        count(Some(false)),
-        count(None),
+        super::totals(judged),
     );
     for (goal, second) in judged.iter().zip(second_load) {
-        let result = match (goal.figures, goal.against) {
-            (None, _) => "not measured".to_owned(),
-            (Some(all), Some(_)) => format!("{} ({}–{})", number(all.median), number(all.lower), number(all.upper)),
-            (Some(_), None) => median(book, goal.row, goal.measure, goal.ours),
+        let result = match goal.against {
+            Some(_) => super::result(goal),
+            None => median(book, goal.row, goal.measure, goal.ours),
+        };
+        let verdict = match goal.verdict {
+            Verdict::Met => String::new(),
+            other => format!(" **{}**", other.text()),
         };
         let cells = [
             goal.row.to_owned(),
             goal.measure.trim_end_matches(", saturated").to_owned(),
             goal.against.map(Peer::name).unwrap_or_default().to_owned(),
             result,
-            format!("≤ {}{}", number(goal.goal), if goal.met == Some(false) { " **missed**" } else { "" }),
-            second.figures.map(|all| number(all.median)).unwrap_or_default(),
+            format!("≤ {}{verdict}", number(goal.goal)),
+            super::result(second),
         ];
         let _ = writeln!(text, "| {} |", cells.join(" | "));
     }

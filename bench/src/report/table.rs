@@ -7,30 +7,18 @@ use std::fmt::Write;
 
 /// Ratios (or figures) beside their goals.
 pub(crate) fn goals(judged: &[Judged]) -> String {
-    let mut lines = vec![
-        ["row", "measure", "ours / theirs", "min", "quarter", "median", "quarter", "max", "goal", ""]
-            .map(str::to_owned)
-            .to_vec(),
-    ];
+    let head = ["row", "measure", "ours / theirs", "median (95 % interval)", "rounds", "goal", ""];
+    let mut lines = vec![head.map(str::to_owned).to_vec()];
     for judged in judged {
         let who = match judged.against {
             Some(peer) => format!("{} / {}", judged.ours.name(), peer.name()),
             None => judged.ours.name().to_owned(),
         };
         let mut line = vec![judged.row.to_owned(), judged.measure.to_owned(), who];
-        match judged.figures {
-            Some(Summary { min, lower, median, upper, max, .. }) => {
-                line.extend([min, lower, median, upper, max].map(number));
-            }
-            None => line.extend(["-"; 5].map(str::to_owned)),
-        }
+        line.push(super::result(judged));
+        line.push(judged.figures.map_or(0, |figures| figures.count).to_string());
         line.push(format!("<= {}", number(judged.goal)));
-        let verdict = match judged.met {
-            Some(true) => "met",
-            Some(false) => "MISSED",
-            None => "not measured",
-        };
-        line.push(verdict.to_owned());
+        line.push(judged.verdict.text().to_owned());
         lines.push(line);
     }
     aligned(&lines, 3)
@@ -44,7 +32,8 @@ pub(crate) fn figures(book: &Book) -> String {
             .to_vec(),
     ];
     for series in &book.series {
-        let Some(Summary { min, lower, median, upper, max, count }) = Summary::of(&series.values()) else { continue };
+        let Some(summary) = Summary::of(&series.values()) else { continue };
+        let Summary { min, lower, median, upper, max, count, .. } = summary;
         let mut line = vec![series.row.to_owned(), series.measure.to_owned(), series.peer.name().to_owned()];
         line.extend([min, lower, median, upper, max].map(number));
         line.extend([count.to_string(), series.unit.to_owned()]);
@@ -67,7 +56,8 @@ pub(crate) fn number(value: f64) -> String {
 /// Columns from `right` on are aligned to the right.
 fn aligned(lines: &[Vec<String>], right: usize) -> String {
     let columns = lines.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| lines.iter().filter_map(|line| line.get(column)).map(String::len).max().unwrap_or(0);
+    let cells = |column: usize| lines.iter().filter_map(move |line| line.get(column));
+    let width = |column: usize| cells(column).map(|cell| cell.chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let mut text = String::new();
     for line in lines {

@@ -1,10 +1,10 @@
 //! CPU time per request at saturation, and at an equal rate of half the slowest proxy's throughput.
 
-use crate::accounts::CpuTime;
-use crate::book::{CPU_OFFERED, CPU_SATURATED, Measure, P99_OFFERED, RATE, USER_SATURATED};
+use super::rounds::{Rounds, Sharing};
+use crate::book::{CPU_OFFERED, Measure, P99_OFFERED, RATE};
 use crate::clients::Work;
-use crate::load::{Outcome, Pace, Request};
-use crate::peers::{Features, Peer, Protocol, Running, Setup};
+use crate::load::{Pace, Request};
+use crate::peers::{Features, Peer, Protocol, Setup};
 use crate::session::Session;
 use std::time::Duration;
 
@@ -32,13 +32,7 @@ const HTTP2: &[Peer] = &[
 /// Those that goals speak of.
 const QUICK: &[Peer] = &[Peer::Floor, Peer::QueueProxy, Peer::Nginx, Peer::Haproxy, Peer::Knative];
 
-/// Connections and pools fill before anything counts.
-const WARM_UP: Duration = Duration::from_millis(200);
-
-/// How long a round is for each peer.
-fn time(session: &Session) -> Duration {
-    Duration::from_millis(if session.options.quick { 300 } else { 1000 })
-}
+const USER_OFFERED: Measure = ("user CPU per request, equal rate", "us");
 
 pub(super) fn get_0(session: &mut Session) -> anyhow::Result<()> {
     row(session, "get-0", &Work::get("/0", 0, 64))
@@ -129,65 +123,29 @@ pub(super) fn saturate_and_offer(
     setup: Setup,
     work: &Work,
 ) -> anyhow::Result<()> {
-    let running = session.start(name, peers, setup, work);
-    for peer in &running {
-        // What goes wrong here goes wrong in the rounds, and is told there.
-        let _ = work.own(peer.address, Pace::Closed, WARM_UP);
-    }
-    let time = time(session);
+    let peers: Vec<Peer> = session.start(name, peers, setup, work).iter().map(|running| running.peer).collect();
+    let rounds = Rounds { row: name, peers: &peers, setup, sharing: Sharing::Turns };
     let folder = session.folder().to_owned();
-    for round in 0..session.options.rounds {
-        for index in session.shuffled(running.len()) {
-            let peer = &running[index];
-            let run = || work.saturate(peer.address, time, &folder);
-            if let Some(outcome) = measured(session, name, peer, round, [CPU_SATURATED, USER_SATURATED], run) {
-                session.book.add(name, RATE, peer.peer, round, outcome.rate());
-            }
-        }
-    }
-    let rates = running.iter().filter_map(|peer| session.book.summary(name, RATE.0, peer.peer));
+    let saturating = |to, time| work.saturating(to, time, &folder);
+    rounds.saturate(session, saturating)?;
+    let rates = peers.iter().filter_map(|peer| session.book.summary(name, RATE.0, *peer));
     let slowest = rates.map(|rate| rate.median).fold(f64::INFINITY, f64::min);
     if !slowest.is_finite() {
         return Ok(());
     }
     let rate = slowest / 2.0;
     session.book.notes.push(format!("{name}: the equal rate was {rate:.0} requests a second"));
-    for round in 0..session.options.rounds {
+    let time = Duration::from_millis(if session.options.quick { 150 } else { 500 });
+    let running = rounds.start(session, saturating)?;
+    for round in 0..session.fewest_rounds() {
+        let client = |to| work.own_client(to, Pace::Open { rate, seed: round as u64 }, time);
+        // One at a time, because requests would fall due while a client is paused.
         for index in session.shuffled(running.len()) {
-            let peer = &running[index];
-            // For the tables only: half the time, and thousands of requests still.
-            let run = || work.own(peer.address, Pace::Open { rate, seed: round as u64 }, time / 2);
-            if let Some(outcome) = measured(session, name, peer, round, [CPU_OFFERED, USER_OFFERED], run) {
-                session.book.add(name, P99_OFFERED, peer.peer, round, outcome.p99);
+            let one = &running[index..=index];
+            for (peer, outcome) in rounds.measure(session, one, round, [CPU_OFFERED, USER_OFFERED], client)? {
+                session.book.add(name, P99_OFFERED, peer, round, outcome.p99);
             }
         }
     }
     Ok(())
-}
-
-const USER_OFFERED: Measure = ("user CPU per request, equal rate", "us");
-
-/// One peer's part of a round: CPU time of its processes for each request that
-/// was answered.
-pub(super) fn measured(
-    session: &mut Session,
-    name: &'static str,
-    peer: &Running,
-    round: usize,
-    [cpu, user]: [Measure; 2],
-    run: impl FnOnce() -> anyhow::Result<Outcome>,
-) -> Option<Outcome> {
-    let ids = peer.ids();
-    let before = CpuTime::of(&ids);
-    let outcome = run();
-    let after = CpuTime::of(&ids);
-    let outcome = session.counted(name, peer.peer, round, outcome)?;
-    let Some(spent) = after.since(&before) else {
-        session.drop_round(name, peer.peer, round, "a thread ended");
-        return None;
-    };
-    let each = spent.total.as_secs_f64() * 1e6 / outcome.completed as f64;
-    session.book.add(name, cpu, peer.peer, round, each);
-    session.book.add(name, user, peer.peer, round, each * spent.user_share);
-    Some(outcome)
 }

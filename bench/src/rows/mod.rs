@@ -10,6 +10,7 @@ pub(crate) mod limit;
 pub(crate) mod memory;
 mod production;
 pub(crate) mod revisions;
+mod rounds;
 pub(crate) mod start;
 pub(crate) mod syscalls;
 

@@ -4,8 +4,9 @@
 //! ingress. They are separate because the peers get the same duties as ours.
 
 use super::Row;
-use super::cpu::{measured, saturate_and_offer};
-use crate::book::{CPU_OHA, CPU_SATURATED, Measure, RATE, USER_SATURATED};
+use super::cpu::saturate_and_offer;
+use super::rounds::{Rounds, Sharing};
+use crate::book::{CPU_OHA, Measure};
 use crate::clients::Work;
 use crate::direct::{EVENT, EVENTS};
 use crate::peers::{Features, Peer, Setup};
@@ -14,9 +15,6 @@ use crate::session::Session;
 use std::time::Duration;
 
 const USER_OHA: Measure = ("user CPU per request, oha", "us");
-/// wrk takes whole seconds only.
-const ROUND: Duration = Duration::from_secs(1);
-const WARM_UP: Duration = Duration::from_millis(150);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Traffic {
@@ -98,30 +96,25 @@ fn work(traffic: Traffic, features: Features) -> Work {
 }
 
 fn run(session: &mut Session, name: &'static str, traffic: Traffic, features: Features) -> anyhow::Result<()> {
-    let (work, folder) = (work(traffic, features), session.folder().to_owned());
+    let work = work(traffic, features);
     let setup = Setup { features, ..Setup::HTTP1 };
     if traffic == Traffic::Messages {
         // Neither wrk nor oha speaks WebSocket.
         return saturate_and_offer(session, name, peers(features), setup, &work);
     }
-    let mut running = Vec::new();
-    for peer in session.present(peers(features)) {
-        let peer = peer.start(setup, &folder)?;
-        // A failure here recurs in the rounds, which report it.
-        let _ = work.oha(peer.address, WARM_UP).or_else(|_| work.wrk(peer.address, ROUND, &folder));
-        running.push(peer);
+    let peers = session.present(peers(features));
+    let sharing = if traffic == Traffic::Events { Sharing::OneAfterAnother } else { Sharing::Turns };
+    let rounds = Rounds { row: name, peers: &peers, setup, sharing };
+    let folder = session.folder().to_owned();
+    rounds.saturate(session, |to, time| work.wrk(to, time, &folder))?;
+    if find("oha").is_none() {
+        return Ok(());
     }
-    let oha_round = if session.options.quick { ROUND / 5 } else { ROUND };
-    for round in 0..session.options.rounds {
+    let time = Duration::from_millis(if session.options.quick { 200 } else { 1000 });
+    let running = rounds.start(session, |to, time| work.oha(to, time))?;
+    for round in 0..session.fewest_rounds() {
         for index in session.shuffled(running.len()) {
-            let peer = &running[index];
-            let wrk = || work.wrk(peer.address, ROUND, &folder);
-            if let Some(outcome) = measured(session, name, peer, round, [CPU_SATURATED, USER_SATURATED], wrk) {
-                session.book.add(name, RATE, peer.peer, round, outcome.rate());
-            }
-            if find("oha").is_some() {
-                measured(session, name, peer, round, [CPU_OHA, USER_OHA], || work.oha(peer.address, oha_round));
-            }
+            rounds.measure(session, &running[index..=index], round, [CPU_OHA, USER_OHA], |to| work.oha(to, time))?;
         }
     }
     Ok(())

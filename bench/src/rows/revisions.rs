@@ -2,7 +2,7 @@
 
 use crate::accounts::CpuTime;
 use crate::book::Measure;
-use crate::clients::{self, Work};
+use crate::clients::{Client, Work};
 use crate::load::{Outcome, Pace, Plan};
 use crate::peers::{self, Peer, Protocol, Running, Setup};
 use crate::session::Session;
@@ -28,8 +28,10 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     let time = Duration::from_millis(if session.options.quick { 700 } else { 2000 });
     let setup = Setup::HTTP1;
     let folder = session.folder().to_owned();
-    let rounds = if session.options.quick { 1 } else { session.options.rounds };
-    for round in 0..rounds {
+    for round in 0.. {
+        if !session.needs_round("revisions", round) {
+            break;
+        }
         let mut figures = [None; 3];
         // The same port, so one after the other.
         for index in session.shuffled(if session.options.quick { 2 } else { 3 }) {
@@ -83,5 +85,5 @@ fn load(activator: &Running, revisions: u32, time: Duration, each_once: bool) ->
         hosts: revisions as usize,
         each_once,
     };
-    clients::own(Protocol::Http1, &plan)
+    Client::own(Protocol::Http1, &plan)?.run()
 }

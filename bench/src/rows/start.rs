@@ -16,8 +16,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     let peers = session.present(PEERS);
-    // Cheap, and each one varies much.
-    let rounds = if session.options.quick { 9 } else { session.options.rounds * 3 };
+    // A round is cheap and varies much, so this row takes more than the others may.
+    let rounds = if session.options.quick { 9 } else { session.options.rounds * 7 };
     for peer in &peers {
         // The first one reads the binary from the disk.
         let _ = one(session, *peer);
