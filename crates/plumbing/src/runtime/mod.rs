@@ -8,3 +8,4 @@ pub mod signals;
 pub(crate) mod stall;
 pub(crate) mod waker_set;
 pub mod wheel;
+pub(crate) mod when_woken;

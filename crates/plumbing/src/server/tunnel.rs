@@ -8,6 +8,7 @@ use crate::protocol::h1::{OnUpgrade, Upgraded};
 use crate::protocol::websocket::Frames;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::wheel::Wheel;
+use crate::runtime::when_woken::when_woken;
 use crate::server::graceful_close::GracefulClose;
 use crate::server::worker::Worker;
 use parking_lot::Mutex;
@@ -97,14 +98,15 @@ pub fn open_tunnel(
         let leave = async move {
             tokio::select! { () = draining.draining() => {}, () = expired => {} }
         };
-        let pod = GracefulClose::new(pod, Box::pin(leave));
+        let pod = GracefulClose::new(pod, Box::pin(when_woken(leave)));
         worker.spawn(tunnels.track(async move {
             let relayed = relay(client, pod, options, wheel, guard, Some(timed_out));
-            tokio::select! { () = relayed => {}, () = over.stopping() => {} }
+            tokio::select! { biased; () = when_woken(over.stopping()) => {}, () = relayed => {} }
         }));
     } else {
         worker.spawn(tunnels.track(async move {
-            tokio::select! { () = relay(client, pod, options, wheel, guard, None) => {}, () = over.draining() => {} }
+            let relayed = relay(client, pod, options, wheel, guard, None);
+            tokio::select! { biased; () = when_woken(over.draining()) => {}, () = relayed => {} }
         }));
     }
 }
@@ -148,21 +150,27 @@ async fn relay<P>(
         over(first_byte, &wheel).await;
         (!pod_has_sent.load(Ordering::Relaxed)).then_some(())
     };
-    let over = over(limits.life, &wheel);
-    let silent = silent(limits.idle, &wheel, &last_byte);
+    let timeout = async {
+        tokio::select! {
+            () = half_close.abandoned(is_websocket, &wheel), if limits.life.is_none() => None,
+            () = over(limits.life, &wheel) => Some(ReasonCode::UpgradeTimeout),
+            () = silent(limits.idle, &wheel, &last_byte) => Some(ReasonCode::IdleTimeout),
+            Some(()) = mute => Some(ReasonCode::FirstByteTimeout),
+        }
+    };
     let mut copying = pin!(tokio::io::copy_bidirectional(&mut client, &mut pod));
     let reason = tokio::select! {
+        // The timeouts come first, because busy copying uses up the task's budget and would starve them.
+        biased;
+        reason = when_woken(timeout) => reason,
         copied = &mut copying => {
             if let Err(error) = copied {
                 tracing::debug!(%error, "an upgraded connection broke off");
             }
-            return;
+            None
         }
-        () = half_close.abandoned(is_websocket, &wheel), if limits.life.is_none() => return,
-        () = over => ReasonCode::UpgradeTimeout,
-        () = silent => ReasonCode::IdleTimeout,
-        Some(()) = mute => ReasonCode::FirstByteTimeout,
     };
+    let Some(reason) = reason else { return };
     tracing::info!(revision = revision.map(tracing::field::display), %reason, "an upgraded connection was closed");
     if let Some(timed_out) = timed_out {
         timed_out.cancel();
