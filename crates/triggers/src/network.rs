@@ -99,6 +99,11 @@ pub(crate) fn tls_settings(fields: Fields<'_>, [ca, cert, key]: [&str; 3]) -> Re
     Ok(InMemory { roots: certificates(ca)?, skip_verification: fields.flag("unsafeSsl")?, identity })
 }
 
+/// Whether the settings have a CA or a client certificate.
+pub(crate) fn has_certificates(settings: &InMemory) -> bool {
+    !settings.roots.is_empty() || settings.identity.is_some()
+}
+
 /// Builds a client configuration off the runtime's thread, because that reads the system's roots.
 pub(crate) async fn tls_config(settings: InMemory) -> Result<ClientConfig, Failure> {
     let built = tokio::task::spawn_blocking(|| settings.config()).await.unwrap_or_else(|error| Err(error.to_string()));

@@ -9,7 +9,7 @@ use crate::sources::{Query, Sample, Settings, Source, external};
 use crate::trigger::{Invalid, Trigger};
 use policy::signal::{Reading, TriggerValue};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -47,6 +47,8 @@ struct Task {
     network: Network,
     /// Signals that the scaler has pushed `true`.
     pushed: Notify,
+    /// Each failed poll opens the source again, which must not repeat the warning.
+    clear_text_warning: Once,
 }
 
 /// A source, and the credentials to mask in its errors.
@@ -102,7 +104,8 @@ pub async fn run_except(
         let poller = poller.clone();
         let report = report.clone();
         let network = network.clone();
-        let task = Task { poller, report, poll: *poll, network, pushed: Notify::new() };
+        let task =
+            Task { poller, report, poll: *poll, network, pushed: Notify::new(), clear_text_warning: Once::new() };
         tasks.spawn(async move { tokio::join!(task.keep_polling(), task.keep_listening()) });
     }
     // A task only ends by panicking. Its readings then expire, which counts as failure.
@@ -166,6 +169,16 @@ impl Task {
     async fn open(&self) -> Result<Opened, String> {
         let Poller { namespace, name, .. } = &*self.poller;
         let settings = self.poller.settings(&self.poll).await.map_err(|invalid| invalid.to_string())?;
+        if let Some(advice) = settings.tls_advice() {
+            let trigger = &*self.poll.name;
+            self.clear_text_warning.call_once(|| {
+                tracing::warn!(
+                    service = name,
+                    trigger,
+                    "the trigger has certificates, but connects without TLS; {advice}"
+                );
+            });
+        }
         let secrets = settings.secrets();
         let source = settings.open(self.network.clone(), namespace, name).await;
         Ok(Opened { source: source.map_err(|failure| failure.text(&secrets))?, secrets, at: Instant::now() })

@@ -48,7 +48,7 @@ impl Settings {
         });
         let uri = uri.ok_or_else(|| invalid(ADDRESS, "must have the form host:port"))?;
         let tls = network::tls_settings(fields, TLS_KEYS)?;
-        let secure = fields.flag("enableTLS")? || scheme == "https" || !tls.roots.is_empty() || tls.identity.is_some();
+        let secure = fields.flag("enableTLS")? || scheme == "https" || network::has_certificates(&tls);
 
         // As in KEDA, a `…FromEnv` key is sent with its variable's value, or not at all if that is empty.
         let literal = fields.metadata.iter().filter(|(key, _)| !key.ends_with(FROM_ENV));

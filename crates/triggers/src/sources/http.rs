@@ -129,6 +129,10 @@ impl Request {
         }
     }
 
+    pub(super) fn has_unused_certificates(&self) -> bool {
+        self.url.scheme() == "http" && network::has_certificates(&self.tls)
+    }
+
     pub(super) async fn open(mut self, network: Network) -> Result<Endpoint, Failure> {
         if self.url.scheme() == "http" {
             // The client needs a TLS configuration even so. This one needs no system roots.

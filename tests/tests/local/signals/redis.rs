@@ -117,6 +117,24 @@ spec:
 }
 
 #[tokio::test]
+async fn certificates_without_tls_get_a_warning_and_the_trigger_works() {
+    let Some(server) = redis("--port {port}").await else { return };
+    let address = format!("127.0.0.1:{}", server.port);
+    let ca = server.read("tls.crt");
+    let triggers = json!([
+        {"type": "redis", "metadata": {"address": address, "listName": "jobs", "ca": ca}},
+        {"type": "prometheus", "metadata": {"serverAddress": format!("http://{address}"), "query": "up", "threshold": 1, "ca": ca}},
+    ]);
+    let instance = worker(&format!("{FAST}\ntriggers: {triggers}"), &[]).await;
+    for advice in ["without TLS; set `enableTLS: true`", "without TLS; use a URL that starts with https://"] {
+        wait_for(advice, async || instance.output().contains(advice)).await.unwrap();
+    }
+    execute(&server, "RPUSH jobs a b c d e f g h i j k l m n o");
+    until_pods(&instance, 3).await;
+    assert_eq!(instance.output().matches("connects without TLS").count(), 2);
+}
+
+#[tokio::test]
 async fn collections_and_streams_are_counted_over_mutual_tls() {
     let tls = "--port 0 --tls-port {port} --tls-cert-file tls.crt --tls-key-file tls.key --tls-ca-cert-file tls.crt";
     let Some(server) = redis(&format!("{tls} --requirepass {PASSWORD}")).await else { return };
