@@ -36,7 +36,7 @@ impl Memory {
 }
 
 fn total(processes: &[PodProcess]) -> Option<Result<u64, String>> {
-    if let Some(cause) = processes.iter().find_map(|process| process.container.clone()?.err()) {
+    if let Some(cause) = processes.iter().find_map(PodProcess::why_unmeasurable) {
         return Some(Err(cause));
     }
     processes.iter().filter_map(|process| usage::read(process, true)?.bytes).reduce(u64::saturating_add).map(Ok)

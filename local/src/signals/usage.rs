@@ -53,7 +53,7 @@ impl Sampler {
             let pods: Vec<_> = view.iter().flat_map(|view| &view.pods).map(|pod| self.describe(pod)).collect();
             let at_zero = pods.is_empty();
             let processes = self.pods.processes(&self.revision);
-            let unmeasured = processes.iter().find_map(|process| process.container.clone()?.err());
+            let unmeasured = processes.iter().find_map(PodProcess::why_unmeasurable);
             let memory = self.memory;
             let advanced = tokio::task::spawn_blocking(move || advance(histories, processes, memory)).await;
             histories = advanced.unwrap_or_default();

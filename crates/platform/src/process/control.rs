@@ -68,6 +68,12 @@ impl PodProcess {
     pub fn tree(&self) -> Vec<u32> {
         Tree::of(Some(self.pid)).pids
     }
+
+    /// Why the pod's CPU and memory cannot be read, if it runs in a container whose cgroup is out of reach.
+    #[doc(hidden)]
+    pub fn why_unmeasurable(&self) -> Option<String> {
+        self.container.as_ref()?.as_ref().err().cloned()
+    }
 }
 
 /// What can be read without waiting for the reconciler.
