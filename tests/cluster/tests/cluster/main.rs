@@ -42,5 +42,6 @@ mod system {
     mod rollout;
     mod size;
     mod tutorial;
+    mod upgrade;
 }
 mod without_nodes;

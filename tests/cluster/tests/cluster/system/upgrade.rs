@@ -1,0 +1,74 @@
+//! An upgrade from an earlier release's chart and programs, which `tests/cluster/run --upgrade-from` builds.
+
+use crate::support::*;
+
+fn install_release() {
+    let release = std::env::var("ZEROSCALE_TEST_RELEASE").expect("this test needs --upgrade-from");
+    until_settled();
+    until_quiet();
+    sh(&format!("helm uninstall zeroscale -n {SYSTEM} --cascade foreground --wait"));
+    sh("kubectl delete crd scaledservices.zeroscale.dev --timeout 100s");
+    sh(&format!(
+        "helm install zeroscale '{release}/deploy/helm/zeroscale' -n {SYSTEM} --set image.tag=released --wait"
+    ));
+    until_settled();
+}
+
+fn runs_release(pod: &Value) -> bool {
+    pod["spec"].to_string().contains(":released")
+}
+
+/// Two pods on that path.
+fn awake(path: &str) -> Namespace {
+    let ns = Namespace::new(path);
+    let capacity = if path == "direct" { 0 } else { -1 };
+    let scaling = json!({"minScale": 2, "maxScale": 2, "targetBurstCapacity": capacity});
+    ns.deploy(&App::new("web").scaled(json!({"scaling": scaling})));
+    assert!(ns.until_pods("web", 2).iter().all(runs_release));
+    until_path(&ns, path);
+    ns
+}
+
+fn until_path(ns: &Namespace, path: &str) {
+    until(path, || ns.status("web")["path"] == path && ns.curl("web")["via"].is_null() == (path == "direct"));
+}
+
+fn pod_names(ns: &Namespace) -> Vec<String> {
+    ns.until_pods("web", 2).iter().map(|pod| name(pod).to_owned()).collect()
+}
+
+#[test]
+fn an_upgrade_from_release_loses_nothing_and_keeps_what_was_stored() {
+    install_release();
+    let proxied = awake("activator");
+    let direct = awake("direct");
+    let sleeping = Namespace::new("sleeping");
+    sleeping.deploy(&App::new("web"));
+    sleeping.deploy(&App::new("other"));
+    let pods = [&proxied, &direct].map(pod_names);
+
+    let mut direct_report = Value::Null;
+    let proxied_report = proxied.under_load(|| direct_report = direct.under_load(|| helm_upgrade("")));
+    assert!(!list(SYSTEM, "pods", "").iter().any(runs_release));
+    assert_none_lost("upgrade from the release, activator path", &proxied_report);
+    assert_none_lost("upgrade from the release, direct path", &direct_report);
+    assert_eq!([&proxied, &direct].map(pod_names), pods, "the upgrade replaced an app's pods");
+
+    assert_eq!(sleeping.pods("web"), [] as [Value; 0]);
+    assert_eq!(sleeping.curl("web")["via"], "activator");
+    sleeping.until_pods("web", 0);
+    // This version has never served it, so all that it knows of the Service is what the release stored.
+    sleeping.kubectl("delete scaledservice other --timeout 100s");
+    assert_eq!(sleeping.get("services/other")["spec"]["selector"], json!({"app": "other"}));
+
+    for (ns, path) in [(proxied, "activator"), (direct, "direct")] {
+        until_path(&ns, path);
+        let report = ns.under_load(|| {
+            ns.kubectl("rollout restart deploy/web");
+            ns.kubectl("rollout status deploy/web --timeout 150s");
+            ns.until_pods("web", 2);
+        });
+        assert_none_lost(&format!("replacing the release's sidecars, {path} path"), &report);
+        assert!(ns.pods("web").iter().all(|pod| has_sidecar(pod) && !runs_release(pod)));
+    }
+}
