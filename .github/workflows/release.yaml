@@ -48,13 +48,42 @@ jobs:
         env:
           ZEROSCALE_IMAGE_SOURCE: ${{ github.server_url }}/${{ github.repository }}
           ZEROSCALE_IMAGE_REVISION: ${{ github.sha }}
+      - run: deploy/smoke-test --install target/out/*.tar.gz target/out/*.deb target/out/${{ matrix.architecture }}/*.tar
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.architecture }}
           path: target/out
 
+  cluster:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    container:
+      image: rust:1.95-bookworm
+      # The test cluster creates namespaces and cgroups, and its containerd cannot keep layers on an overlay.
+      options: --privileged --cgroupns=host --init --volume /tmp
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/download-artifact@v5
+        with:
+          name: amd64
+          path: target/out
+      - run: mkdir target/unpacked && tar -xf target/out/*.tar.gz -C target/unpacked --strip-components=1
+      - run: tests/cluster/run --images target/out/amd64 scaling::a_running_deployment injection:: lifecycle::deletion
+        env:
+          ZEROSCALE_BIN_DIR: target/unpacked/bin
+
   publish:
-    needs: [checks, build]
+    needs: [checks, build, cluster]
     # It has skopeo, jq, helm and gh.
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -1,4 +1,4 @@
-//! `deploy/package` and `deploy/images`, given the programs of this build.
+//! `deploy/package`, `deploy/images` and `deploy/smoke-test`, given the programs of this build.
 
 use serde_json::Value;
 use std::path::Path;
@@ -86,6 +86,28 @@ fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
         assert_eq!(completed, "--max-scale\n");
         run("grep -q max-scale share/zsh/*/_zeroscale; grep -q max-scale share/fish/*/zeroscale.fish");
     }
+    let tried = run(r#""$DEPLOY/smoke-test" 'out dir'/*.tar.gz 'out dir'/*.deb"#);
+    assert_eq!(tried.matches(" requests, 0 lost, ").count(), 2, "{tried}");
+}
+
+#[test]
+fn the_smoke_test_fails_for_a_missing_program_another_version_and_a_failed_demo() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |command: &str| sh(directory.path(), command);
+    let stand_in = format!(
+        "#!/bin/sh\n[ $1 = --version ] || {{ echo 3 lost; exit 1; }}\necho ${{0##*/}} {}\n",
+        env!("CARGO_PKG_VERSION")
+    );
+    std::fs::write(directory.path().join("stand-in"), stand_in).unwrap();
+    for (fault, reason) in [
+        ("rm top/bin/activator", "activator does not start"),
+        ("sed -i '$s/$/-rc1/' top/bin/autoscaler", "-rc1', not version"),
+        (":", "the demo failed:\n3 lost"),
+    ] {
+        run("for program in zeroscale queue-proxy activator autoscaler; do install -D stand-in top/bin/$program; done");
+        let output = run(&format!(r#"{fault}; tar -czf it.tar.gz top; ! "$DEPLOY/smoke-test" it.tar.gz 2>&1"#));
+        assert!(output.contains(reason), "{output}");
+    }
 }
 
 #[test]
@@ -116,7 +138,12 @@ fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
     link_programs(directory.path());
     run(r#"export ZEROSCALE_IMAGE_REVISION=abc123
         "$DEPLOY/images" images; umask 077; "$DEPLOY/images" again; diff -r images again"#);
-    let (version, containerfile) = (env!("CARGO_PKG_VERSION"), run(r#"cat "$DEPLOY/Containerfile""#));
+    let version = env!("CARGO_PKG_VERSION");
+    let containerfile = run(r#"cat "$DEPLOY/Containerfile""#);
+    // The smoke test enters the image's file system, which takes root or a user namespace.
+    if run("id -u") == "0\n" {
+        assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 3);
+    }
 
     for program in ["queue-proxy", "activator", "autoscaler"] {
         for (format, suffix) in [("oci", ""), ("oci", "-strict"), ("docker", ""), ("docker", "-strict")] {
