@@ -13,7 +13,7 @@ pub use workload::{WORKLOADS, Workload};
 use anyhow::Context;
 use std::path::Path;
 use std::time::Duration;
-use traffic::Client;
+use traffic::{App, Client};
 
 /// Uncounted requests, which open connections and fill the buffer pools.
 const WARM_UP: u64 = 200;
@@ -27,9 +27,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// If the proxy does not start or a request fails.
 pub async fn count(workload: &Workload, programs: &Path, profiles: &Path) -> anyhow::Result<u64> {
     let counting = async {
-        let app = traffic::start_app(workload).await;
-        let proxy = workload.proxy.start(programs, app, &profiles.join(workload.name)).await?;
-        let mut client = Client::connect(workload, &proxy).await?;
+        let app = App::start(workload).await;
+        let proxy = workload.proxy.start(programs, app.address, &profiles.join(workload.name)).await?;
+        let mut client = Client::connect(workload, &proxy, app).await?;
         client.send(WARM_UP).await?;
         proxy.count(client.send(COUNTED)).await
     };

@@ -20,6 +20,10 @@ pub(super) enum Transport {
     Http2,
     /// HTTP/1.1 on one TLS connection.
     Tls,
+    /// A message and its reply count as a request.
+    WebSocket,
+    /// One endless response, in which each server-sent event counts as a request.
+    Events,
 }
 
 /// A body's framing and size in bytes.
@@ -43,6 +47,8 @@ const GENERAL: Workload = Workload { name: "get-general", headers: &[BROWSER[0],
 const GET_CHUNKED: Workload = Workload { name: "get-chunked", response: Payload::Chunked(1024), ..GET };
 const POST_CHUNKED: Workload = Workload { name: "post-chunked", request: Payload::Chunked(1024), ..GET_CHUNKED };
 const HTTP2: Workload = Workload { name: "http2", transport: Transport::Http2, ..GET };
+const WEBSOCKET: Workload = Workload { name: "websocket", transport: Transport::WebSocket, headers: &UPGRADE, ..GET };
+const EVENTS: Workload = Workload { name: "events", transport: Transport::Events, ..GET };
 
 /// Every workload.
 pub const WORKLOADS: &[Workload] = &[
@@ -62,14 +68,19 @@ pub const WORKLOADS: &[Workload] = &[
     GET_CHUNKED,
     POST_CHUNKED,
     HTTP2,
+    WEBSOCKET,
+    EVENTS,
     Workload { name: "activator-get-1k", proxy: Proxy::Activator, ..GET },
     Workload { name: "activator-get-general", proxy: Proxy::Activator, ..GENERAL },
     Workload { name: "activator-get-chunked", proxy: Proxy::Activator, ..GET_CHUNKED },
     Workload { name: "activator-post-chunked", proxy: Proxy::Activator, ..POST_CHUNKED },
     Workload { name: "activator-http2", proxy: Proxy::Activator, ..HTTP2 },
+    Workload { name: "activator-websocket", proxy: Proxy::Activator, ..WEBSOCKET },
     Workload { name: "ingress-tls", proxy: Proxy::TlsIngress, transport: Transport::Tls, ..GET },
     Workload { name: "ingress-guarded", proxy: Proxy::GuardedIngress, headers: &SIGNED_IN, ..GET },
 ];
+
+const UPGRADE: [(&str, &str); 2] = [("connection", "upgrade"), ("upgrade", "websocket")];
 
 /// The password is `secret`.
 const SIGNED_IN: [(&str, &str); 2] = [BROWSER[0], ("authorization", "Basic YW5uOnNlY3JldA==")];
