@@ -17,7 +17,6 @@ use traffic::{App, Client};
 
 /// Uncounted requests, which open connections and fill the buffer pools.
 const WARM_UP: u64 = 200;
-const COUNTED: u64 = 1000;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Instructions per request of the proxy in the folder `programs`. Leaves
@@ -31,8 +30,8 @@ pub async fn count(workload: &Workload, programs: &Path, profiles: &Path) -> any
         let proxy = workload.proxy.start(programs, app.address, &profiles.join(workload.name)).await?;
         let mut client = Client::connect(workload, &proxy, app).await?;
         client.send(WARM_UP).await?;
-        proxy.count(client.send(COUNTED)).await
+        proxy.count(client.send(workload.counted)).await
     };
     let total = tokio::time::timeout(TIMEOUT, counting).await.context(workload.name)?.context(workload.name)?;
-    Ok(total / COUNTED)
+    Ok(total / workload.counted)
 }

@@ -11,6 +11,8 @@ pub struct Workload {
     pub(super) headers: &'static [(&'static str, &'static str)],
     pub(super) request: Payload,
     pub(super) response: Payload,
+    /// How many requests are counted. Cheap ones need more, so that a periodic task stays within the tolerance.
+    pub(super) counted: u64,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -41,14 +43,16 @@ const GET: Workload = Workload {
     headers: &[BROWSER[0]],
     request: Payload::None,
     response: Payload::Sized(1024),
+    counted: 1000,
 };
 /// `TE` is a hop-by-hop header, which the fast path leaves to the general path.
 const GENERAL: Workload = Workload { name: "get-general", headers: &[BROWSER[0], ("te", "trailers")], ..GET };
 const GET_CHUNKED: Workload = Workload { name: "get-chunked", response: Payload::Chunked(1024), ..GET };
 const POST_CHUNKED: Workload = Workload { name: "post-chunked", request: Payload::Chunked(1024), ..GET_CHUNKED };
 const HTTP2: Workload = Workload { name: "http2", transport: Transport::Http2, ..GET };
-const WEBSOCKET: Workload = Workload { name: "websocket", transport: Transport::WebSocket, headers: &UPGRADE, ..GET };
-const EVENTS: Workload = Workload { name: "events", transport: Transport::Events, ..GET };
+const WEBSOCKET: Workload =
+    Workload { name: "websocket", transport: Transport::WebSocket, headers: &UPGRADE, counted: 10_000, ..GET };
+const EVENTS: Workload = Workload { name: "events", transport: Transport::Events, counted: 10_000, ..GET };
 
 /// Every workload.
 pub const WORKLOADS: &[Workload] = &[
