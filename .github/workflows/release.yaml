@@ -78,7 +78,7 @@ jobs:
           name: amd64
           path: target/out
       - run: mkdir target/unpacked && tar -xf target/out/*.tar.gz -C target/unpacked --strip-components=1
-      - run: tests/cluster/run --images target/out/amd64 scaling::a_running_deployment injection:: lifecycle::deletion
+      - run: tests/cluster/run --images target/out/amd64 scaling::a_running_deployment services::injection lifecycle::deletion
         env:
           ZEROSCALE_BIN_DIR: target/unpacked/bin
 
