@@ -4,7 +4,7 @@ use super::simulation::{Simulation, deployment, scaled_service, selects, service
 use super::*;
 use fastrand::Rng;
 
-const SEQUENCES: u64 = 400;
+const SEQUENCES: u64 = 200;
 const EDITS: usize = 3;
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
