@@ -204,8 +204,7 @@ fn oha_outcome(text: &str, body_bytes: u64) -> anyhow::Result<Outcome> {
     if errors == 0 && report["summary"]["totalData"] != completed * body_bytes {
         bail!("response bodies are not {body_bytes} bytes long");
     }
-    let seconds = report["summary"]["total"].as_f64().context("oha reported no duration")?;
-    Ok(Outcome { completed, errors, seconds, ..Outcome::default() })
+    Ok(Outcome { completed, errors, ..Outcome::default() })
 }
 
 fn wrk_outcome(text: &str) -> anyhow::Result<Outcome> {
