@@ -21,6 +21,8 @@ use tokio::time::sleep;
 
 /// For the response to a call. A stop has the container's stop timeout in addition.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// Podman searches the system's package database for its version report, which is slow on a busy disk.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// A start may have to mount volumes and set up networks.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before a call is repeated, while the engine is away.
@@ -70,7 +72,8 @@ impl Engine {
         tokio::net::UnixStream::connect(&socket).await.map_err(|error| socket::explain(&socket, &error))?;
         let explain = |error| explain(&socket, error).to_string();
         let docker = Docker::connect_with_unix(&socket.to_string_lossy(), TIMEOUT.as_secs(), API_DEFAULT_VERSION);
-        let docker = docker.map_err(explain)?.negotiate_version().await.map_err(explain)?;
+        let negotiated = docker.map_err(explain)?.with_timeout(VERSION_TIMEOUT).negotiate_version().await;
+        let docker = negotiated.map_err(explain)?.with_timeout(TIMEOUT);
         let is_rootless = socket.metadata().is_ok_and(|metadata| metadata.uid() != 0);
         Ok(Engine { docker, socket, is_rootless, known: Mutex::default() })
     }
