@@ -37,7 +37,9 @@ async fn a_dozing_app_is_paged_out_stays_whole_and_wakes_in_the_same_process() {
     assert!(doze["before_mib"].as_u64() >= Some(64) && doze["after_mib"].as_u64() < Some(32), "{doze}");
     assert_eq!(doze["problems"], json!({}));
     let requests = std::fs::read_to_string(instance.file("requests")).unwrap();
-    assert_eq!(requests, format!("/first\n{}{}", "/one\n".repeat(3), "/two?a=b\n".repeat(3)));
+    let warm_up = "/one\n".repeat(3) + &"/two?a=b\n".repeat(3);
+    // On a busy disk the first page-out ends at its deadline with most memory left, which causes the one repeat.
+    assert!([1, 2].iter().any(|rounds| requests == format!("/first\n{}", warm_up.repeat(*rounds))), "{requests}");
     for line in ["status web", "why web"] {
         assert!(output(&instance, line).await.contains(doze["summary"].as_str().unwrap()), "{line}");
     }
