@@ -38,6 +38,12 @@ pub(crate) fn helm_upgrade(arguments: &str) {
     until_settled();
 }
 
+/// `--wait` may return while a Deployment is still being deleted, which a new installation would take over and lose.
+pub(crate) fn helm_uninstall() {
+    sh(&format!("helm uninstall zeroscale -n {SYSTEM} --cascade foreground --wait"));
+    until("the Deployments to go", || list(SYSTEM, "deployments", "").is_empty());
+}
+
 pub(crate) fn metrics(pod: &Value) -> String {
     // The NetworkPolicies admit a pod's own node, but not the API server on another.
     if let Ok(folder) = std::env::var("ZEROSCALE_TEST_NODE") {

@@ -34,7 +34,7 @@ fn each_check_of_the_tutorial_holds_on_our_own_node() {
     until_settled();
     let page = sh("cat docs/tutorials/kubernetes.md");
     let script = String::from_iter(page.split("```").filter_map(|block| block.strip_prefix("sh\n")));
-    sh("helm uninstall zeroscale -n zeroscale-system --cascade foreground --wait");
+    helm_uninstall();
     let output = try_sh("bash -c \"$(cat)\"", format!("{SETUP}{script}").as_bytes());
     helm_upgrade("");
     sh("kubectl delete namespace tutorial --ignore-not-found --wait=false");

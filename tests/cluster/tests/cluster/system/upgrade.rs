@@ -6,7 +6,7 @@ fn install_release() {
     let release = std::env::var("ZEROSCALE_TEST_RELEASE").expect("this test needs --upgrade-from");
     until_settled();
     until_quiet();
-    sh(&format!("helm uninstall zeroscale -n {SYSTEM} --cascade foreground --wait"));
+    helm_uninstall();
     sh("kubectl delete crd scaledservices.zeroscale.dev --timeout 100s");
     sh(&format!(
         "helm install zeroscale '{release}/deploy/helm/zeroscale' -n {SYSTEM} --set image.tag=released --wait"
