@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::support::{body, python, run};
+use jiff::{SignedDuration, Timestamp};
 use tests::support::swap::Swap;
 
 /// Holds 64 MiB, notes each request's path, and reads all of its memory for `/all`.
@@ -10,6 +11,17 @@ def respond(path):
     print(path, file=open('requests', 'a'))
     return (500 if path == '/bad' else 200), (heap.count(heap[:64]) if path == '/all' else os.getpid())
 serve(listen(), respond)";
+
+/// For an app of up to 256 MiB.
+const PAGE_OUT_DEADLINE: SignedDuration = SignedDuration::from_secs(2);
+
+/// The time of the first log line that contains `text`.
+async fn logged_at(instance: &Instance, text: &str) -> Timestamp {
+    wait_for(text, async || instance.output().contains(text)).await.unwrap();
+    let output = instance.output();
+    let line = output.lines().find(|line| line.contains(text)).unwrap();
+    line.split_once(' ').unwrap().0.parse().unwrap()
+}
 
 async fn revision(instance: &Instance) -> Value {
     serde_json::from_str::<Value>(&output(instance, "status --json").await).unwrap()[0]["revisions"][0].take()
@@ -38,8 +50,11 @@ async fn a_dozing_app_is_paged_out_stays_whole_and_wakes_in_the_same_process() {
     assert_eq!(doze["problems"], json!({}));
     let requests = std::fs::read_to_string(instance.file("requests")).unwrap();
     let warm_up = "/one\n".repeat(3) + &"/two?a=b\n".repeat(3);
-    // On a busy disk the first page-out ends at its deadline with most memory left, which causes the one repeat.
-    assert!([1, 2].iter().any(|rounds| requests == format!("/first\n{}", warm_up.repeat(*rounds))), "{requests}");
+    let rounds = requests.matches(&warm_up).count();
+    assert_eq!(requests, format!("/first\n{}", warm_up.repeat(rounds)));
+    // Only a page-out that a busy disk held until its deadline leaves enough memory to cause the repeat.
+    let took = logged_at(&instance, "pod dozing").await.duration_since(logged_at(&instance, r#"reason="doze""#).await);
+    assert!(rounds == 1 || (rounds == 2 && took >= PAGE_OUT_DEADLINE), "{rounds} warm-ups in {took:?}");
     for line in ["status web", "why web"] {
         assert!(output(&instance, line).await.contains(doze["summary"].as_str().unwrap()), "{line}");
     }
