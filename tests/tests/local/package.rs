@@ -128,6 +128,20 @@ fn an_image_has_root_certificates_or_is_not_built() {
 }
 
 #[test]
+fn each_image_passes_the_smoke_test() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = |command: &str| sh(directory.path(), command);
+    let may_enter = "{ [ $(id -u) = 0 ] || unshare --map-root-user true; } && type -P dpkg-query || true";
+    if run(may_enter).is_empty() {
+        return tests::skip("it takes dpkg, and root or a user namespace to enter an image's file system");
+    }
+    let _cpu = cpu::reserve();
+    link_programs(directory.path());
+    run(r#""$DEPLOY/images" images"#);
+    assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 3);
+}
+
+#[test]
 fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
     if ["skopeo", "dpkg-query"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
         return tests::skip("skopeo or dpkg is not installed");
@@ -140,10 +154,6 @@ fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
         "$DEPLOY/images" images; umask 077; "$DEPLOY/images" again; diff -r images again"#);
     let version = env!("CARGO_PKG_VERSION");
     let containerfile = run(r#"cat "$DEPLOY/Containerfile""#);
-    // The smoke test enters the image's file system, which takes root or a user namespace.
-    if run("id -u") == "0\n" {
-        assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 3);
-    }
 
     for program in ["queue-proxy", "activator", "autoscaler"] {
         for (format, suffix) in [("oci", ""), ("oci", "-strict"), ("docker", ""), ("docker", "-strict")] {
