@@ -209,3 +209,38 @@ fn explain(socket: &Path, error: ApiError) -> Error {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    /// Connects to an engine that takes `delay` to report its version.
+    async fn connect_after(delay: Duration) -> Result<Engine, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("engine.sock");
+        let listener = tokio::net::UnixListener::bind(&socket).unwrap();
+        let serve = async {
+            loop {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                if stream.read(&mut [0; 1024]).await.unwrap() > 0 {
+                    sleep(delay).await;
+                    let response = "HTTP/1.1 200 OK\r\ncontent-length: 21\r\n\r\n{\"ApiVersion\":\"1.41\"}";
+                    stream.write_all(response.as_bytes()).await.unwrap();
+                }
+            }
+        };
+        tokio::select! {
+            never = serve => never,
+            engine = Engine::connect(socket) => engine,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_version_may_take_longer_than_other_calls_but_not_for_ever() {
+        let engine = connect_after(2 * TIMEOUT).await.unwrap();
+        assert_eq!(engine.docker.timeout(), TIMEOUT);
+        let error = connect_after(2 * VERSION_TIMEOUT).await.err().unwrap();
+        assert!(error.contains("does not respond"), "{error}");
+    }
+}
