@@ -208,6 +208,9 @@ fn oha_outcome(text: &str, body_bytes: u64) -> anyhow::Result<Outcome> {
 }
 
 fn wrk_outcome(text: &str) -> anyhow::Result<Outcome> {
+    if !text.contains(" requests in ") {
+        bail!("wrk said: {text}");
+    }
     let mut outcome = Outcome::default();
     for line in text.lines() {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
@@ -215,10 +218,7 @@ fn wrk_outcome(text: &str) -> anyhow::Result<Outcome> {
             ["50%", value] => outcome.p50 = microseconds(value)?,
             ["90%", value] => outcome.p90 = microseconds(value)?,
             ["99%", value] => outcome.p99 = microseconds(value)?,
-            [count, "requests", "in", time, ..] => {
-                outcome.completed = count.parse()?;
-                outcome.seconds = microseconds(time.trim_end_matches(','))? / 1e6;
-            }
+            [count, "requests", "in", ..] => outcome.completed = count.parse()?,
             // `Socket errors: connect 0, read 5, write 0, timeout 0`
             ["Socket", "errors:", ..] => {
                 let counts = words.iter().filter_map(|word| word.trim_end_matches(',').parse::<u64>().ok());
@@ -227,9 +227,6 @@ fn wrk_outcome(text: &str) -> anyhow::Result<Outcome> {
             ["Non-2xx", .., count] => outcome.errors += count.parse::<u64>()?,
             _ => {}
         }
-    }
-    if outcome.seconds == 0.0 {
-        bail!("wrk said: {text}");
     }
     Ok(outcome)
 }
@@ -278,7 +275,7 @@ mod tests {
         let outcome = wrk_outcome(text).unwrap();
         assert_eq!((outcome.completed, outcome.errors), (51234, 9));
         assert_eq!((outcome.p50, outcome.p90, outcome.p99), (870.0, 1270.0, 1.02e6));
-        assert!((outcome.seconds - 1.1).abs() < 1e-9);
+        assert!(wrk_outcome("unable to connect to 127.0.0.1:1 Connection refused").is_err());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::peers::{self, Peer, Running, Setup};
 use crate::process::Process;
 use crate::{goals, interval};
 use anyhow::ensure;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,7 @@ pub(crate) struct Session {
     draw: fastrand::Rng,
     told: BTreeSet<Peer>,
     apps: Vec<Process>,
+    rounds_begun: BTreeMap<&'static str, usize>,
 }
 
 /// For a first look at a peer that has just been started.
@@ -32,8 +33,15 @@ impl Session {
         let folder = tempfile::tempdir()?;
         peers::write_certificate(folder.path())?;
         let apps = peers::apps(folder.path())?;
-        let (book, draw, told) = (Book::default(), fastrand::Rng::new(), BTreeSet::new());
-        Ok(Session { options, folder, book, draw, told, apps })
+        Ok(Session {
+            options,
+            folder,
+            book: Book::default(),
+            draw: fastrand::Rng::new(),
+            told: BTreeSet::new(),
+            apps,
+            rounds_begun: BTreeMap::new(),
+        })
     }
 
     /// Before a row: apps that somebody has ended are started again. What was
@@ -94,9 +102,13 @@ impl Session {
         started
     }
 
-    /// Whether the row needs this round, counted from 0, to make its figures precise.
-    pub(crate) fn needs_round(&self, row: &str, round: usize) -> bool {
-        round < self.fewest_rounds() || (round < self.options.rounds && !goals::are_precise(&self.book, row))
+    /// The row's next round, counted from 0, or `None` once its figures are precise.
+    pub(crate) fn next_round(&mut self, row: &'static str) -> Option<usize> {
+        let round = self.rounds_begun.get(row).copied().unwrap_or(0);
+        let is_needed =
+            round < self.fewest_rounds() || (round < self.options.rounds && !goals::are_precise(&self.book, row));
+        self.rounds_begun.insert(row, round + usize::from(is_needed));
+        is_needed.then_some(round)
     }
 
     /// The rounds that give an interval at all. Figures without a goal get no more.

@@ -63,10 +63,7 @@ fn work() -> Work {
 
 /// In each round: everybody, and what is beyond the direct way.
 fn rounds(session: &mut Session, row: &'static str, running: &[Running], time: Duration, pace: impl Fn(usize) -> Pace) {
-    for round in 0.. {
-        if !session.needs_round(row, round) {
-            break;
-        }
+    while let Some(round) = session.next_round(row) {
         let mut outcomes: Vec<(Peer, Outcome)> = Vec::new();
         for index in session.shuffled(running.len()) {
             let peer = &running[index];

@@ -25,10 +25,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
         (Work::get("/5ms", 1 << 10, CLIENTS), SPREAD_5MS, P50_5MS),
     ];
     let running = session.start("limit", peers, setup, &works[0].0);
-    for round in 0.. {
-        if !session.needs_round("limit", round) {
-            break;
-        }
+    while let Some(round) = session.next_round("limit") {
         for index in session.shuffled(running.len()) {
             let peer = &running[index];
             for (work, spread, p50) in &works {

@@ -28,10 +28,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
     let time = Duration::from_millis(if session.options.quick { 700 } else { 2000 });
     let setup = Setup::HTTP1;
     let folder = session.folder().to_owned();
-    for round in 0.. {
-        if !session.needs_round("revisions", round) {
-            break;
-        }
+    while let Some(round) = session.next_round("revisions") {
         let mut figures = [None; 3];
         // The same port, so one after the other.
         for index in session.shuffled(if session.options.quick { 2 } else { 3 }) {

@@ -38,8 +38,9 @@ impl Rounds<'_> {
         session: &mut Session,
         client: impl Fn(SocketAddr, Duration) -> anyhow::Result<Client>,
     ) -> anyhow::Result<()> {
-        let mut round = 0;
-        while !self.peers.is_empty() && session.needs_round(self.row, round) {
+        while !self.peers.is_empty()
+            && let Some(round) = session.next_round(self.row)
+        {
             let running = self.start(session, &client)?;
             let at_once = match self.sharing {
                 Sharing::Turns => running.len(),
@@ -53,7 +54,6 @@ impl Rounds<'_> {
                     session.book.add(self.row, RATE, peer, round, outcome.rate());
                 }
             }
-            round += 1;
         }
         Ok(())
     }
