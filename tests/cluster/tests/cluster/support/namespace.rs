@@ -196,6 +196,22 @@ impl Namespace {
         pods
     }
 
+    /// Deploys `web` with exactly two pods, which have sidecars and are behind the activators.
+    pub(crate) fn deploy_two_pods(&self) -> App {
+        let app = App::new("web").scaled(json!({"scaling": {"minScale": 2, "maxScale": 2}}));
+        self.deploy(&app);
+        assert!(self.until_pods("web", 2).iter().all(has_sidecar));
+        app
+    }
+
+    /// Moves `web` to that path, and returns once a new connection takes it.
+    pub(crate) fn switch_to(&self, path: &str) {
+        let is_direct = path == "direct";
+        let capacity = if is_direct { 0 } else { -1 };
+        self.patch("scaledservices/web", json!({"spec": {"scaling": {"targetBurstCapacity": capacity}}}));
+        until(path, || self.status("web")["path"] == path && self.curl("web")["via"].is_null() == is_direct);
+    }
+
     /// Runs a command in the client pod.
     pub(crate) fn try_exec(&self, command: &str, input: &[u8]) -> Result<String, String> {
         let stdin = if input.is_empty() { "" } else { "--stdin" };

@@ -2,34 +2,17 @@
 
 use crate::support::*;
 
-/// Two pods behind the activators.
-fn two_pods(name: &str) -> (Namespace, App) {
-    let ns = Namespace::new(name);
-    let app = App::new("web").scaled(json!({"scaling": {"minScale": 2, "maxScale": 2}}));
-    ns.deploy(&app);
-    assert!(ns.until_pods("web", 2).iter().all(has_sidecar));
-    (ns, app)
-}
-
-/// Returns once a new connection takes that path.
-fn switch(ns: &Namespace, path: &str) {
-    ns.patch(
-        "scaledservices/web",
-        json!({"spec": {"scaling": {"targetBurstCapacity": if path == "direct" { 0 } else { -1 }}}}),
-    );
-    until(path, || ns.status("web")["path"] == path && ns.curl("web")["via"].is_null() == (path == "direct"));
-}
-
 #[test]
 fn changes_to_the_workload_lose_nothing() {
     until_settled();
-    let (ns, app) = two_pods("workload");
+    let ns = Namespace::new("workload");
+    let app = ns.deploy_two_pods();
     let switches = count(4, 50);
     let report =
-        ns.under_load(|| ["direct", "activator"].iter().cycle().take(switches).for_each(|path| switch(&ns, path)));
+        ns.under_load(|| ["direct", "activator"].iter().cycle().take(switches).for_each(|path| ns.switch_to(path)));
     assert_none_lost(&format!("{switches} path switches"), &report);
     for path in ["direct", "activator"].into_iter().take(count(1, 2)) {
-        switch(&ns, path);
+        ns.switch_to(path);
         let report = ns.under_load(|| {
             ns.kubectl("rollout restart deploy/web");
             ns.kubectl("rollout status deploy/web --timeout 150s");
@@ -50,7 +33,8 @@ fn changes_to_the_workload_lose_nothing() {
 #[test]
 fn an_upgrade_loses_nothing() {
     until_settled();
-    let (ns, _) = two_pods("upgrade");
+    let ns = Namespace::new("upgrade");
+    ns.deploy_two_pods();
     let before = list(SYSTEM, "pods", "");
     let report = ns.under_load(|| {
         helm_upgrade(&format!("--set activator.podAnnotations.test={0},autoscaler.podAnnotations.test={0}", ns.0))
@@ -74,7 +58,8 @@ fn a_service_wakes_after_all_activators_were_replaced() {
 #[test]
 fn a_crash_fails_only_its_own_requests_on_own_node() {
     until_settled();
-    let (ns, _) = two_pods("crash");
+    let ns = Namespace::new("crash");
+    ns.deploy_two_pods();
     let pods = ns.pods("web");
     let activator = replicas("activator").remove(0);
     // The concurrency limit bounds what an app has. An activator may hold more.
@@ -83,7 +68,7 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
         ("activator", &pods[0], "app", 10),
         ("direct", &pods[1], "app", 10),
     ] {
-        switch(&ns, path);
+        ns.switch_to(path);
         let report = ns.under_load(|| crash(pod, container));
         println!("figure: killed {container}, {path} path: {report}");
         let failures = report["failures"].as_object().unwrap();
@@ -99,7 +84,8 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
 #[ignore = "slow: runs with --full, or by name"]
 fn control_plane_outages_lose_nothing_on_own_node() {
     until_settled();
-    let (ns, _) = two_pods("outage");
+    let ns = Namespace::new("outage");
+    ns.deploy_two_pods();
     ["first", "second"].iter().for_each(|app| ns.deploy(&App::new(app)));
     let report = ns.under_load(|| {
         let old = leader().unwrap();

@@ -21,16 +21,10 @@ fn runs_release(pod: &Value) -> bool {
 /// Two pods on that path.
 fn awake(path: &str) -> Namespace {
     let ns = Namespace::new(path);
-    let capacity = if path == "direct" { 0 } else { -1 };
-    let scaling = json!({"minScale": 2, "maxScale": 2, "targetBurstCapacity": capacity});
-    ns.deploy(&App::new("web").scaled(json!({"scaling": scaling})));
-    assert!(ns.until_pods("web", 2).iter().all(runs_release));
-    until_path(&ns, path);
+    ns.deploy_two_pods();
+    assert!(ns.pods("web").iter().all(runs_release));
+    ns.switch_to(path);
     ns
-}
-
-fn until_path(ns: &Namespace, path: &str) {
-    until(path, || ns.status("web")["path"] == path && ns.curl("web")["via"].is_null() == (path == "direct"));
 }
 
 fn pod_names(ns: &Namespace) -> Vec<String> {
@@ -62,7 +56,7 @@ fn an_upgrade_from_release_loses_nothing_and_keeps_what_was_stored() {
     assert_eq!(sleeping.get("services/other")["spec"]["selector"], json!({"app": "other"}));
 
     for (ns, path) in [(proxied, "activator"), (direct, "direct")] {
-        until_path(&ns, path);
+        ns.switch_to(path);
         let report = ns.under_load(|| {
             ns.kubectl("rollout restart deploy/web");
             ns.kubectl("rollout status deploy/web --timeout 150s");
