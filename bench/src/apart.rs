@@ -12,19 +12,24 @@ const WAYS: [&[&str]; 2] = [
     &["--user", "--map-root-user", "--net", "--pid", "--fork", "--mount-proc", "--kill-child=KILL"],
 ];
 
+pub(crate) fn is_possible() -> bool {
+    WAYS.into_iter().any(works)
+}
+
+fn works(way: &[&str]) -> bool {
+    let mut probe = Command::new("unshare");
+    probe.args(way).args(["ip", "link", "set", "lo", "up"]);
+    probe.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    probe.status().is_ok_and(|status| status.success())
+}
+
 /// Runs this program again within.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
-    let works = |way: &&&[&str]| {
-        let mut probe = Command::new("unshare");
-        probe.args(**way).args(["ip", "link", "set", "lo", "up"]);
-        probe.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        probe.status().is_ok_and(|status| status.success())
-    };
-    let way = WAYS.iter().find(works);
+    let way = WAYS.into_iter().find(|way| works(way));
     let way = way.context("no network namespace can be made (`unshare` of util-linux and `ip` of iproute2)")?;
     // The interface has to be up before anything listens.
     let mut command = Command::new("unshare");
-    command.args(*way).args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
+    command.args(way).args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.arg(crate::peers::myself()?).arg(WORD).args(arguments);
     let status = command.status()?;
     ensure!(status.code().is_some(), "ended with {status}");

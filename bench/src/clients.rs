@@ -27,6 +27,20 @@ function request()
 end
 "#;
 
+pub(crate) const BROWSER_HEADERS: [(&str, &str); 11] = [
+    ("User-Agent", "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"),
+    ("Accept", "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"),
+    ("Accept-Language", "en-GB,en;q=0.7,de;q=0.3"),
+    ("Accept-Encoding", "gzip, deflate, br"),
+    ("Referer", "https://shop.example/catalogue/items?page=3"),
+    ("Cookie", "session=9f0c2b7a41de4c0d8f6b5a3e2d1c0b9a; theme=dark; region=eu-central; consent=all"),
+    ("Authorization", "Bearer eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0NTY3ODkwIn0.c2lnbmF0dXJlLW9mLWEtdG9rZW4"),
+    ("Cache-Control", "no-cache"),
+    ("X-Request-Id", "3f1c9a52-7be0-4ac1-9c3e-1f2d3c4b5a69"),
+    ("Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"),
+    ("If-None-Match", "\"5e4c-62f0b6c2a1d40\""),
+];
+
 /// What clients do.
 #[derive(Clone, Debug)]
 pub(crate) struct Work {
@@ -44,6 +58,24 @@ impl Work {
         let request =
             Request { path: path.into(), headers: Vec::new(), body: None, expected, grpc: false, websocket: false };
         Work { protocol: Protocol::Http1, request, connections, streams: 1, features: Features::NONE }
+    }
+
+    /// On four connections, each with this many streams.
+    pub(crate) fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
+        let mut work = Work { protocol: Protocol::Http2, streams, ..Work::get(path, expected, 4) };
+        work.request.body = body;
+        work
+    }
+
+    pub(crate) fn grpc(path: &str, expected: usize, streams: usize) -> Work {
+        let mut work = Work::http2(path, Some(128), expected, streams);
+        work.request.grpc = true;
+        work.with_headers(&[("content-type", "application/grpc"), ("te", "trailers")])
+    }
+
+    pub(crate) fn with_headers(mut self, headers: &[(&str, &str)]) -> Work {
+        self.request.headers.extend(headers.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
+        self
     }
 
     /// By our own client.

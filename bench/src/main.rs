@@ -7,6 +7,7 @@
 //! | what clients do, and how they share a round | [`clients`], [`turns`] |
 //! | what is measured of it, row by row | [`rows`] |
 //! | CPU time, memory, switches, from the kernel | [`accounts`] |
+//! | the load for the sidecar's profile-guided build | [`training`] |
 //! | figures, goals, tables | [`book`], [`goals`], [`report`] |
 //!
 //! Everything runs in one network namespace of its own, so ports are free.
@@ -32,6 +33,7 @@ mod sample;
 mod session;
 mod stream;
 mod summary;
+mod training;
 mod turns;
 mod websocket;
 
@@ -71,6 +73,9 @@ fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
             let plan: Plan = serde_json::from_str(plan)?;
             println!("{}", serde_json::to_string(&load::http2::run(&plan)?)?);
         }
+        // A container that builds the programs may make no namespace, but its ports are free.
+        ["train"] if apart::is_possible() => return apart::run(arguments),
+        ["train"] | [apart::WORD, "train"] => training::run()?,
         ["needs", ..] => needs(&arguments[1..]),
         ["--help" | "-h"] => tell(HELP),
         ["--list"] => {

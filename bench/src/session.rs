@@ -9,6 +9,7 @@ use crate::process::Process;
 use crate::{goals, interval};
 use anyhow::ensure;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -23,6 +24,8 @@ pub(crate) struct Session {
     rounds_begun: BTreeMap<&'static str, usize>,
 }
 
+/// The `revisions` row tells thousands of pods apart by their loopback addresses.
+const APP_BIND: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
 /// For a first look at a peer that has just been started.
 const TRIAL: Duration = Duration::from_millis(60);
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -32,7 +35,7 @@ impl Session {
     pub(crate) fn new(options: Options) -> anyhow::Result<Session> {
         let folder = tempfile::tempdir()?;
         peers::write_certificate(folder.path())?;
-        let apps = peers::apps(folder.path())?;
+        let apps = peers::apps(APP_BIND, folder.path())?;
         Ok(Session {
             options,
             folder,
@@ -52,7 +55,7 @@ impl Session {
             eprintln!("NOTE {line}");
             self.book.notes.push(line);
             self.apps.clear();
-            self.apps = peers::apps(self.folder.path())?;
+            self.apps = peers::apps(APP_BIND, self.folder.path())?;
         }
         Ok(())
     }

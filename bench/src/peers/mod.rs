@@ -212,6 +212,11 @@ impl Running {
         self.processes.iter().flat_map(Process::family).collect()
     }
 
+    /// Lets its processes exit by themselves, where dropping it would kill them.
+    pub(crate) fn stop(self) -> anyhow::Result<()> {
+        self.processes.into_iter().try_for_each(Process::interrupt)
+    }
+
     /// What they said last.
     pub(crate) fn said(&self) -> String {
         self.processes.iter().map(Process::said).collect::<Vec<_>>().join(" / ")
@@ -225,13 +230,13 @@ fn floor(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     Running::of(Peer::Floor, setup, &mut command, address, folder)
 }
 
-/// Both apps; they end when they are dropped.
-pub(crate) fn apps(folder: &Path) -> anyhow::Result<Vec<Process>> {
+/// Both apps, on that address; they end when they are dropped.
+pub(crate) fn apps(bind: Ipv4Addr, folder: &Path) -> anyhow::Result<Vec<Process>> {
     let mut apps = Vec::new();
     for (kind, protocol) in [("direct", Protocol::Http1), ("direct-http2", Protocol::Http2)] {
+        process::is_free(protocol.app())?;
         let mut command = Command::new(myself()?);
-        // On every address: revisions by the thousand are told apart by it.
-        let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, protocol.app().port()));
+        let listen = SocketAddr::from((bind, protocol.app().port()));
         command.args([kind, &listen.to_string()]);
         let mut app = Process::start(kind, &mut command, Some(process::CLIENTS), folder)?;
         app.listens(protocol.app())?;

@@ -32,6 +32,8 @@ pub(crate) fn sidecar_command(setup: Setup, address: SocketAddr) -> anyhow::Resu
         ("QUEUE_SERVING_TLS_PORT", "0"),
         ("ZEROSCALE_BIND", "127.0.0.1"),
         ("ZEROSCALE_ADMIN_PORT", "0"),
+        ("ZEROSCALE_DRAIN_SETTLE", "100ms"),
+        ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "100ms"),
         ("ZEROSCALE_METRICS_PORT", "0"),
     ]);
     Ok(command)

@@ -2,9 +2,9 @@
 
 use super::rounds::{Rounds, Sharing};
 use crate::book::{CPU_OFFERED, Measure, P99_OFFERED, RATE};
-use crate::clients::Work;
-use crate::load::{Pace, Request};
-use crate::peers::{Features, Peer, Protocol, Setup};
+use crate::clients::{BROWSER_HEADERS, Work};
+use crate::load::Pace;
+use crate::peers::{Peer, Protocol, Setup};
 use crate::session::Session;
 use std::time::Duration;
 
@@ -43,22 +43,7 @@ pub(super) fn get_1k(session: &mut Session) -> anyhow::Result<()> {
 }
 
 pub(super) fn get_12_headers(session: &mut Session) -> anyhow::Result<()> {
-    let mut work = Work::get("/1k", 1 << 10, 64);
-    let headers = [
-        ("User-Agent", "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"),
-        ("Accept", "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"),
-        ("Accept-Language", "en-GB,en;q=0.7,de;q=0.3"),
-        ("Accept-Encoding", "gzip, deflate, br"),
-        ("Referer", "https://shop.example/catalogue/items?page=3"),
-        ("Cookie", "session=9f0c2b7a41de4c0d8f6b5a3e2d1c0b9a; theme=dark; region=eu-central; consent=all"),
-        ("Authorization", "Bearer eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0NTY3ODkwIn0.c2lnbmF0dXJlLW9mLWEtdG9rZW4"),
-        ("Cache-Control", "no-cache"),
-        ("X-Request-Id", "3f1c9a52-7be0-4ac1-9c3e-1f2d3c4b5a69"),
-        ("Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"),
-        ("If-None-Match", "\"5e4c-62f0b6c2a1d40\""),
-    ];
-    work.request.headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-    row(session, "get-12-headers", &work)
+    row(session, "get-12-headers", &Work::get("/1k", 1 << 10, 64).with_headers(&BROWSER_HEADERS))
 }
 
 pub(super) fn post_10k(session: &mut Session) -> anyhow::Result<()> {
@@ -76,32 +61,19 @@ pub(super) fn get_1m(session: &mut Session) -> anyhow::Result<()> {
 }
 
 pub(super) fn h2c_unary(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "h2c-unary", &http2("/1k", Some(128), 1 << 10, 16))
+    row(session, "h2c-unary", &Work::http2("/1k", Some(128), 1 << 10, 16))
 }
 
 pub(super) fn h2c_64k(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "h2c-64k", &http2("/64k", None, 64 << 10, 4))
+    row(session, "h2c-64k", &Work::http2("/64k", None, 64 << 10, 4))
 }
 
 pub(super) fn grpc_unary(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "grpc-unary", &grpc("/bench/Unary", 5 + (1 << 10), 16))
+    row(session, "grpc-unary", &Work::grpc("/bench/Unary", 5 + (1 << 10), 16))
 }
 
 pub(super) fn grpc_stream(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "grpc-stream", &grpc("/bench/Stream", 100 * (5 + 128), 4))
-}
-
-fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
-    let request = Request { path: path.into(), headers: Vec::new(), body, expected, grpc: false, websocket: false };
-    Work { protocol: Protocol::Http2, request, connections: 4, streams, features: Features::NONE }
-}
-
-fn grpc(path: &str, expected: usize, streams: usize) -> Work {
-    let mut work = http2(path, Some(128), expected, streams);
-    work.request.grpc = true;
-    let headers = [("content-type", "application/grpc"), ("te", "trailers")];
-    work.request.headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
-    work
+    row(session, "grpc-stream", &Work::grpc("/bench/Stream", 100 * (5 + 128), 4))
 }
 
 fn row(session: &mut Session, name: &'static str, work: &Work) -> anyhow::Result<()> {

@@ -5,18 +5,14 @@ use crate::book::Measure;
 use crate::crowd;
 use crate::peers::{Features, Peer, Setup};
 use crate::session::Session;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, Stream};
+use rustls::{ClientConfig, ClientConnection, Stream};
 use std::sync::Arc;
 
 pub(crate) const RESIDENT: Measure = ("resident, 10,000 idle TLS connections", "MiB");
 const CONNECTIONS: usize = 10_000;
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<()> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(session.folder().join("tls.crt"))?)?;
-    let config = Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth());
+    let config = crowd::tls_config(session.folder())?;
     // The handshakes take long, and memory hardly differs between rounds.
     let rounds = if session.options.quick { 1 } else { session.fewest_rounds() };
     for round in 0..rounds {
