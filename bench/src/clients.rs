@@ -60,14 +60,30 @@ impl Work {
         Work { protocol: Protocol::Http1, request, connections, streams: 1, features: Features::NONE }
     }
 
+    pub(crate) fn h2c_unary() -> Work {
+        Work::http2("/1k", Some(128), 1 << 10, 16)
+    }
+
+    pub(crate) fn h2c_64k() -> Work {
+        Work::http2("/64k", None, 64 << 10, 4)
+    }
+
+    pub(crate) fn grpc_unary() -> Work {
+        Work::grpc("/bench/Unary", 5 + (1 << 10), 16)
+    }
+
+    pub(crate) fn grpc_stream() -> Work {
+        Work::grpc("/bench/Stream", 100 * (5 + 128), 4)
+    }
+
     /// On four connections, each with this many streams.
-    pub(crate) fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
+    fn http2(path: &str, body: Option<usize>, expected: usize, streams: usize) -> Work {
         let mut work = Work { protocol: Protocol::Http2, streams, ..Work::get(path, expected, 4) };
         work.request.body = body;
         work
     }
 
-    pub(crate) fn grpc(path: &str, expected: usize, streams: usize) -> Work {
+    fn grpc(path: &str, expected: usize, streams: usize) -> Work {
         let mut work = Work::http2(path, Some(128), expected, streams);
         work.request.grpc = true;
         work.with_headers(&[("content-type", "application/grpc"), ("te", "trailers")])

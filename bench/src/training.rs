@@ -40,13 +40,7 @@ pub(crate) fn run() -> anyhow::Result<()> {
     }
     let mut websocket = Work::get("/", 0, CONNECTIONS);
     websocket.request.websocket = true;
-    for work in [
-        websocket,
-        Work::http2("/1k", Some(128), 1 << 10, 16),
-        Work::http2("/64k", None, 64 << 10, 4),
-        Work::grpc("/bench/Unary", 5 + (1 << 10), 16),
-        Work::grpc("/bench/Stream", 100 * (5 + 128), 4),
-    ] {
+    for work in [websocket, Work::h2c_unary(), Work::h2c_64k(), Work::grpc_unary(), Work::grpc_stream()] {
         let sidecar = Peer::QueueProxy.start(Setup { protocol: work.protocol, ..Setup::HTTP1 }, folder)?;
         session::works(&sidecar, &work)?;
         let outcome = work.own(sidecar.address, Pace::Closed, 3 * TIME)?;

@@ -61,19 +61,19 @@ pub(super) fn get_1m(session: &mut Session) -> anyhow::Result<()> {
 }
 
 pub(super) fn h2c_unary(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "h2c-unary", &Work::http2("/1k", Some(128), 1 << 10, 16))
+    row(session, "h2c-unary", &Work::h2c_unary())
 }
 
 pub(super) fn h2c_64k(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "h2c-64k", &Work::http2("/64k", None, 64 << 10, 4))
+    row(session, "h2c-64k", &Work::h2c_64k())
 }
 
 pub(super) fn grpc_unary(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "grpc-unary", &Work::grpc("/bench/Unary", 5 + (1 << 10), 16))
+    row(session, "grpc-unary", &Work::grpc_unary())
 }
 
 pub(super) fn grpc_stream(session: &mut Session) -> anyhow::Result<()> {
-    row(session, "grpc-stream", &Work::grpc("/bench/Stream", 100 * (5 + 128), 4))
+    row(session, "grpc-stream", &Work::grpc_stream())
 }
 
 fn row(session: &mut Session, name: &'static str, work: &Work) -> anyhow::Result<()> {

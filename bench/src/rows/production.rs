@@ -88,9 +88,9 @@ fn work(traffic: Traffic, features: Features) -> Work {
     };
     work.request.body = (traffic == Traffic::Upload).then_some(1 << 20);
     work.request.websocket = traffic == Traffic::Messages;
-    work.request.headers.push(("Host".into(), "r0.example".into()));
+    work = work.with_headers(&[("Host", "r0.example")]);
     if traffic == Traffic::NewConnections {
-        work.request.headers.push(("Connection".into(), "close".into()));
+        work = work.with_headers(&[("Connection", "close")]);
     }
     Work { features, ..work }
 }
