@@ -41,6 +41,7 @@ mod system {
     mod needs;
     mod rollout;
     mod size;
+    mod tenants;
     mod tutorial;
     mod upgrade;
 }

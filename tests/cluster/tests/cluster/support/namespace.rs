@@ -83,6 +83,12 @@ impl App {
         self.workload(json!({"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}))
     }
 
+    /// kube-proxy skips the Service, which spares the cores that all nodes share.
+    pub(crate) fn unproxied(mut self) -> App {
+        self.service["metadata"]["labels"] = json!({"service.kubernetes.io/service-proxy-name": "none"});
+        self
+    }
+
     pub(crate) fn yaml(&self) -> String {
         format!("---\n{}\n---\n{}\n---\n{}\n", self.service, self.scaled, self.workload)
     }
@@ -118,6 +124,13 @@ impl Namespace {
 
     pub(crate) fn create(&self, resource: &str, object: &Value) -> Result<String, String> {
         request("POST", &path(&self.0, resource), &object.to_string())
+    }
+
+    /// Creates the app's three objects without starting kubectl, which is too slow for thousands.
+    pub(crate) fn create_all(&self, app: App) {
+        self.create("deployments", &app.workload).unwrap();
+        self.create("services", &app.service).unwrap();
+        self.create("scaledservices", &app.scaled).unwrap();
     }
 
     pub(crate) fn patch(&self, resource: &str, patch: Value) {

@@ -17,19 +17,12 @@ fn a_rollout_loses_nothing_and_delays_no_wake_up_on_own_node() {
     let services = count(200, 2000);
     helm_upgrade("--set activator.env.ZEROSCALE_DRAIN_SETTLE=1s");
     let ns = Namespace::new("rollout");
-    let app = |index| {
-        let mut app = App::new(&format!("app{index}")).scaled(json!({"scaling": {"window": "1h", "maxScale": 1}}));
-        // Nothing is sent to the others, and each node's kube-proxy would take the cores that they share.
-        if index > WAKES_MAX {
-            app.service["metadata"]["labels"] = json!({"service.kubernetes.io/service-proxy-name": "none"});
-        }
-        app
-    };
     in_parallel(0..services, |index| {
-        let App { workload, service, scaled } = app(index).service(json!({"selector": null}));
-        [("deployments", workload), ("services", service), ("scaledservices", scaled)]
-            .iter()
-            .for_each(|(kind, it)| _ = ns.create(kind, it).unwrap());
+        let app = App::new(&format!("app{index}"))
+            .service(json!({"selector": null}))
+            .scaled(json!({"scaling": {"window": "1h", "maxScale": 1}}));
+        // Nothing is sent to the others.
+        ns.create_all(if index <= WAKES_MAX { app } else { app.unproxied() });
     });
     [services / 2, services - 1]
         .iter()

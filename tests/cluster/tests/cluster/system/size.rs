@@ -44,9 +44,7 @@ fn add_services(ns: &Namespace, indexes: Range<usize>) {
         ns.patch(&format!("pods/{}/status", name(&pods[index])), json!({"status": status}));
     });
     in_parallel(indexes, |index| {
-        // kube-proxy skips these Services; nothing is sent to them.
-        let unproxied = json!({"metadata": {"labels": {"service.kubernetes.io/service-proxy-name": "none"}}});
-        ns.create("services", &merged(app(index).service, unproxied)).unwrap();
+        ns.create("services", &app(index).unproxied().service).unwrap();
         ns.create("scaledservices", &app(index).scaled).unwrap();
     });
     let is_settled = |scaled: &Value| is_ready(scaled) && scaled["status"]["lastDecision"]["desiredReplicas"] == 5;
