@@ -149,6 +149,11 @@ fn transfer_encodings() -> Vec<Case> {
         ),
         case("folded", One, post("transfer-encoding:\r\n chunked\r\n", "0\r\n\r\n")),
         case(
+            "folded across a bare carriage return",
+            Nothing,
+            post("x: a\r\n b\r\ntransfer-encoding:\r\n\r \n chunked\r\n", "0\r\n\r\n"),
+        ),
+        case(
             "hidden in a folded line",
             One,
             post("x: y\r\n\ttransfer-encoding: chunked\r\ncontent-length: 5\r\n", "hello"),

@@ -44,6 +44,14 @@ fn is_blank(byte: u8) -> bool {
     byte == b' ' || byte == b'\t'
 }
 
+/// A line without its line ending and outer blanks. A bare CR or any other control stays, so that the parser refuses it.
+fn content(line: &[u8]) -> &[u8] {
+    let line = line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line);
+    let end = line.iter().rposition(|byte| !is_blank(*byte)).map_or(0, |last| last + 1);
+    let start = line[..end].iter().take_while(|byte| is_blank(**byte)).count();
+    &line[start..end]
+}
+
 /// Joins folded lines with a space. `None` if no header precedes the fold, or if that header
 /// affects framing or routing, where parsers could disagree.
 pub(super) fn unfold(head: &[u8]) -> Option<Vec<u8>> {
@@ -55,19 +63,17 @@ pub(super) fn unfold(head: &[u8]) -> Option<Vec<u8>> {
             out.extend_from_slice(line);
             continue;
         }
-        let field = &out[last_field?..];
+        let field_start = last_field?;
+        let field = &out[field_start..];
         if [&b"content-length:"[..], b"transfer-encoding:", b"host:"]
             .iter()
             .any(|name| field.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name)))
         {
             return None;
         }
-        // A bare CR or any other control stays, to be refused by the parser.
-        while out.last().is_some_and(|byte| matches!(byte, b' ' | b'\t' | b'\n')) || out.ends_with(b"\r") {
-            out.pop();
-        }
-        let more = line.trim_ascii();
-        if !more.is_empty() && !out.ends_with(b":") {
+        out.truncate(field_start + content(field).len());
+        let more = content(line);
+        if !more.is_empty() {
             out.push(b' ');
         }
         out.extend_from_slice(more);
@@ -85,7 +91,8 @@ mod tests {
         for (head, whole) in [
             (&b"GET / HTTP/1.1\r\nX-A: 1\r\n  2\r\n\r\n"[..], &b"GET / HTTP/1.1\r\nX-A: 1 2\r\n\r\n"[..]),
             (b"GET / HTTP/1.1\nX-A: 1 \n\t2\n \n 3\nB: c\n\n", b"GET / HTTP/1.1\nX-A: 1 2 3\r\nB: c\n\n"),
-            (b"GET / HTTP/1.1\r\nX-A:\r\n 2\r\n\r\n", b"GET / HTTP/1.1\r\nX-A:2\r\n\r\n"),
+            (b"GET / HTTP/1.1\r\nX-A:\r\n 2\r\n\r\n", b"GET / HTTP/1.1\r\nX-A: 2\r\n\r\n"),
+            (b"GET / HTTP/1.1\r\nX-A: to:\r\n me\r\n\r\n", b"GET / HTTP/1.1\r\nX-A: to: me\r\n\r\n"),
         ] {
             assert_eq!(unfold(head).unwrap().escape_ascii().to_string(), whole.escape_ascii().to_string());
         }
@@ -101,6 +108,23 @@ mod tests {
             b"GET / HTTP/1.1\r\nHOST: a\r\n b\r\n\r\n",
         ] {
             assert!(unfold(head).is_none(), "{}", head.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn a_fold_reaches_no_earlier_header_and_hides_no_control() {
+        let before = "GET / HTTP/1.1\r\nTransfer-Encoding:\r\n";
+        let controls = |head: &str| head.replace("\r\n", "\n").matches(['\r', '\x0c']).count();
+        for seed in 0..5000 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let pieces = ["\r", "\n", "\r\n", " ", "\t", "\x0c", "a:", "chunked"];
+            let lines: String = (0..8).filter_map(|_| random.choice(pieces)).collect();
+            let input = format!("{before}{lines}\n\n");
+            let head = &input[..Scan::default().end(input.as_bytes()).unwrap()];
+            let Some(whole) = unfold(head.as_bytes()) else { continue };
+            let whole = String::from_utf8(whole).unwrap();
+            assert!(whole.starts_with(before), "{head:?} became {whole:?}");
+            assert_eq!(controls(&whole), controls(head), "{head:?} became {whole:?}");
         }
     }
 
