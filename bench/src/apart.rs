@@ -16,9 +16,16 @@ pub(crate) fn is_possible() -> bool {
     WAYS.into_iter().any(works)
 }
 
+/// `unshare` and the first process of a PID namespace both ignore SIGINT and SIGTERM, so they are killed when we end.
+fn unshare(way: &[&str]) -> Command {
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare"]).args(way);
+    command
+}
+
 fn works(way: &[&str]) -> bool {
-    let mut probe = Command::new("unshare");
-    probe.args(way).args(["ip", "link", "set", "lo", "up"]);
+    let mut probe = unshare(way);
+    probe.args(["ip", "link", "set", "lo", "up"]);
     probe.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     probe.status().is_ok_and(|status| status.success())
 }
@@ -26,10 +33,10 @@ fn works(way: &[&str]) -> bool {
 /// Runs this program again within.
 pub(crate) fn run(arguments: &[String]) -> anyhow::Result<ExitCode> {
     let way = WAYS.into_iter().find(|way| works(way));
-    let way = way.context("no network namespace can be made (`unshare` of util-linux and `ip` of iproute2)")?;
+    let way = way.context("no network namespace can be made (it takes `unshare`, `setpriv` and `ip`)")?;
     // The interface has to be up before anything listens.
-    let mut command = Command::new("unshare");
-    command.args(way).args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
+    let mut command = unshare(way);
+    command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.arg(crate::peers::myself()?).arg(WORD).args(arguments);
     let status = command.status()?;
     ensure!(status.code().is_some(), "ended with {status}");
