@@ -40,6 +40,21 @@ impl Campaign<'_> {
         self.random.choice(pods)
     }
 
+    /// After a container's second crash the kubelet waits 10 s or more, and a plain Service would fail meanwhile too.
+    fn kill_app(&mut self, pod: &Value) -> String {
+        let restarts = |pod: &Value| container_status(pod, "app")["restartCount"].as_u64();
+        let began = now();
+        kill(pod, "app");
+        if restarts(pod) == Some(0) {
+            self.excuse("its app was killed", began, now(), Some(pod));
+            return "app killed".to_owned();
+        }
+        let is_down = |it: &Value| name(it) == name(pod) && !(is_ready(it) && restarts(it) > restarts(pod));
+        until("the app's restart, or the end of its pod", || !self.app_pods().iter().any(is_down));
+        self.excuse("the kubelet delayed the app's restart", began, now(), Some(pod));
+        "app killed again".to_owned()
+    }
+
     /// Returns what has happened.
     fn disrupt(&mut self) -> Option<String> {
         let (name_of_node, began) = (self.random.choice(["n2", "n3"])?, now());
@@ -92,9 +107,7 @@ impl Campaign<'_> {
             }
             _ => {
                 let pod = self.victim(self.app_pods())?;
-                kill(&pod, "app");
-                self.excuse("its app was killed", began, now(), Some(&pod));
-                "app killed".to_owned()
+                self.kill_app(&pod)
             }
         })
     }
@@ -188,8 +201,9 @@ fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
         println!("figure: {program} by quarter: {memory:.1?} MiB, {descriptors:.0?} descriptors");
         is_flat &= memory[memory.len() - 1] <= 1.15 * memory[memory.len() / 3];
     }
-    assert!(others.is_empty() && is_flat);
     // Under load the count follows the pooled connections. At rest a leak would remain beside the services' ports.
     let at_rest = || usage("activator").1.max(usage("autoscaler").1);
     until("the descriptors to be closed", || at_rest() <= SERVICES as f64 + 40.0);
+    println!("figure: at most {} descriptors at rest", at_rest());
+    assert!(others.is_empty() && is_flat);
 }
