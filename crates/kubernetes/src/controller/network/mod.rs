@@ -53,11 +53,11 @@ pub(super) fn usable_ports(context: &Context, scaled: &Scaled, targets: &[&PortR
     let main = scaled.spec.service_name().and_then(|name| context.caches.service(&scaled.name, name));
     let access = main.map(|service| before_binding(context, scaled, &service, targets)).unwrap_or_default();
     let may_be_restricted = access.is_restricted() || access.needs_pod || !context.caches.policies.is_synced();
+    let ledger = context.findings.ports.lock();
     let mut ports = match may_be_restricted && context.setup.options.callers.is_some() {
-        true => ranges::for_callers(scaled, &access.callers),
+        true => ranges::for_callers(scaled, &access.callers, &ledger.foreign_to(&scaled.name.namespace)),
         false => ranges::for_everybody(scaled),
     };
-    let ledger = context.findings.ports.lock();
     let now = Instant::now();
     ports.retain(|port| !ledger.is_retired(*port, now));
     ports

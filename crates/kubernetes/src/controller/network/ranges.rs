@@ -7,12 +7,17 @@ use super::access::Peers;
 use crate::cluster::scaled::Scaled;
 use crate::names::SERVICE_PORTS;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 use std::ops::RangeInclusive;
 
 pub(super) const SHARED: RangeInclusive<u16> = *SERVICE_PORTS.start()..=29_999;
 const RESTRICTED: RangeInclusive<u16> = *SHARED.end() + 1..=*SERVICE_PORTS.end();
+
+/// How many rows a service tries before it takes any free port.
+const ROWS: u64 = 32;
+/// The golden ratio of the number of restricted ports, which spreads the rows' starts evenly.
+const ROW_DISTANCE: u64 = 1711;
 
 /// For a service that the default callers may call, in the order in which to try them.
 pub(super) fn for_everybody(scaled: &Scaled) -> Vec<u16> {
@@ -22,9 +27,16 @@ pub(super) fn for_everybody(scaled: &Scaled) -> Vec<u16> {
 }
 
 /// For any other. The services of a namespace that have the same callers get ports in a row, which share an entry.
-pub(super) fn for_callers(scaled: &Scaled, callers: &[Peers]) -> Vec<u16> {
+///
+/// `foreign` has the ports of the other namespaces. A row ends at the first of them, and the next row starts elsewhere.
+/// If it went on behind them, both namespaces would take turns there, and each new service would need an entry.
+pub(super) fn for_callers(scaled: &Scaled, callers: &[Peers], foreign: &HashSet<u16>) -> Vec<u16> {
     let group = (&scaled.name.namespace, json!(callers.first()).to_string());
-    rotated(RESTRICTED, BuildHasherDefault::<DefaultHasher>::default().hash_one(group)).collect()
+    let first = BuildHasherDefault::<DefaultHasher>::default().hash_one(group) % RESTRICTED.len() as u64;
+    let row =
+        |number: u64| rotated(RESTRICTED, first + number * ROW_DISTANCE).take_while(|port| !foreign.contains(port));
+    let mut seen = HashSet::new();
+    (0..ROWS).flat_map(row).chain(RESTRICTED).filter(|port| seen.insert(*port)).collect()
 }
 
 fn rotated(ports: RangeInclusive<u16>, hash: u64) -> impl Iterator<Item = u16> {

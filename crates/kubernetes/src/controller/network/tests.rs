@@ -179,7 +179,7 @@ fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_w
         let scaled =
             entry::<Scaled>(&name, json!({"metadata": {"uid": name}, "spec": {"scaleTargetRef": {"name": name}}}));
         let (usable, callers) = match index % 10 {
-            0 => (ranges::for_callers(&scaled, &restricted), restricted[0].clone()),
+            0 => (ranges::for_callers(&scaled, &restricted, &ledger.foreign_to("shop")), restricted[0].clone()),
             _ => (ranges::for_everybody(&scaled), None),
         };
         let port = usable.into_iter().find(|port| !used.contains(port)).unwrap();

@@ -9,7 +9,7 @@ use super::rules::with_labels;
 use crate::cluster::Name;
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer as Peer;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -57,6 +57,12 @@ impl Ledger {
 
     pub(super) fn namespaces(&self) -> impl Iterator<Item = Arc<str>> {
         self.by_namespace.keys().cloned()
+    }
+
+    /// The ports of the services in all other namespaces.
+    pub(super) fn foreign_to(&self, namespace: &str) -> HashSet<u16> {
+        let others = self.by_namespace.iter().filter(|(name, _)| name.as_ref() != namespace);
+        others.flat_map(|(_, services)| services.values().flatten()).map(|(port, _)| *port).collect()
     }
 
     pub(super) fn is_retired(&self, port: u16, now: Instant) -> bool {

@@ -4,6 +4,7 @@
 //! smuggling.
 
 use super::limits::{CHUNK_DIGITS_MAX, CHUNK_LINE_BYTES_MAX, TRAILER_BYTES_MAX, TRAILERS_MAX};
+use super::lines::trim_blanks_end;
 use crate::message::trailers::is_forbidden;
 use bytes::{Buf, Bytes, BytesMut};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
@@ -134,11 +135,6 @@ fn size(line: &[u8]) -> Result<u64, &'static str> {
         let digit = (*digit as char).to_digit(16).ok_or(BAD_SIZE)?;
         Ok(size << 4 | u64::from(digit))
     })
-}
-
-fn trim_blanks_end(line: &[u8]) -> &[u8] {
-    let length = line.iter().rposition(|byte| !matches!(byte, b' ' | b'\t')).map_or(0, |last| last + 1);
-    &line[..length]
 }
 
 /// Parses the trailer section; `None` while it is incomplete.

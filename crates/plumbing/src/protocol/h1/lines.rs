@@ -44,12 +44,16 @@ fn is_blank(byte: u8) -> bool {
     byte == b' ' || byte == b'\t'
 }
 
+pub(super) fn trim_blanks_end(line: &[u8]) -> &[u8] {
+    let length = line.iter().rposition(|byte| !is_blank(*byte)).map_or(0, |last| last + 1);
+    &line[..length]
+}
+
 /// A line without its line ending and outer blanks. A bare CR or any other control stays, so that the parser refuses it.
 fn content(line: &[u8]) -> &[u8] {
     let line = line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(line);
-    let end = line.iter().rposition(|byte| !is_blank(*byte)).map_or(0, |last| last + 1);
-    let start = line[..end].iter().take_while(|byte| is_blank(**byte)).count();
-    &line[start..end]
+    let start = line.iter().take_while(|byte| is_blank(**byte)).count();
+    trim_blanks_end(&line[start..])
 }
 
 /// Joins folded lines with a space. `None` if no header precedes the fold, or if that header
