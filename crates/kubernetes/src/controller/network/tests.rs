@@ -9,7 +9,7 @@ use crate::cluster::Name;
 use crate::cluster::scaled::Scaled;
 use crate::controller::tests::entry;
 use serde_json::{Value, from_value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 const RANGES: Form<'_> = Form { default: &[], has_ranges: true };
@@ -166,6 +166,40 @@ fn with_or_without_ranges_each_port_is_open_to_its_own_callers_and_a_retired_one
             assert_eq!(callers.each_ref().map(admits), expected, "seed {seed}, port {port}");
         }
     }
+}
+
+#[test]
+fn namespaces_whose_port_ranges_meet_need_few_entries() {
+    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
+    let mut scaled = entry::<Scaled>("web", json!({"spec": {"scaleTargetRef": {"name": "web"}}}));
+    let now = Instant::now();
+    for seed in 0..4 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let namespaces: Vec<_> = (0..8).map(|_| format!("team{}", random.u32(..))).collect();
+        let mut ledger = Ledger::default();
+        let mut used = BTreeSet::new();
+        for index in 0..800 {
+            let namespace = random.choice(&namespaces).unwrap();
+            scaled.name = Name::new(namespace, &format!("web{index}"));
+            let usable = ranges::for_callers(&scaled, &restricted, &ledger.foreign_to(namespace));
+            let port = usable.into_iter().find(|port| !used.contains(port)).unwrap();
+            used.insert(port);
+            ledger.set(&scaled.name, vec![(port, restricted[0].clone())], now);
+        }
+        let spec = |namespace: &String| ledger.of_namespace(namespace, RANGES, true).unwrap();
+        let entries: usize =
+            namespaces.iter().map(|it| spec(it)["ingress"][0]["ports"].as_array().unwrap().len()).sum();
+        assert!(entries <= 2 * namespaces.len(), "seed {seed}: {entries}");
+    }
+}
+
+#[test]
+fn a_restricted_service_gets_the_last_free_port() {
+    let scaled = entry::<Scaled>("web", json!({"spec": {"scaleTargetRef": {"name": "web"}}}));
+    let foreign = (30_000..=32_767).filter(|port| *port != 31_234).collect();
+    let usable = ranges::for_callers(&scaled, &[], &foreign);
+    assert_eq!(usable.len(), 2768);
+    assert_eq!(usable.into_iter().find(|port| !foreign.contains(port)), Some(31_234));
 }
 
 #[test]

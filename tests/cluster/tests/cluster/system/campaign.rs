@@ -125,11 +125,6 @@ fn usage(program: &str) -> (f64, f64) {
     (resident_mib(&pod), std::fs::read_dir(format!("/proc/{}/fd", process(&pod, program))).unwrap().count() as f64)
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
 #[test]
 #[ignore = "slow: runs with --full, or by name"]
 fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
@@ -192,10 +187,7 @@ fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
     let mut is_flat = true;
     for (index, program) in ["activator", "autoscaler"].into_iter().enumerate() {
         let quarters = |of: fn((f64, f64)) -> f64| -> Vec<_> {
-            samples
-                .chunks(samples.len().div_ceil(4))
-                .map(|some| median(some.iter().map(|it| of(it[index])).collect()))
-                .collect()
+            samples.chunks(samples.len().div_ceil(4)).map(|some| median(some.iter().map(|it| of(it[index])))).collect()
         };
         let (memory, descriptors) = (quarters(|it| it.0), quarters(|it| it.1));
         println!("figure: {program} by quarter: {memory:.1?} MiB, {descriptors:.0?} descriptors");

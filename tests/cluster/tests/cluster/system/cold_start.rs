@@ -14,11 +14,8 @@ fn wake(ns: &Namespace, app: &str) -> [f64; 3] {
     [written - sent, received - listening, received - sent].map(|seconds| seconds * 1000.0)
 }
 
-fn medians(mut rounds: Vec<[f64; 3]>) -> [f64; 3] {
-    [0, 1, 2].map(|column| {
-        rounds.sort_by(|a, b| a[column].total_cmp(&b[column]));
-        rounds[rounds.len() / 2][column]
-    })
+fn medians(rounds: Vec<[f64; 3]>) -> [f64; 3] {
+    [0, 1, 2].map(|column| median(rounds.iter().map(|round| round[column])))
 }
 
 #[test]

@@ -81,13 +81,13 @@ fn each_tenant_keeps_its_callers_under_policies() {
     until_at_rest();
 
     let mut seconds = Vec::new();
-    for (index, tenant) in tenants.iter().enumerate() {
-        // The stranger has the front end's label, but in another namespace.
-        let stranger = &tenants[(index + 1) % tenants.len()].ns;
-        seconds.extend(SAMPLED.map(|sampled| tenant.wake(&format!("app{sampled}"), stranger)));
+    // The stranger has the front end's label, but in another namespace. The same pod is refused by the restricted
+    // namespaces and served by the others, so a refusal cannot come from a broken client.
+    let stranger = Tenant::new(false).ns;
+    for tenant in &tenants {
+        seconds.extend(SAMPLED.map(|sampled| tenant.wake(&format!("app{sampled}"), &stranger)));
     }
-    seconds.sort_by(f64::total_cmp);
-    let (median, slowest) = (seconds[seconds.len() / 2], seconds[seconds.len() - 1]);
+    let (median, slowest) = (median(seconds.clone()), seconds.iter().copied().fold(0.0, f64::max));
     println!("figure: {} cold starts: median {median:.2} s, slowest {slowest:.2} s", seconds.len());
 
     let entries = port_entries();
