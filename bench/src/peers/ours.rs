@@ -120,7 +120,10 @@ pub(super) fn ingress(peer: Peer, mut setup: Setup, folder: &Path) -> anyhow::Re
 }
 
 fn activator_command(setup: Setup, snapshot: &str, port: u16, folder: &Path) -> anyhow::Result<Command> {
-    let file = folder.join(format!("world-{port}.yaml"));
+    // The activator watches the snapshot's folder, so each write to a peer's log beside it would cost us CPU time.
+    let watched = folder.join(format!("snapshot-{port}"));
+    std::fs::create_dir_all(&watched)?;
+    let file = watched.join("world.yaml");
     std::fs::write(&file, snapshot)?;
     let mut command = Command::new(super::ours::binary("activator").context("it is missing")?);
     command.env_clear().envs([
