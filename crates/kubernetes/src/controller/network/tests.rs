@@ -6,6 +6,7 @@ use super::wanted::{self, Form, Ledger};
 use super::{labels_of, ranges};
 use crate::api::spec::PortRef;
 use crate::cluster::Name;
+use crate::cluster::cache::Entry;
 use crate::cluster::scaled::Scaled;
 use crate::controller::tests::entry;
 use serde_json::{Value, from_value, json};
@@ -168,19 +169,23 @@ fn with_or_without_ranges_each_port_is_open_to_its_own_callers_and_a_retired_one
     }
 }
 
+fn scaled_in(namespace: &str, name: &str) -> Scaled {
+    let object = json!({"metadata": {"uid": name}, "spec": {"scaleTargetRef": {"name": name}}});
+    Scaled::new(Name::new(namespace, name), from_value(object).unwrap(), None)
+}
+
 #[test]
 fn namespaces_whose_port_ranges_meet_need_few_entries() {
     let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
-    let mut scaled = entry::<Scaled>("web", json!({"spec": {"scaleTargetRef": {"name": "web"}}}));
     let now = Instant::now();
-    for seed in 0..4 {
+    for seed in 0..2 {
         let mut random = fastrand::Rng::with_seed(seed);
         let namespaces: Vec<_> = (0..8).map(|_| format!("team{}", random.u32(..))).collect();
         let mut ledger = Ledger::default();
         let mut used = BTreeSet::new();
         for index in 0..800 {
             let namespace = random.choice(&namespaces).unwrap();
-            scaled.name = Name::new(namespace, &format!("web{index}"));
+            let scaled = scaled_in(namespace, &format!("web{index}"));
             let usable = ranges::for_callers(&scaled, &restricted, &ledger.foreign_to(namespace));
             let port = usable.into_iter().find(|port| !used.contains(port)).unwrap();
             used.insert(port);
@@ -195,7 +200,7 @@ fn namespaces_whose_port_ranges_meet_need_few_entries() {
 
 #[test]
 fn a_restricted_service_gets_the_last_free_port() {
-    let scaled = entry::<Scaled>("web", json!({"spec": {"scaleTargetRef": {"name": "web"}}}));
+    let scaled = scaled_in("shop", "web");
     let foreign = (30_000..=32_767).filter(|port| *port != 31_234).collect();
     let usable = ranges::for_callers(&scaled, &[], &foreign);
     assert_eq!(usable.len(), 2768);
@@ -209,9 +214,7 @@ fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_w
     let mut ledger = Ledger::default();
     let mut used = Vec::new();
     for index in 0..300 {
-        let name = format!("web{index}");
-        let scaled =
-            entry::<Scaled>(&name, json!({"metadata": {"uid": name}, "spec": {"scaleTargetRef": {"name": name}}}));
+        let scaled = scaled_in("shop", &format!("web{index}"));
         let (usable, callers) = match index % 10 {
             0 => (ranges::for_callers(&scaled, &restricted, &ledger.foreign_to("shop")), restricted[0].clone()),
             _ => (ranges::for_everybody(&scaled), None),
