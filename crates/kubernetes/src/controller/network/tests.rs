@@ -175,26 +175,31 @@ fn scaled_in(namespace: &str, name: &str) -> Scaled {
 }
 
 #[test]
-fn namespaces_whose_port_ranges_meet_need_few_entries() {
+fn two_namespaces_whose_port_ranges_meet_do_not_take_turns() {
     let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
-    let now = Instant::now();
-    for seed in 0..2 {
+    let usable = |scaled: &Scaled, ledger: &Ledger| {
+        ranges::for_callers(scaled, &restricted, &ledger.foreign_to(&scaled.name.namespace))
+    };
+    for seed in 0..3 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let namespaces: Vec<_> = (0..8).map(|_| format!("team{}", random.u32(..))).collect();
         let mut ledger = Ledger::default();
+        let names = (0..40).map(|_| format!("team{}", random.u32(..)));
+        let mut starts: Vec<_> = names.map(|name| (usable(&scaled_in(&name, "web"), &ledger)[0], name)).collect();
+        starts.sort();
+        let closest = starts.windows(2).min_by_key(|pair| pair[1].0 - pair[0].0).unwrap();
+        assert!(closest[1].0 - closest[0].0 < 10, "seed {seed}: the ranges would not meet");
+
         let mut used = BTreeSet::new();
-        for index in 0..800 {
-            let namespace = random.choice(&namespaces).unwrap();
-            let scaled = scaled_in(namespace, &format!("web{index}"));
-            let usable = ranges::for_callers(&scaled, &restricted, &ledger.foreign_to(namespace));
-            let port = usable.into_iter().find(|port| !used.contains(port)).unwrap();
+        for index in 0..50 {
+            let scaled = scaled_in(&random.choice(closest).unwrap().1, &format!("web{index}"));
+            let port = usable(&scaled, &ledger).into_iter().find(|port| !used.contains(port)).unwrap();
             used.insert(port);
-            ledger.set(&scaled.name, vec![(port, restricted[0].clone())], now);
+            ledger.set(&scaled.name, vec![(port, restricted[0].clone())], Instant::now());
         }
-        let spec = |namespace: &String| ledger.of_namespace(namespace, RANGES, true).unwrap();
-        let entries: usize =
-            namespaces.iter().map(|it| spec(it)["ingress"][0]["ports"].as_array().unwrap().len()).sum();
-        assert!(entries <= 2 * namespaces.len(), "seed {seed}: {entries}");
+        for (_, namespace) in closest {
+            let entries = &ledger.of_namespace(namespace, RANGES, true).unwrap()["ingress"][0]["ports"];
+            assert!(entries.as_array().unwrap().len() <= 2, "seed {seed}: {entries}");
+        }
     }
 }
 
