@@ -16,7 +16,7 @@ const RESTRICTED: RangeInclusive<u16> = *SHARED.end() + 1..=*SERVICE_PORTS.end()
 
 /// How many rows a service tries before it takes any free port.
 const ROWS: u64 = 32;
-/// The golden ratio of the number of restricted ports, which spreads the rows' starts evenly.
+/// The number of restricted ports divided by the golden ratio, which spreads the rows' starts evenly.
 const ROW_DISTANCE: u64 = 1711;
 
 /// For a service that the default callers may call, in the order in which to try them.
