@@ -33,10 +33,15 @@ pub(super) fn for_everybody(scaled: &Scaled) -> Vec<u16> {
 pub(super) fn for_callers(scaled: &Scaled, callers: &[Peers], foreign: &HashSet<u16>) -> Vec<u16> {
     let group = (&scaled.name.namespace, json!(callers.first()).to_string());
     let first = BuildHasherDefault::<DefaultHasher>::default().hash_one(group) % RESTRICTED.len() as u64;
-    let row =
-        |number: u64| rotated(RESTRICTED, first + number * ROW_DISTANCE).take_while(|port| !foreign.contains(port));
     let mut seen = HashSet::new();
-    (0..ROWS).flat_map(row).chain(RESTRICTED).filter(|port| seen.insert(*port)).collect()
+    let mut ports = Vec::new();
+    for number in 0..ROWS {
+        let row = rotated(RESTRICTED, first + number * ROW_DISTANCE);
+        // A row that runs into an earlier one would only repeat it.
+        ports.extend(row.take_while(|port| !foreign.contains(port) && seen.insert(*port)));
+    }
+    ports.extend(RESTRICTED.filter(|port| !seen.contains(port)));
+    ports
 }
 
 fn rotated(ports: RangeInclusive<u16>, hash: u64) -> impl Iterator<Item = u16> {
