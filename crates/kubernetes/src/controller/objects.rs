@@ -11,7 +11,7 @@ use crate::vendors::router::Router;
 use crate::vendors::{self, table::INGRESS};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Service, ServicePort, ServiceSpec};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use k8s_openapi::api::networking::v1::{IngressClass, NetworkPolicy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
@@ -165,6 +165,9 @@ pub(super) struct SliceInfo {
     /// The others are terminating: pods that are listed only for Prometheus are left out.
     pub(super) port: Option<u16>,
     pub(super) pods: BTreeMap<Key, bool>,
+    /// Its ready endpoints, if it also has terminating ones. When one of those is withdrawn, these are written
+    /// again, although their pods may be gone by then.
+    pub(super) ready_beside_terminating: Vec<Endpoint>,
 }
 
 /// Finds the slices that send new connections to the activator with this UID.
@@ -186,9 +189,13 @@ impl Entry for SliceInfo {
             let key = listed_key(endpoint.target_ref.as_ref()?.uid.as_ref()?);
             (is_ready || conditions.terminating == Some(true)).then_some((key, is_ready))
         });
+        let pods: BTreeMap<Key, bool> = pods.collect();
+        let has_terminating = pods.values().any(|is_ready| !is_ready);
+        let ready = ours.iter().filter(|it| it.conditions.as_ref().is_some_and(|it| it.ready == Some(true)));
         SliceInfo {
             port: slice.ports.iter().flatten().find_map(|port| port.port?.try_into().ok()),
-            pods: pods.collect(),
+            pods,
+            ready_beside_terminating: if has_terminating { ready.cloned().collect() } else { Vec::new() },
             service: Key::service(&name.namespace, label(SERVICE_LABEL)),
             name,
             manager: match label(MANAGER_LABEL) {

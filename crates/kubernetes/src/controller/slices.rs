@@ -165,9 +165,13 @@ impl Group<'_> {
     }
 
     /// Leaves the slice as it is, but for the endpoints that return.
+    ///
+    /// A ready endpoint stays even if its pod has failed. kube-proxy refuses the connections to a Service without
+    /// one, whereas those to a crashed activator wait for its restart.
     fn withdrawal(&self, slice: &SliceInfo, backends: &[Backend<'_>]) -> Write {
-        let staying = backends.iter().filter(|backend| !backend.returns_in(slice));
-        let endpoints: Vec<_> = staying.filter_map(|it| self.endpoint(it.pod, it.state_in(slice)?)).collect();
+        let staying = backends.iter().filter(|it| !it.is_ready && it.state_in(slice) == Some(State::Terminating));
+        let mut endpoints = slice.ready_beside_terminating.clone();
+        endpoints.extend(staying.filter_map(|it| self.endpoint(it.pod, State::Terminating)));
         match slice.port {
             Some(number) if !endpoints.is_empty() => {
                 Write::Slice(self.slice(Some(slice.name.name.to_string()), number, endpoints).into())

@@ -355,6 +355,7 @@ impl Model {
             assert_eq!(self.object["metadata"]["finalizers"], json!(["other", "zeroscale.dev/restore"]));
             assert!(self.object["status"]["binding"].is_object(), "a write before the binding is stored");
         }
+        let had_own_slices = self.has_own_slices();
         let text = match write {
             Write::Finalizers(patch) => {
                 merge(&mut self.object, &patch);
@@ -374,9 +375,7 @@ impl Model {
             Write::Service(_, patch) => {
                 merge(&mut self.service, &patch);
                 let selector = &self.service["spec"]["selector"];
-                assert!(
-                    selector["app"].is_string() || (selector.is_null() && self.slices.keys().any(|it| it != "theirs"))
-                );
+                assert!(selector["app"].is_string() || (selector.is_null() && had_own_slices));
                 Some(if selector.is_null() { "-selector" } else { "+selector" }.into())
             }
             Write::Endpoints(endpoints) => {
@@ -431,11 +430,15 @@ impl Model {
         };
         let has_ready = |slice: &&Value| slice["endpoints"].to_string().contains(r#""ready":true"#);
         let is_proxied = self.slices.values().filter(has_ready).all(|slice| slice["ports"][0]["port"] == 20000);
-        let is_ours = self.progress.releasing_since.is_none() && self.slices.keys().any(|name| name != "theirs");
+        let is_ours = self.progress.releasing_since.is_none() && (had_own_slices || self.has_own_slices());
         assert!(!is_ours || self.slices.values().any(|it| has_ready(&it)), "no endpoint is ready");
         self.proxied = is_proxied.then(|| self.proxied.unwrap_or(self.second));
         self.log.extend(text.map(|text| (self.second, text)));
         Ok(())
+    }
+
+    fn has_own_slices(&self) -> bool {
+        self.slices.keys().any(|name| name != "theirs")
     }
 
     /// The writes of the next 70 s, each after the seconds until then.

@@ -35,6 +35,30 @@ fn departing_endpoints_stay_listed_as_terminating_and_silent_ones_do_not() {
     ]);
 }
 
+/// [`Model::write`] checks that some endpoint is ready after each write.
+#[test]
+fn a_service_keeps_a_ready_endpoint_in_whichever_order_the_activators_fail() {
+    let crashed = json!({"status": {"conditions": []}});
+    let mut states = vec![vec![(1, json!({})), (2, json!({}))]];
+    for (up, down) in [(1, 2), (2, 1)] {
+        states.push(vec![(up, json!({}))]);
+        states.extend([crashed.clone(), silent(), terminating(920)].map(|how| vec![(up, json!({})), (down, how)]));
+    }
+    for limit in [0, 1] {
+        let mut models = vec![Model::at(0, Activator).spec(json!({"containerConcurrency": limit}))];
+        for _ in 0..2 {
+            let next = |model: &Model, state: &Vec<_>| model.clone().with(|it| it.activators = state.clone()).run(1);
+            models = models.iter().flat_map(|model| states.iter().map(|state| next(model, state))).collect();
+        }
+        for model in models {
+            let ready = Vec::from_iter(model.slices.values().flat_map(|slice| addresses(slice, "ready")));
+            let serving = activators(&model.activators).ready;
+            assert_eq!(ready.len(), if limit == 0 { serving.len() } else { 1 });
+            assert!(ready.iter().all(|address| serving.iter().any(|pod| **address == json!(pod.ips[0]))), "{ready:?}");
+        }
+    }
+}
+
 #[test]
 fn only_a_change_that_would_lose_requests_is_written_at_once() {
     let up = || gated(json!({}));

@@ -82,6 +82,30 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
 
 #[test]
 #[ignore = "slow: runs with --full, or by name"]
+fn the_crash_of_a_services_only_activator_refuses_no_connection_on_own_node() {
+    until_settled();
+    let ns = Namespace::new("only-activator");
+    ns.deploy(&App::new("web").scaled(json!({"containerConcurrency": 1, "scaling": {"minScale": 1, "maxScale": 1}})));
+    ns.until_pods("web", 1);
+    let chosen = ready_endpoints(&ns.0, "web");
+    let activator = get(SYSTEM, &format!("pods/{}", chosen[0]));
+    // After a turn of its own, the other activator stays listed as terminating.
+    task(&activator, "activator", "pause {}");
+    let left = std::panic::catch_unwind(|| until("the other activator", || ready_endpoints(&ns.0, "web") != chosen));
+    task(&activator, "activator", "resume {}");
+    assert!(left.is_ok());
+    until("the first activator", || ready_endpoints(&ns.0, "web") == chosen);
+    until_at_rest();
+
+    let address = ns.address("web");
+    let outcomes = with_load(|| vec![address], || crash(&activator, "activator"));
+    last_failure("killed the only activator", &outcomes, address, outcomes[0].sent);
+    let mut errors = outcomes.iter().filter_map(|outcome| outcome.error.as_ref());
+    assert_eq!(errors.find(|error| error.starts_with("connect")), None);
+}
+
+#[test]
+#[ignore = "slow: runs with --full, or by name"]
 fn control_plane_outages_lose_nothing_on_own_node() {
     until_settled();
     let ns = Namespace::new("outage");
