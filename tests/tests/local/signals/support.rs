@@ -69,7 +69,9 @@ pub(super) async fn until_why(instance: &Instance, text: &str) {
     let found = wait_for(text, async || {
         tokio::time::sleep(Duration::from_millis(200)).await;
         why = output(instance, "why app").await;
-        why.contains(text)
+        // Where `why` wraps a line depends on the width of the counts in it.
+        let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+        words(&why).contains(&words(text))
     });
     let found = found.await;
     assert!(found.is_ok(), "`why` lacks `{text}`:\n{why}");
