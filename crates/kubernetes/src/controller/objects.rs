@@ -175,12 +175,15 @@ pub(super) fn listed_key(uid: &str) -> Key {
     Key::new(("listed", uid))
 }
 
+pub(super) fn is_ready(endpoint: &Endpoint) -> bool {
+    endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
+}
+
 impl Entry for SliceInfo {
     type Object = EndpointSlice;
 
     fn new(name: Name, slice: EndpointSlice, _: Option<&SliceInfo>) -> SliceInfo {
         let label = |key| slice.labels().get(key).map_or("", String::as_str);
-        let mut conditions = slice.endpoints.iter().filter_map(|endpoint| endpoint.conditions.as_ref());
         let is_ours = label(MANAGER_LABEL) == names::MANAGER;
         let ours = if is_ours { &slice.endpoints[..] } else { &[] };
         let pods = ours.iter().filter_map(|endpoint| {
@@ -191,7 +194,7 @@ impl Entry for SliceInfo {
         });
         let pods: BTreeMap<Key, bool> = pods.collect();
         let has_terminating = pods.values().any(|is_ready| !is_ready);
-        let ready = ours.iter().filter(|it| it.conditions.as_ref().is_some_and(|it| it.ready == Some(true)));
+        let ready = ours.iter().filter(|endpoint| is_ready(endpoint));
         SliceInfo {
             port: slice.ports.iter().flatten().find_map(|port| port.port?.try_into().ok()),
             pods,
@@ -204,7 +207,7 @@ impl Entry for SliceInfo {
                 "endpointslicemirroring-controller.k8s.io" => Manager::Mirror,
                 _ => Manager::Other,
             },
-            has_ready: conditions.any(|conditions| conditions.ready == Some(true)),
+            has_ready: slice.endpoints.iter().any(is_ready),
         }
     }
 

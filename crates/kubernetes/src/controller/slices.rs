@@ -1,7 +1,7 @@
 //! The EndpointSlices of a Service.
 
 use super::inputs::{BoundService, Inputs};
-use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, listed_key};
+use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, is_ready, listed_key};
 use super::plan::Write;
 use super::ports;
 use crate::api::status::{RequestPath, ScaledPort};
@@ -107,9 +107,7 @@ pub(super) fn route(
             Group { service, port, family }.add(&backends, &mut desired);
         }
     }
-    desired.slices.sort_by_key(|slice| {
-        !slice.endpoints.iter().any(|it| it.conditions.as_ref().is_some_and(|it| it.ready == Some(true)))
-    });
+    desired.slices.sort_by_key(|slice| !slice.endpoints.iter().any(is_ready));
     writes(&service.slices, desired)
 }
 
