@@ -32,7 +32,7 @@ fn it_fits_a_quota_and_is_left_out_where_it_cannot() {
         ns.until_routed("huge");
         let response = scope.spawn(|| ns.exec("curl -si --max-time 100 huge"));
         assert_contains(&ns.until_reason("huge", "Active", "ReplicaFailure"), "exceeded quota");
-        until("why", || sh(&format!("zeroscale why huge --kube -n {}", ns.0)).contains("exceeded quota"));
+        until("why", || ns.why("huge").contains("exceeded quota"));
         assert_contains(&response.join().unwrap(), "no pod can be created");
     });
     assert_contains(&ns.until_reason("greedy", "SidecarInjected", "FellBack"), "exceeded quota");

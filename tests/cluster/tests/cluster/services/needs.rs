@@ -51,9 +51,8 @@ fn a_database_starts_before_its_app_and_stops_after_it() {
     std::thread::scope(|scope| {
         let request = scope.spawn(|| ns.curl("web"));
         assert_eq!(ns.until_reason("web", "Active", "WaitingForNeeds"), "Waiting for db to be ready");
-        let zeroscale = |command: &str| sh(&format!("zeroscale {command} --kube -n {}", ns.0));
-        until("the cause in `why`", || zeroscale("why db").contains("needed by web"));
-        assert_contains(&zeroscale("status web"), "waiting for db");
+        until("the cause in `why`", || ns.why("db").contains("needed by web"));
+        assert_contains(&sh(&format!("zeroscale status web --kube -n {}", ns.0)), "waiting for db");
         assert_eq!(replicas_of(&ns, "deployments/web"), 0);
         let_start(&ns, "db");
         let_start(&ns, "web");
@@ -62,8 +61,7 @@ fn a_database_starts_before_its_app_and_stops_after_it() {
     assert_eq!(ns.get("services/db")["spec"]["selector"], json!({"app": "db"}));
 
     until("the app is stopping", || ns.pods("web").iter().any(|pod| pod["metadata"]["deletionTimestamp"].is_string()));
-    let why = || sh(&format!("zeroscale why db --kube -n {}", ns.0));
-    until("the database waits for it", || why().contains("needed by web until its last pod is gone"));
+    until("the database waits for it", || ns.why("db").contains("needed by web until its last pod is gone"));
     assert_eq!(replicas_of(&ns, "statefulsets/db"), 1);
     let_stop(&ns, "web");
     let_stop(&ns, "db");

@@ -28,7 +28,7 @@ fn an_unschedulable_pod_keeps_callers_waiting_and_why_says_so() {
     std::thread::scope(|scope| {
         let caller = scope.spawn(|| ns.curl("web"));
         ns.until_reason("web", "Active", "Unschedulable");
-        assert_contains(&sh(&format!("zeroscale why web --kube -n {}", ns.0)), "is unschedulable");
+        assert_contains(&ns.why("web"), "is unschedulable");
         assert!(!caller.is_finished());
         ns.patch("deployments/web", json!({"spec": on_nodes(Value::Null)}));
         assert_eq!(caller.join().unwrap()["port"], 8080);
@@ -48,7 +48,7 @@ fn a_pod_that_the_activators_cannot_reach_is_named_on_several_nodes() {
         ns.try_exec("curl -sf -m 20 web", b"").is_err()
             && condition(&ns.get("scaledservices/web"), "Active")["reason"] == "Unreachable"
     });
-    until("why", || sh(&format!("zeroscale why web --kube -n {}", ns.0)).contains("cannot reach pod"));
+    until("why", || ns.why("web").contains("cannot reach pod"));
     ns.kubectl("delete networkpolicy deny");
     ns.until_reason("web", "Active", "Serving");
 }

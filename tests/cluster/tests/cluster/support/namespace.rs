@@ -141,6 +141,12 @@ impl Namespace {
         sh(&format!("kubectl -n {} {arguments}", self.0))
     }
 
+    /// What `zeroscale why` prints, on one line, because its line breaks depend on the width of names and counts.
+    pub(crate) fn why(&self, app: &str) -> String {
+        let printed = sh(&format!("zeroscale why {app} --kube -n {}", self.0));
+        Vec::from_iter(printed.split_whitespace()).join(" ")
+    }
+
     pub(crate) fn apply(&self, manifests: &str) {
         try_sh(&format!("kubectl -n {} apply -f -", self.0), manifests.as_bytes()).unwrap();
     }

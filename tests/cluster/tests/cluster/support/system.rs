@@ -1,6 +1,7 @@
 //! Zeroscale's own pods, and the nodes.
 
 use super::*;
+use std::panic::{UnwindSafe, catch_unwind, resume_unwind};
 
 pub(crate) const SYSTEM: &str = "zeroscale-system";
 
@@ -119,6 +120,14 @@ pub(crate) fn task(pod: &Value, container: &str, command: &str) -> String {
     let id = text(&container_status(pod, container)["containerID"]).trim_start_matches("containerd://");
     let socket = format!("{}/{}/run/containerd.sock", own_node(), node_of(pod));
     sh(&format!("ctr -a {socket} -n k8s.io tasks {}", command.replace("{}", id)))
+}
+
+/// Pauses a container during `work`. The container resumes after a panic too, because later tests need it.
+pub(crate) fn while_paused<T>(pod: &Value, container: &str, work: impl FnOnce() -> T + UnwindSafe) -> T {
+    task(pod, container, "pause {}");
+    let result = catch_unwind(work);
+    task(pod, container, "resume {}");
+    result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 pub(crate) fn kill(pod: &Value, container: &str) {

@@ -90,10 +90,7 @@ fn the_crash_of_a_services_only_activator_refuses_no_connection_on_own_node() {
     let chosen = ready_endpoints(&ns.0, "web");
     let activator = get(SYSTEM, &format!("pods/{}", chosen[0]));
     // After a turn of its own, the other activator stays listed as terminating.
-    task(&activator, "activator", "pause {}");
-    let left = std::panic::catch_unwind(|| until("the other activator", || ready_endpoints(&ns.0, "web") != chosen));
-    task(&activator, "activator", "resume {}");
-    assert!(left.is_ok());
+    while_paused(&activator, "activator", || until("the other activator", || ready_endpoints(&ns.0, "web") != chosen));
     until("the first activator", || ready_endpoints(&ns.0, "web") == chosen);
     until_at_rest();
 

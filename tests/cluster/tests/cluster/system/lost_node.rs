@@ -53,13 +53,13 @@ fn a_hung_activator_leaves_the_slices_and_returns_on_own_node() {
     let ns = Namespace::new("hung");
     ns.deploy(&App::new("web"));
     let [hung, other] = <[Value; 2]>::try_from(replicas("activator")).unwrap();
-    task(&hung, "activator", "pause {}");
-    let began = now();
-    let left = std::panic::catch_unwind(|| until("one activator", || ready_endpoints(&ns.0, "web") == [name(&other)]));
-    println!("figure: a hung activator left the slices after {:.1} s", now() - began);
-    let mark = condition(&get(SYSTEM, &format!("pods/{}", name(&hung))), "zeroscale.dev/InService");
-    task(&hung, "activator", "resume {}");
-    assert!(left.is_ok() && mark["reason"] == "Silent", "{mark}");
+    while_paused(&hung, "activator", || {
+        let began = now();
+        until("one activator", || ready_endpoints(&ns.0, "web") == [name(&other)]);
+        println!("figure: a hung activator left the slices after {:.1} s", now() - began);
+        let mark = condition(&get(SYSTEM, &format!("pods/{}", name(&hung))), "zeroscale.dev/InService");
+        assert_eq!(mark["reason"], "Silent", "{mark}");
+    });
     until("both activators", || ready_endpoints(&ns.0, "web").len() == 2);
 }
 
@@ -120,7 +120,7 @@ fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
             cut = Some(Cut::new("link n3"));
             not_ready = until_node("n3", "Unknown");
             assert_contains(&ns.until_reason("stateful", "Active", "NodeUnreachable"), "node n3 of pod stateful-0");
-            let why = || sh(&format!("zeroscale why stateful --kube -n {}", ns.0));
+            let why = || ns.why("stateful");
             until("why", || why().contains("out-of-service"));
             assert!(!why().contains("1 starting"), "{}", why());
             ns.until_event("web", "PodReplaced", "n3");
