@@ -51,23 +51,46 @@ fn add_services(ns: &Namespace, indexes: Range<usize>) {
     until("all ScaledServices", || list(&ns.0, "scaledservices", "").iter().all(is_settled));
 }
 
-/// Restarts an activator and the standby autoscaler in turn, so that each lists
-/// from a quiet API server. Returns their MiB and sync seconds.
+fn sync_seconds(pod: &Value) -> f64 {
+    metric(pod, "zeroscale_kubernetes_sync_seconds")
+}
+
+/// Starts a copy of a replica, and returns the copy's sync seconds. The copy has no labels, so
+/// the leader rewrites no EndpointSlice for it, and the API server stays quiet while it lists.
+fn start_copy(replica: &Value, number: usize) -> f64 {
+    let copy = format!("{}-copy{number}", name(replica));
+    let manifest = object("v1", "Pod", &copy, replica["spec"].clone());
+    request("POST", &path(SYSTEM, "pods"), &manifest.to_string()).unwrap();
+    let resource = format!("pods/{copy}");
+    until("the copy's first snapshot", || condition(&get(SYSTEM, &resource), "ContainersReady")["status"] == "True");
+    let seconds = sync_seconds(&get(SYSTEM, &resource));
+    request("DELETE", &path(SYSTEM, &format!("{resource}?gracePeriodSeconds=0")), "").unwrap();
+    seconds
+}
+
+/// Measures an activator and the standby autoscaler in turn. Returns the MiB
+/// of each after a restart, and the median sync seconds of its copies.
 fn measure(services: usize) -> [(f64, f64); 2] {
     let leader = leader().unwrap();
-    let pods = ["activator", "autoscaler"].map(|component| {
+    ["activator", "autoscaler"].map(|component| {
         until_at_rest();
         let pod = replicas(component).into_iter().find(|pod| name(pod) != name(&leader)).unwrap();
+        let starts = Vec::from_iter((0..count(1, 5)).map(|number| start_copy(&pod, number)));
+        let before = writes().len();
         crash(&pod, component);
-        get(SYSTEM, &format!("pods/{}", name(&pod)))
-    });
-    until_at_rest();
-    let figures = pods.map(|pod| {
+        until_at_rest();
+        let slices =
+            writes().drain(before..).filter(|write| write["objectRef"]["resource"] == "endpointslices").count();
+        let pod = get(SYSTEM, &format!("pods/{}", name(&pod)));
         assert_eq!(metric(&pod, "zeroscale_kubernetes_services"), services as f64);
-        (resident_mib(&pod), metric(&pod, "zeroscale_kubernetes_sync_seconds"))
-    });
-    println!("figure: {services} services, (MiB, sync seconds) of activator and autoscaler: {figures:.2?}");
-    figures
+        let mib = resident_mib(&pod);
+        println!(
+            "figure: {services} services, {component}: {mib:.1} MiB; sync seconds of copies {starts:.2?}, \
+            and {:.2} after a crash with {slices} slice writes",
+            sync_seconds(&pod)
+        );
+        (mib, median(starts))
+    })
 }
 
 #[test]
