@@ -162,7 +162,9 @@ impl Engine {
         let tail = "1000".to_owned();
         let since = since.as_second().try_into().unwrap_or(0);
         let options = LogsOptions { follow: true, stdout: true, stderr: true, since, tail, ..LogsOptions::default() };
-        self.docker.logs(id, Some(options)).map(|output| output.map_err(|error| self.explain(error)))
+        // Podman sends the response's head only with the first line, and a container may be silent for any time.
+        let docker = self.docker.clone().with_timeout(Duration::MAX);
+        docker.logs(id, Some(options)).map(|output| output.map_err(|error| self.explain(error)))
     }
 
     /// Runs a command in the container. Returns its exit code, and the start of its output.
@@ -215,32 +217,45 @@ mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    /// Connects to an engine that takes `delay` to report its version.
-    async fn connect_after(delay: Duration) -> Result<Engine, String> {
+    /// Runs `calls` with the socket of an engine that takes `delay` to send its version or a container's first line.
+    async fn with_slow_engine<T>(delay: Duration, calls: impl AsyncFnOnce(PathBuf) -> T) -> T {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("engine.sock");
         let listener = tokio::net::UnixListener::bind(&socket).unwrap();
         let serve = async {
             loop {
                 let (mut stream, _) = listener.accept().await.unwrap();
-                if stream.read(&mut [0; 1024]).await.unwrap() > 0 {
+                let mut request = [0; 1024];
+                if stream.read(&mut request).await.unwrap() > 0 {
                     sleep(delay).await;
-                    let response = "HTTP/1.1 200 OK\r\ncontent-length: 21\r\n\r\n{\"ApiVersion\":\"1.41\"}";
+                    let is_for_logs = String::from_utf8_lossy(&request).contains("/logs");
+                    let body = if is_for_logs { "\x01\0\0\0\0\0\0\x05hello" } else { r#"{"ApiVersion":"1.41"}"# };
+                    let response = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}");
                     stream.write_all(response.as_bytes()).await.unwrap();
                 }
             }
         };
         tokio::select! {
             never = serve => never,
-            engine = Engine::connect(socket) => engine,
+            outcome = calls(socket) => outcome,
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_version_may_take_longer_than_other_calls_but_not_for_ever() {
-        let engine = connect_after(2 * TIMEOUT).await.unwrap();
+        let engine = with_slow_engine(2 * TIMEOUT, Engine::connect).await.unwrap();
         assert_eq!(engine.docker.timeout(), TIMEOUT);
-        let error = connect_after(2 * VERSION_TIMEOUT).await.err().unwrap();
+        let error = with_slow_engine(2 * VERSION_TIMEOUT, Engine::connect).await.err().unwrap();
         assert!(error.contains("does not respond"), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_output_may_come_long_after_the_start() {
+        let first_output = async |socket| {
+            let engine = Engine::connect(socket).await.unwrap();
+            std::pin::pin!(engine.logs("web", jiff::Timestamp::UNIX_EPOCH)).next().await
+        };
+        let output = with_slow_engine(2 * TIMEOUT, first_output).await;
+        assert_eq!(output.unwrap().unwrap().to_string(), "hello");
     }
 }
