@@ -55,6 +55,7 @@ impl Sidecars {
         options.embedded = true;
         options.progress_timeout = request.app.spec.progress_timeout;
         options.activity = Some(self.activities.open(&request.pod, lease_port));
+        options.app_exited.clone_from(&request.exited);
         // The activator applies the limits on clients.
         options.client_timeouts = ClientTimeouts::OFF;
         options.hold_slot = self.settings.hold_slot;

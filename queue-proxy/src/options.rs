@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 /// The defaults are those of [`crate::run`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +40,9 @@ pub struct Options {
     /// Where an embedded sidecar tells what its pod is doing.
     #[doc(hidden)]
     pub activity: Option<Arc<Activity>>,
+    /// An embedded sidecar's owner cancels it when the app has exited. Requests without a connection then fail at once.
+    #[doc(hidden)]
+    pub app_exited: Option<CancellationToken>,
     /// Where the app may listen if not at its own address (`ZEROSCALE_APP_FALLBACK_ADDRS`).
     pub(crate) app_fallbacks: Vec<IpAddr>,
     /// What a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
@@ -64,6 +68,7 @@ impl Options {
             embedded: false,
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
             activity: None,
+            app_exited: None,
             app_fallbacks: env.own("ZEROSCALE_APP_FALLBACK_ADDRS", addresses).unwrap_or_default(),
             drain_secret: env.own("ZEROSCALE_DRAIN_SECRET", str::parse),
             peer_secret: env.own("ZEROSCALE_PEER_SECRET", str::parse),

@@ -4,6 +4,7 @@
 //! the same phases for common HTTP/1.1 requests without building header maps.
 
 mod admit;
+mod app_exit;
 mod context;
 mod fast;
 mod probes;

@@ -1,9 +1,9 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
+use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
-use super::version;
 use http::header::EXPECT;
 use http::{Request, Response};
 use hyper::body::Body as _;
@@ -33,7 +33,7 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
             let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
             return Box::pin(send_detached(ctx, request, options, deadlines)).await;
         }
-        let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+        let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
         ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
     }
 }
@@ -44,7 +44,7 @@ pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastReq
     let options = options(ctx, retryable, Some(request.interim()));
     let (parts, body) = request.into_general();
     let request = Request::from_parts(parts, if body.is_empty() { Body::empty() } else { Body::full(body) });
-    let sending = pin!(version::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+    let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
     ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
 }
 
@@ -74,7 +74,7 @@ async fn send_detached(
     let (done, finished) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
         let outcome = tokio::select! {
-            sent = version::send(&sidecar, &pool, request, options) => sent.map_err(Rejection::Upstream),
+            sent = app_exit::send(&sidecar, &pool, request, options) => sent.map_err(Rejection::Upstream),
             reason = deadlines.expired() => Err(reason.into()),
             () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
         };

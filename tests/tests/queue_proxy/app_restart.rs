@@ -1,9 +1,12 @@
 //! Requests while the app is down or restarting.
 
+use queue_proxy::internal::Activity;
+use std::sync::Arc;
 use std::time::Duration;
 use tests::support::wire::{h1, h2c};
 use tests::support::*;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// How long a request to an app that is not there took.
 async fn given_up(program: &SidecarProcess, request: &str) -> Duration {
@@ -57,4 +60,44 @@ async fn a_client_that_disconnects_during_connect_retries_frees_its_slot() {
     let handback =
         async || h1::fetch(program.main, offer.as_bytes()).await.unwrap().field("x-zeroscale-handback").to_owned();
     poll(Duration::from_secs(3), handback, |reason| reason.starts_with("0011223344556677 not-sent")).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_exit_of_the_app_ends_a_connection_attempt() {
+    for hold_slot in [false, true] {
+        let exited = CancellationToken::new();
+        let activity = Arc::new(Activity::default());
+        let sidecar = TestSidecar::with(closed_address(), 0, |config, options| {
+            config.connect_retry = 100 * TIMEOUT;
+            options.hold_slot = hold_slot;
+            options.activity = Some(activity.clone());
+            options.app_exited = Some(exited.clone());
+        })
+        .await;
+        let exits = async {
+            until("the request is connecting", || activity.requests() == 1).await;
+            exited.cancel();
+        };
+        let (response, ()) = tokio::join!(timeout(TIMEOUT, h1::fetch(sidecar.address, GET.as_bytes())), exits);
+        assert_eq!(response.unwrap().unwrap().field("x-zeroscale-reason"), "connect_failed");
+    }
+}
+
+#[tokio::test]
+async fn after_the_exit_of_the_app_only_a_request_that_it_has_not_seen_is_handed_back() {
+    let app = App::gated().await;
+    let exited = CancellationToken::new();
+    let sidecar = TestSidecar::with(app.address, 0, |_, options| options.app_exited = Some(exited.clone())).await;
+    let offer = "POST / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: 0011223344556677\r\ncontent-length: 2\r\n\r\nhi";
+    let exits = async {
+        until("the app has the first request", || app.in_flight() == 1).await;
+        exited.cancel();
+        // The app still listens, as another container would that has been given the address.
+        let unseen = timeout(TIMEOUT, h1::fetch(sidecar.address, offer.as_bytes())).await.unwrap().unwrap();
+        assert!(unseen.field("x-zeroscale-handback").starts_with("0011223344556677 not-sent"), "{unseen:?}");
+        app.release_all();
+    };
+    let (seen, ()) = tokio::join!(h1::fetch(sidecar.address, offer.as_bytes()), exits);
+    assert_eq!(seen.unwrap().status, 200);
+    assert_eq!(app.received(), 1);
 }

@@ -218,6 +218,8 @@ pub struct SidecarRequest {
     pub upstream: SocketAddr,
     /// The port for the process's busy lease. A process may get a second sidecar, with the same port.
     pub lease: Option<Arc<std::net::TcpListener>>,
+    /// Cancelled when the container has exited. A process needs none, because its port then refuses connections.
+    pub exited: Option<CancellationToken>,
     /// If the pod is gone by then, the [`Seat`] is dropped, which stops the sidecar.
     pub reply: oneshot::Sender<io::Result<Seat>>,
 }

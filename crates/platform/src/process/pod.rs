@@ -260,8 +260,10 @@ impl PodTask {
             Ok((since.elapsed(), passed, owner))
         };
         let lease = launched.lease.clone();
-        let sidecar =
-            async |app| self.request_sidecar(app, lease.clone()).await.map_err(|error| self.sidecar_failure(&error));
+        let exited = launched.process.exit_token();
+        let sidecar = async |app| {
+            self.request_sidecar(app, lease.clone(), exited.clone()).await.map_err(|error| self.sidecar_failure(&error))
+        };
         let mut desired = self.desired.clone();
         let both = async {
             let ((took, passed, owner), first) = tokio::try_join!(probed, sidecar(app))?;
@@ -304,9 +306,15 @@ impl PodTask {
         until_passed(readiness, crowd, forwarder, container_port, missed).await
     }
 
-    async fn request_sidecar(&self, app: SocketAddr, lease: Option<Arc<TcpListener>>) -> io::Result<Seat> {
+    async fn request_sidecar(
+        &self,
+        app: SocketAddr,
+        lease: Option<Arc<TcpListener>>,
+        exited: Option<CancellationToken>,
+    ) -> io::Result<Seat> {
         let (reply, sidecar) = oneshot::channel();
-        let request = SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, lease, reply };
+        let request =
+            SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, lease, exited, reply };
         let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
         self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
         sidecar.await.unwrap_or_else(|_| Err(gone()))

@@ -6,6 +6,7 @@ use super::reaper::{End, Process};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 /// How long a stop waits for the search for a container.
@@ -58,6 +59,14 @@ impl Workload {
             Workload::Container(_) => None,
         };
         move || run.iter().for_each(|run| run.mark_ready())
+    }
+
+    /// The token that [`Workload::ended`] cancels for a container.
+    pub(super) fn exit_token(&self) -> Option<CancellationToken> {
+        match self {
+            Workload::Command { .. } => None,
+            Workload::Container(container) => Some(container.exited.clone()),
+        }
     }
 
     /// Waits until the app has exited or failed to start.

@@ -60,6 +60,8 @@ pub struct Endpoint {
 /// The pod's side of a [`ContainerRequest`]. Dropping it stops the container.
 pub(in crate::process) struct Handle {
     pub(in crate::process) state: watch::Receiver<ContainerState>,
+    /// Cancelled by [`Handle::ended`].
+    pub(in crate::process) exited: CancellationToken,
     stop: Option<DropGuard>,
 }
 
@@ -77,13 +79,15 @@ impl Handle {
         if let Some(engine) = engine {
             let _ = engine.send(request).await;
         }
-        Handle { state, stop: Some(stop.drop_guard()) }
+        Handle { state, exited: CancellationToken::new(), stop: Some(stop.drop_guard()) }
     }
 
     /// Waits until the container has exited or failed to start.
     pub(in crate::process) async fn ended(&mut self) -> End {
         let has_ended = |state: &ContainerState| matches!(state, ContainerState::Exited(_) | ContainerState::Failed(_));
-        match self.state.wait_for(has_ended).await.as_deref() {
+        let state = self.state.wait_for(has_ended).await;
+        self.exited.cancel();
+        match state.as_deref() {
             Ok(ContainerState::Exited(code)) => End::Exited(Exit::Code(*code)),
             Ok(ContainerState::Failed(text)) => End::Failed(text.as_str().into()),
             _ => End::Failed("no container engine is connected".into()),

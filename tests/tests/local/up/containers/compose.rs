@@ -66,6 +66,9 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     let server = |more: Value| {
         let mut server = script(SERVER, more);
         server["environment"] = json!({"TEXT": "page:hello"});
+        // These let the test take the network down, and crash the server with a signal.
+        server["cap_add"] = json!(["NET_ADMIN"]);
+        server["init"] = json!(true);
         server["labels"] = json!({"zeroscale.dev/container-port": "8000", "zeroscale.dev/start-timeout": "20s"});
         server
     };
@@ -118,12 +121,25 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     // A container that somebody else stops starts again with the next request. In its first moments, an exit
     // would count as a crash.
     let ready_for_seconds = regex::Regex::new(r"ready for [\d.]+ s").unwrap();
-    poll(TIMEOUT, async || output(&instance, "status web").await, |text| ready_for_seconds.is_match(text))
-        .await
-        .unwrap();
+    let status = async || output(&instance, "status web").await;
+    let until_steady = async || poll(TIMEOUT, status, |text| ready_for_seconds.is_match(text)).await.unwrap();
+    until_steady().await;
     engine.run("stop -t 0 odd-web-1");
     until_logged(&instance, "the next request starts it again").await;
     assert_eq!(page(&instance, "web").await, "hello");
+
+    // A container loses its network before the engine reports its end. A request that arrives in between must wait
+    // for the next start, after a stop as after a crash.
+    for end in ["stop -t 0 odd-web-1", "kill --signal USR1 odd-web-1"] {
+        until_steady().await;
+        engine.run("exec odd-web-1 ip link set eth0 down");
+        let ends = async {
+            poll(TIMEOUT, status, |text| text.contains("1 in flight") || text.contains("1 held")).await.unwrap();
+            engine.run(end);
+        };
+        assert_eq!(tokio::join!(page(&instance, "web"), ends).0, "hello");
+    }
+    assert!(instance.output().contains("exited with code 138"), "{}", instance.output());
 
     std::os::unix::fs::chown(project.file.folder.path(), Some(1), None).unwrap();
     checked(Command::new("chmod").arg("700").arg(project.file.folder.path()));

@@ -1,0 +1,45 @@
+//! Gives up connecting to an app that has exited.
+//!
+//! A container's address stops responding when the container ends, so a connection attempt would run until its
+//! timeout. Meanwhile the engine may give the address to another container.
+
+use super::version;
+use crate::sidecar::Sidecar;
+use http::{Request, Response};
+use plumbing::body::Body;
+use plumbing::client::{Pool, Received, SendError, SendOptions};
+use std::pin::pin;
+use tokio_util::either::Either;
+use tokio_util::sync::CancellationToken;
+
+type Sent = Result<Response<Received>, SendError>;
+
+/// Sends the request to the app, unless the app exits before the request has a connection.
+pub(super) fn send(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    request: Request<Body>,
+    options: SendOptions,
+) -> impl Future<Output = Sent> {
+    match &sidecar.options.app_exited {
+        None => Either::Left(version::send(sidecar, pool, request, options)),
+        Some(exited) => Either::Right(Box::pin(send_until(exited, sidecar, pool, request, options))),
+    }
+}
+
+async fn send_until(
+    exited: &CancellationToken,
+    sidecar: &Sidecar,
+    pool: &Pool,
+    request: Request<Body>,
+    mut options: SendOptions,
+) -> Sent {
+    let connected = options.connected.get_or_insert_default().clone();
+    let mut sending = pin!(version::send(sidecar, pool, request, options));
+    match exited.run_until_cancelled(&mut sending).await {
+        Some(sent) => sent,
+        // The app may have seen the request, and its response may still be on the way.
+        None if connected.get().is_some() => sending.await,
+        None => Err(SendError::NotSent { error: "the app has exited".to_owned() }),
+    }
+}
