@@ -68,28 +68,31 @@ fn start_copy(replica: &Value, number: usize) -> f64 {
     seconds
 }
 
-/// Measures an activator and the standby autoscaler in turn. Returns the MiB
-/// of each after a restart, and the median sync seconds of its copies.
-fn measure(services: usize) -> [(f64, f64); 2] {
+/// What one program costs with a number of services.
+#[derive(Debug)]
+struct Cost {
+    /// The resident memory after a restart.
+    mib: f64,
+    /// The median sync seconds of new replicas.
+    start_seconds: f64,
+    /// The sync seconds after a crash, when the leader may be rewriting every EndpointSlice.
+    restart_seconds: f64,
+}
+
+/// Measures an activator and the standby autoscaler in turn.
+fn measure(services: usize) -> [Cost; 2] {
     let leader = leader().unwrap();
     ["activator", "autoscaler"].map(|component| {
         until_at_rest();
         let pod = replicas(component).into_iter().find(|pod| name(pod) != name(&leader)).unwrap();
-        let starts = Vec::from_iter((0..count(1, 5)).map(|number| start_copy(&pod, number)));
-        let before = writes().len();
+        let start_seconds = median((0..count(1, 5)).map(|number| start_copy(&pod, number)));
         crash(&pod, component);
         until_at_rest();
-        let slices =
-            writes().drain(before..).filter(|write| write["objectRef"]["resource"] == "endpointslices").count();
         let pod = get(SYSTEM, &format!("pods/{}", name(&pod)));
         assert_eq!(metric(&pod, "zeroscale_kubernetes_services"), services as f64);
-        let mib = resident_mib(&pod);
-        println!(
-            "figure: {services} services, {component}: {mib:.1} MiB; sync seconds of copies {starts:.2?}, \
-            and {:.2} after a crash with {slices} slice writes",
-            sync_seconds(&pod)
-        );
-        (mib, median(starts))
+        let cost = Cost { mib: resident_mib(&pod), start_seconds, restart_seconds: sync_seconds(&pod) };
+        println!("figure: {services} services, {component}: {cost:.2?}");
+        cost
     })
 }
 
@@ -108,10 +111,11 @@ fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
     let figures: Vec<_> = sizes.windows(2).map(grow).collect();
     // The goal is for the programs that ship, which the full run builds.
     let ships = is_full() || std::env::var("ZEROSCALE_BIN_DIR").is_ok_and(|folder| folder.ends_with("/dist"));
-    assert!(!ships || figures[0][0].0 + figures[0][1].0 <= 40.0);
+    assert!(!ships || figures[0][0].mib + figures[0][1].mib <= 40.0);
     let [small, tenfold] = figures.last_chunk().unwrap();
     for (small, tenfold) in small.iter().zip(tenfold) {
-        assert!(tenfold.0 <= 10.0 * small.0);
-        assert!(!is_full() || tenfold.1 <= 10.0 * small.1);
+        assert!(tenfold.mib <= 10.0 * small.mib);
+        assert!(!is_full() || tenfold.start_seconds <= 10.0 * small.start_seconds);
+        assert!(!is_full() || tenfold.restart_seconds <= 10.0 * small.restart_seconds);
     }
 }
