@@ -40,7 +40,8 @@ fn a_pod_that_the_activators_cannot_reach_is_named_on_several_nodes() {
     let ns = Namespace::new("blocked");
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}, "timeouts": {"wait": "2s"}})));
     let pod = ns.until_pods("web", 1).remove(0);
-    let deny = json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"]});
+    // The policy admits the client, or its copy would stop the requests before they reach an activator.
+    let deny = json!({"podSelector": {"matchLabels": {"app": "web"}}, "ingress": [{"from": [{"podSelector": {}}]}]});
     ns.apply(&object("networking.k8s.io/v1", "NetworkPolicy", "deny", deny).to_string());
     // Connections that are open already outlast a policy, so the pod is replaced.
     ns.kubectl(&format!("delete pod {}", name(&pod)));
