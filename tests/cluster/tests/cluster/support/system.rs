@@ -39,9 +39,10 @@ pub(crate) fn helm_upgrade(arguments: &str) {
     until_settled();
 }
 
-/// `--wait` may return while a Deployment is still being deleted, which a new installation would take over and lose.
+/// Waits for the Deployments, because a new installation would take over and lose one that is still being deleted.
+/// Helm's own `--wait` may return or fail before they are gone.
 pub(crate) fn helm_uninstall() {
-    sh(&format!("helm uninstall zeroscale -n {SYSTEM} --cascade foreground --wait"));
+    sh(&format!("helm uninstall zeroscale -n {SYSTEM} --cascade foreground"));
     until("the Deployments to go", || list(SYSTEM, "deployments", "").is_empty());
 }
 
