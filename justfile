@@ -8,7 +8,7 @@ default:
 
 # Scale a demo app from zero under load
 demo:
-    cargo run --locked --profile quick -p zeroscale -- demo --load 10s
+    cargo run --locked --profile demo --no-default-features -p zeroscale -- demo --load 10s
 
 # Install zeroscale with cargo
 install:

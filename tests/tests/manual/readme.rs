@@ -4,7 +4,7 @@ use crate::page::Page;
 use crate::{repository, shell};
 
 /// The test runs the program that is already built instead.
-const BUILD_AND_RUN: &str = "cargo run --locked --profile quick -p zeroscale --";
+const BUILD_AND_RUN: &str = "cargo run --locked --profile demo --no-default-features -p zeroscale --";
 
 #[test]
 fn the_local_commands_work_as_pasted() {
