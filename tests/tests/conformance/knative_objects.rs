@@ -188,20 +188,24 @@ fn look(step: &Step, pa: &PodAutoscaler, sks: Option<&Existing<ServerlessService
     pa::reconcile(&seen, NOW, Compat::Strict)
 }
 
+/// The steps that our autoscaler handles. Their number is checked, so that no loop over them passes by being empty.
+fn our_steps() -> Vec<Step> {
+    let ours = Vec::from_iter(steps().into_iter().filter(Step::is_ours));
+    assert_eq!(ours.len(), 11);
+    ours
+}
+
 #[test]
 fn what_was_at_rest_needs_no_write() {
-    let mut looked_at = 0;
-    for step in steps().iter().filter(|step| step.is_ours()) {
+    for step in &our_steps() {
         let outcome = look(step, &step.pa(), Some(&owned(step.sks())), true);
         assert_eq!((outcome.writes, outcome.fault), (vec![], None), "{}", step.name);
-        looked_at += 1;
     }
-    assert_eq!(looked_at, 11);
 }
 
 #[test]
 fn a_status_is_written_as_it_stood_there() {
-    for step in steps().iter().filter(|step| step.is_ours()) {
+    for step in &our_steps() {
         for (kind, mut status) in
             [("PodAutoscaler", step.pa().status.json()), ("ServerlessService", step.sks().status.json())]
         {
@@ -235,7 +239,7 @@ fn what_is_made_is_what_was_made_there() {
 
 #[test]
 fn services_and_endpoints_are_those_that_were_there() {
-    for step in steps().iter().filter(|step| step.is_ours()) {
+    for step in &our_steps() {
         let sks = step.sks();
         let private = step.object("Service", &sks.status.private_service_name);
         let selector = serde_json::from_value(private["spec"]["selector"].clone()).unwrap();

@@ -372,6 +372,11 @@ async fn a_service_keeps_its_reserve_when_others_have_filled_the_queue() {
         for _ in 0..5 {
             others.push(h1::Conn::over(send(ingress.http, &request("c")).await));
         }
+        let are_held = |page: &str| {
+            let queue = series(page, "kn_revision_request_queued", &[r#"kn_revision_name="c""#]);
+            queue.first().is_some_and(|line| line.ends_with(" 5"))
+        };
+        metrics_with(ingress.process.metrics, "the reserve holds all five", are_held).await;
         file.revisions[2] = revision("c", "hosts: [c]", &[pod(echo("c").await, 0).await]);
         ingress.apply(&file).await;
         for mut other in others {

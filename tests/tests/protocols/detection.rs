@@ -122,13 +122,14 @@ async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
     let app = listen(|mut socket| async move {
         match CONNECTIONS.fetch_add(1, Ordering::SeqCst) {
             0 => drop(socket.read(&mut [0; 4096]).await),
-            _ => match tokio::time::timeout(Duration::from_millis(50), has_preface(&socket)).await {
-                Ok(true) => dual::serve(socket, |_| async { Reply::ok("ok") }).await,
-                _ => drop(socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await),
-            },
+            // The sidecar's probe, which sends nothing and waits for the app to speak.
+            1 => drop(socket.write(&frame(kind::SETTINGS, 0, 0, &[])).await),
+            _ if has_preface(&socket).await => dual::serve(socket, |_| async { Reply::ok("ok") }).await,
+            _ => {}
         }
     });
     Client::Http1.expect_all(Proxies::start(app.await).await.sidecar.address, 1, 3, "ok").await;
+    assert_eq!(CONNECTIONS.load(Ordering::SeqCst), 3, "the request, the probe, and the request in HTTP/2");
 }
 
 #[tokio::test]

@@ -104,6 +104,7 @@ pub fn curves(names: &[String]) -> Result<Chosen<&'static dyn SupportedKxGroup>,
 mod tests {
     use super::*;
     use Version::{Tls12, Tls13};
+    use std::collections::BTreeSet;
 
     fn list(names: &[&str]) -> Vec<String> {
         names.iter().map(|name| (*name).to_owned()).collect()
@@ -113,11 +114,22 @@ mod tests {
     fn suites_are_chosen_for_the_old_version_alone() {
         let gcm = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
         let chosen = suites(&list(&[gcm, gcm, SUITES_ELSEWHERE[0], SUITES_13[0]]), Tls12, Tls13).unwrap();
-        let old: Vec<_> = chosen.found.iter().filter(|suite| suite.tls13().is_none()).collect();
-        assert_eq!((old.len(), old[0].suite().as_str()), (1, Some(gcm)));
-        assert_eq!((chosen.found.len(), chosen.missing), (1 + 3, list(&SUITES_ELSEWHERE[..1])));
-        assert_eq!(suites(&[], Tls12, Tls12).unwrap().found.len(), 6);
-        assert_eq!(suites(&[], Tls13, Tls13).unwrap().found.len(), 9);
+        let names = |suites: &[SupportedCipherSuite], is_13: bool| {
+            let of_version = suites.iter().filter(|suite| suite.tls13().is_some() == is_13);
+            BTreeSet::from_iter(of_version.map(|suite| suite.suite().as_str().unwrap()))
+        };
+        let all_13 = names(ring::ALL_CIPHER_SUITES, true);
+        assert_eq!(names(&chosen.found, false), BTreeSet::from([gcm]));
+        assert_eq!(names(&chosen.found, true), all_13);
+        assert_eq!(chosen.found.len(), 1 + all_13.len(), "a repeated name counts once");
+        assert_eq!(chosen.missing, list(&SUITES_ELSEWHERE[..1]));
+
+        let only_12 = suites(&[], Tls12, Tls12).unwrap().found;
+        assert!(names(&only_12, false).contains(gcm) && names(&only_12, true).is_empty());
+        assert_eq!(names(&only_12, false), names(ring::ALL_CIPHER_SUITES, false));
+        assert!(names(&only_12, false).iter().all(|name| !SUITES_ELSEWHERE.contains(name)));
+        assert!(!all_13.is_empty());
+        assert_eq!(names(&suites(&[], Tls13, Tls13).unwrap().found, true), all_13);
     }
 
     #[test]
