@@ -1,9 +1,9 @@
 //! Python apps and requests that these tests share.
 
 use std::ffi::OsString;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr as UnixAddr, UnixListener};
 use std::process::Command;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
 use tests::support::local::Instance;
 use tests::support::local::client::{Request, Response};
 use tests::support::*;
@@ -36,9 +36,10 @@ pub(crate) async fn until_logged(instance: &Instance, text: &str) {
 
 /// A free port below the range that the kernel and `zeroscale` assign from.
 pub(crate) fn free_port() -> u16 {
-    // Counted up, because another test may not have bound its port yet.
-    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(fastrand::u16(2000..7000)));
-    let mut ports = std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed));
+    // Another test may not have bound its port yet, so each port is claimed by a name, until the process ends.
+    let claim = |port: &u16| UnixListener::bind_addr(&UnixAddr::from_abstract_name(format!("zeroscale-test-{port}"))?);
+    let is_ours = |port: &u16| claim(port).map(std::mem::forget).is_ok();
+    let mut ports = std::iter::repeat_with(|| fastrand::u16(2000..7000)).filter(is_ours);
     ports.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
 }
 
