@@ -2,14 +2,15 @@
 
 use crate::sources::{WORKSPACE, within};
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 type Files = BTreeSet<&'static str>;
 type Imports = BTreeMap<&'static str, Files>;
 
 /// The file that defines `path`, named by its module.
 fn file_of(path: &str, re_exports: &BTreeMap<&str, &str>) -> Option<&'static str> {
-    let files = WORKSPACE.files.iter().map(String::as_str);
-    let file = files.filter(|file| within(path, file)).max_by_key(|file| file.len())?;
+    let mut modules = successors(Some(path), |module| Some(module.rsplit_once("::")?.0));
+    let file = modules.find_map(|module| WORKSPACE.files.get(module))?.as_str();
     let name = path[file.len()..].split("::").nth(1).unwrap_or_default();
     match re_exports.get_key_value(format!("{file}::{name}").as_str()) {
         Some((alias, target)) => file_of(&path.replacen(alias, target, 1), re_exports),

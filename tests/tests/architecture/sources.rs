@@ -3,6 +3,7 @@
 //! It reads tokens, so comments and strings do not count. Re-exports are listed, and not followed.
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -21,7 +22,7 @@ pub(crate) struct Reference {
 #[derive(Default)]
 pub(crate) struct Sources {
     /// The modules that have a file of their own.
-    pub(crate) files: Vec<String>,
+    pub(crate) files: BTreeSet<String>,
     pub(crate) references: Vec<Reference>,
     /// Paths that exist only for compatibility: the items of `released.rs`, and hidden re-exports.
     pub(crate) released: Vec<String>,
@@ -54,7 +55,7 @@ impl Sources {
             };
             if path.extension().is_some_and(|extension| extension == "rs") {
                 self.read_module(fs::read_to_string(&path).unwrap().parse().unwrap(), &module);
-                self.files.push(module);
+                self.files.insert(module);
             } else if entry.file_type().unwrap().is_dir() && name != "target" && !name.starts_with('.') {
                 self.read_folder(&path, &module);
             }

@@ -52,8 +52,8 @@ async fn requests_with_and_without_bodies_share_a_connection_each_way(http1: Htt
     .await;
     let running = TestSidecar::with_codec(http1, app, 1, |_, _| {}).await;
     let mut client = send(running.address, "GET /a//b?c=%20d HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    let response = read_until(&mut client, "HTTP/1.1 ").await + &read_until(&mut client, " ").await;
-    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    let response = read_until(&mut client, "d HTTP/1.1 ").await;
+    assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("GET /a//b?c=%20d HTTP/1.1 "), "{response}");
     let mut client = send(running.address, GET).await;
     assert!(read_until(&mut client, "GET / HTTP/1.1 ").await.starts_with("HTTP/1.1 200"));
     client.write_all(b"POST /p HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\n\r\nhello").await.unwrap();

@@ -257,8 +257,12 @@ async fn spans_are_posted_within_their_five_seconds() {
     let text = config("tracing", "http/protobuf", collector.port, "/v1/traces", r#","samplingRate":1"#);
     let observer = observer(&text, &[]);
     serve(&observer);
-    let began = Instant::now();
+    let began = tokio::time::Instant::now();
     let running = tokio::spawn(async move { observer.run(std::future::pending(), Duration::ZERO).await });
+    // The clock runs again for the export, since a paused one would skip to its timeout.
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_millis(4900)).await;
+    tokio::time::resume();
     let got = collector.next().await;
     assert!(began.elapsed() < Duration::from_secs(8));
     assert_eq!(got.path, "/v1/traces");
