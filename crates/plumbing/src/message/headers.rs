@@ -74,7 +74,7 @@ const INTERNAL: [HeaderName; 14] = [
 ];
 
 /// Headers that belong to one connection.
-const HOP_BY_HOP: [HeaderName; 9] = [
+static HOP_BY_HOP: [HeaderName; 9] = [
     header::CONNECTION,
     KEEP_ALIVE,
     PROXY_CONNECTION,
@@ -180,7 +180,14 @@ fn strip_all(fields: &mut HeaderMap) {
         let removable = named.iter().filter(|name| **name != header::HOST && **name != header::CONTENT_LENGTH);
         removable.for_each(|name| drop(fields.remove(name)));
     }
-    for name in &HOP_BY_HOP {
+    // Comparing the few names of a head costs less than hashing each of ours.
+    let mut present = [false; HOP_BY_HOP.len()];
+    for name in fields.keys() {
+        if let Some(at) = HOP_BY_HOP.iter().position(|hop| hop == name) {
+            present[at] = true;
+        }
+    }
+    for (name, _) in HOP_BY_HOP.iter().zip(present).filter(|(_, is_present)| *is_present) {
         fields.remove(name);
     }
     if trailers {
