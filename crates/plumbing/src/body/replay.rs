@@ -23,6 +23,8 @@ pub const PREFIX_BYTES_MAX: usize = 16 * 1024;
 const FRAMES_MAX: usize = 4096;
 /// Smaller frames are copied, so that they do not each pin a read buffer.
 const COPIED_BYTES_MAX: usize = 4096;
+/// The usual gap between two chunks, or two HTTP/2 frames, in one read.
+const FRAMING_BYTES_MAX: usize = 9;
 
 /// Shared by all bodies of the process that are buffered by [`ReplayBody::for_retry`].
 static RETRY_BUDGET: LazyLock<PrefixBudget> = LazyLock::new(|| PrefixBudget::new(32 << 20));
@@ -286,7 +288,7 @@ impl State {
         if self.spilled || !fits || !self.budget.take(bytes.len()) {
             return self.spill();
         }
-        let copied = bytes.len() < COPIED_BYTES_MAX && !self.frames.is_empty();
+        let copied = bytes.len() < COPIED_BYTES_MAX && self.frames.last().is_some_and(|last| !follows(last, bytes));
         self.frames.push(if copied { Bytes::copy_from_slice(bytes) } else { bytes.clone() });
         self.kept_bytes += bytes.len();
         self.next += 1;
@@ -298,6 +300,11 @@ impl State {
         self.budget.give(self.kept_bytes);
         self.kept_bytes = 0;
     }
+}
+
+/// True if `next` lies just behind `last`, and so in a read buffer that is pinned already.
+fn follows(last: &Bytes, next: &Bytes) -> bool {
+    next.as_ptr().addr().checked_sub(last.as_ptr_range().end.addr()).is_some_and(|gap| gap <= FRAMING_BYTES_MAX)
 }
 
 /// One attempt's reader of a [`ReplayBody`].
