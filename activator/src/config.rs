@@ -197,6 +197,8 @@ pub(crate) struct Behavior {
     pub(crate) upload_resets_idle: bool,
     /// `Upgrade: h2c` goes to a sidecar, although its tunnel carries many requests in one slot.
     pub(crate) forward_h2c_upgrade: bool,
+    /// A drain warns clients before it closes their connections.
+    pub(crate) announce_drain: bool,
     /// Knative's statuses, error texts and response buffering.
     pub(crate) knative_responses: bool,
 }
@@ -217,6 +219,7 @@ impl Behavior {
             await_small_bodies: !strict,
             upload_resets_idle: !strict,
             forward_h2c_upgrade: strict,
+            announce_drain: !strict,
             knative_responses: strict,
         }
     }

@@ -1,15 +1,33 @@
 //! The activator's drain: requests finish, those still queued are rejected, then tunnels close.
 
-use crate::Activator;
+use crate::{Activator, Scope};
+use plumbing::internal::DrainRules;
 use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::serve::Port;
 use plumbing::server::tunnel;
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 /// How often the queues are emptied once the drain's wait is over.
 const REJECT_EVERY: Duration = Duration::from_millis(100);
+
+/// How long an idle connection from another machine may send a last request once its port has closed.
+const REMOTE_LINGER: Duration = Duration::from_secs(10);
+
+/// Makes `port` warn its clients once `announced` is cancelled, unless the mode is strict.
+pub(crate) fn announcing(port: Port, shared: &Scope, announced: CancellationToken) -> Port {
+    if !shared.behavior.announce_drain {
+        return port;
+    }
+    // A request that comes at the end of the linger needs time too.
+    let remote_linger = shared.config.drain_wait.map_or(REMOTE_LINGER, |wait| REMOTE_LINGER.min(wait / 2));
+    // Inside `zeroscale`, a listener may belong to systemd, and stay open.
+    let finishes_handshakes = shared.config.cluster.is_some();
+    port.with_drain_rules(DrainRules { announced, remote_linger, finishes_handshakes })
+}
 
 /// Waits for requests and tunnels. The listeners must be closed.
 pub(crate) async fn finish(activator: &Activator, requests: &Shutdown) {

@@ -53,6 +53,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
 
 /// What an activator listens on.
 pub struct Sockets {
@@ -141,6 +142,8 @@ struct Shared {
     metrics: Arc<metrics::Metrics>,
     probe_budget: Arc<revision::probe_budget::ProbeBudget>,
     health: health::Health,
+    /// Cancelled when the activator gets SIGTERM, which may be long before its listeners close.
+    terminating: CancellationToken,
     /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
     /// Starts as [`config::Config::time_out_mute_tunnels`]. A released setter turns it on for open listeners too.
@@ -203,6 +206,7 @@ impl Activator {
             metrics: Arc::new(metrics::Metrics::new()),
             probe_budget: revision::probe_budget::ProbeBudget::new(),
             health: health::Health::new(config.compat),
+            terminating: CancellationToken::new(),
             tunnels: Shutdown::new(),
             waits: Notify::new(),
             tracked: stats::tracked::Tracked::default(),
@@ -248,8 +252,10 @@ impl Activator {
         self.shared.synced.load(Ordering::Relaxed)
     }
 
-    /// Fails the kubelet's probes from now on, while requests are still served.
+    /// Fails the kubelet's probes from now on, and asks clients to close their connections, while requests are still
+    /// served.
     pub fn terminate(&self) {
+        self.shared.terminating.cancel();
         self.shared.health.terminate();
     }
 

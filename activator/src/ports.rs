@@ -2,7 +2,8 @@
 
 use crate::proxy::service::Proxy;
 use crate::revision::Revision;
-use crate::{Activator, Listener, Scope};
+use crate::{Activator, Listener, Scope, drain};
+use plumbing::internal::LINGER;
 use plumbing::net::listen::listen;
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
@@ -23,8 +24,6 @@ use tokio_util::sync::CancellationToken;
 const REMOVED_SETTLE: Duration = Duration::from_secs(5);
 /// How long its queued requests may still go to its last known pods.
 const REMOVED_DRAIN: Duration = Duration::from_secs(10);
-/// How long an idle connection may send a last request once its port closes.
-const LINGER: Duration = Duration::from_secs(2);
 const BIND_RETRY: Duration = Duration::from_secs(1);
 
 pub(crate) struct Ports {
@@ -140,10 +139,11 @@ impl Ports {
         let workers = self.workers.clone();
         let process = self.process.clone();
         let connections = Shutdown::new();
+        let announced = shared.terminating.child_token();
         async move {
             let port = loop {
                 match bound {
-                    Ok(port) => break port.lingering(LINGER),
+                    Ok(port) => break drain::announcing(port.lingering(LINGER), &shared, announced.clone()),
                     Err(error) => tracing::error!(%address, %error, "cannot listen; retrying"),
                 }
                 tokio::select! {
@@ -154,8 +154,12 @@ impl Ports {
             };
             let closing = async {
                 tokio::select! {
-                    () = removed.cancelled() => sleep(settle).await,
+                    () = removed.cancelled() => {
+                        announced.cancel();
+                        sleep(settle).await;
+                    }
                     () = process.draining() => if let Some(public) = &outlasts {
+                        announced.cancel();
                         public.finished().await;
                     },
                 }

@@ -43,6 +43,7 @@ pub(crate) async fn run_reconfigurable(
     let settings = activator.shared.config.serve.clone();
     let mut serving = Vec::new();
     for listener in sockets.serving {
+        let listener = drain::announcing(listener, &activator.shared, activator.shared.terminating.clone());
         let service = proxy::service::Proxy(activator.clone());
         let served = service.serve(listener, links.workers.clone(), settings.clone(), shutdown.clone());
         serving.push(critical::spawn("listener", served));

@@ -11,6 +11,7 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 /// How long responses to the preStop hook get to be written before the admin port closes.
 const HOOK_RESPONSES: Duration = Duration::from_millis(10);
@@ -46,10 +47,11 @@ pub(crate) async fn bound(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible 
     pending().await
 }
 
-/// Completes when `shutdown` drains and the quiet period after it has ended.
-pub(crate) async fn quiet(sidecar: &Sidecar, shutdown: &Shutdown) {
+/// Completes when `shutdown` drains and the quiet period after it has ended. Cancels `announced` at the start.
+pub(crate) async fn quiet(sidecar: &Sidecar, shutdown: &Shutdown, announced: &CancellationToken) {
     let terminated = async {
         shutdown.draining().await;
+        announced.cancel();
         sidecar.drain.terminate();
     };
     tokio::join!(terminated, sidecar.drain.drive());

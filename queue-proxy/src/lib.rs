@@ -28,12 +28,14 @@ pub use options::Options;
 pub use readiness::{Check, Readiness};
 
 use observe::Observer;
+use plumbing::internal::{DrainRules, LINGER};
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::Port;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::StatSink;
+use policy::compat::Compat;
 use ports::{admin, autometric, usermetric};
 use push::Push;
 use report::Latest;
@@ -41,14 +43,13 @@ use sidecar::Sidecar;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 
 /// Longest quiet time of an injected sidecar. Its clients keep their connections
 /// until they are asked to close them, so their requests would never let it end.
 const INJECTED_QUIET_MAX: Duration = Duration::from_secs(12);
 /// On a busy node TERM can reach the sidecar seconds after the app's hook.
 const INJECTED_HOOK_WATCH: Duration = Duration::from_secs(5);
-/// How long such a client's idle connection may send a last request.
-const INJECTED_LINGER: Duration = Duration::from_secs(2);
 
 /// A sidecar's listeners. All but the first are optional.
 pub struct Sockets {
@@ -95,7 +96,7 @@ pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, li
     if options.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
-        plain = plain.lingering(INJECTED_LINGER);
+        plain = plain.lingering(LINGER);
     }
     let sidecar = Arc::new(Sidecar::new(config, options.clone(), links.observer));
     let latest = Arc::new(Latest::new(&sidecar.config.pod));
@@ -176,7 +177,14 @@ async fn serve_main(
     let mut settings = sidecar.config.serve.clone();
     settings.reuse_after_early_answer &= !sidecar.config.full_duplex;
     let workers = Workers::only(worker);
-    let serve_port = |port: Port| ProxyService(sidecar.clone()).serve(port, workers.clone(), settings.clone());
+    let announced = CancellationToken::new();
+    // An embedded sidecar's only client is an activator that has stopped using it.
+    let warns_clients = sidecar.config.compat != Compat::Strict && !sidecar.options.embedded;
+    let serve_port = |port: Port| {
+        let rules = DrainRules { announced: announced.clone(), remote_linger: LINGER, finishes_handshakes: true };
+        let port = if warns_clients { port.with_drain_rules(rules) } else { port };
+        ProxyService(sidecar.clone()).serve(port, workers.clone(), settings.clone())
+    };
     let plain = serve_port(plain);
     let tls = tls.map(|(listener, acceptor)| serve_port(Port::with_tls(listener, acceptor)));
     let tls = async {
@@ -185,7 +193,7 @@ async fn serve_main(
         }
     };
     let quiet = async {
-        drain::quiet(sidecar, shutdown).await;
+        drain::quiet(sidecar, shutdown, &announced).await;
         sidecar.closing.drain();
     };
     tokio::join!(plain, tls, quiet);

@@ -27,5 +27,9 @@ pub(super) async fn send(
         return outcome;
     }
     // The pod serves its main port, so it must not be ejected. It may have started just before the probe.
-    if std::mem::replace(&mut ctx.retried, true) { closed() } else { AttemptOutcome::NotServed(RequeueCause::Gone) }
+    if std::mem::replace(&mut ctx.found_port_closed, true) {
+        closed()
+    } else {
+        AttemptOutcome::NotServed(RequeueCause::Gone)
+    }
 }

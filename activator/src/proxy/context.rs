@@ -19,6 +19,8 @@ use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
 use plumbing::runtime::clock;
 use plumbing::runtime::wheel::Sleep;
 use plumbing::server::downstream::Downstream;
+use policy::compat::Compat;
+use policy::internal::retry::{Attempts, Repeat};
 use policy::moment::Moment;
 use routes::internal::Rule;
 use std::sync::Arc;
@@ -102,14 +104,24 @@ pub(super) struct RequestContext {
     pub(super) granted: Instant,
     /// Set once a request that waited for a wake-up has a slot.
     pub(super) cold_start: Option<Box<ColdStart>>,
-    /// It has had its one retry after a pod died with it.
-    pub(super) retried: bool,
+    pub(super) attempts: Attempts,
+    /// A pod that serves its main port has refused the request on an additional one.
+    pub(super) found_port_closed: bool,
 }
 
 impl RequestContext {
     pub(super) fn new(session: Session, revision: Arc<Revision>, admission: Admission) -> Box<RequestContext> {
         let granted = session.arrived;
-        Box::new(RequestContext { session, revision, admission, granted, cold_start: None, retried: false })
+        let attempts = Attempts::default();
+        Box::new(RequestContext {
+            session,
+            revision,
+            admission,
+            granted,
+            cold_start: None,
+            attempts,
+            found_port_closed: false,
+        })
     }
 }
 
@@ -184,8 +196,13 @@ impl InboundRequest {
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 
-    /// Whether it may be sent again after an app has received it.
-    pub(super) fn is_retryable(&self) -> bool {
-        self.idempotent && self.body.is_none() && self.upgrade.is_none()
+    /// When it may be sent again after an app has received it.
+    pub(super) fn repeat(&self, compat: Compat) -> Repeat {
+        head::repeat(&self.parts.method, self.idempotent, self.body.is_some(), compat)
+    }
+
+    /// True while its whole body can be sent again.
+    pub(super) fn is_buffered(&self) -> bool {
+        self.body.as_ref().is_none_or(ReplayBody::can_be_sent_again)
     }
 }

@@ -13,6 +13,7 @@ use plumbing::client::FastOutcome;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
+use policy::internal::retry::Repeat;
 use policy::world::Protocol;
 use std::future::{poll_fn, ready};
 
@@ -61,12 +62,11 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
         false => request.to_app(counted),
     }
     let worker = &ctx.session.downstream.worker;
-    let retryable = request.is_retryable();
     let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
     deadlines.require_progress(attempt.progress_timeout);
     let result = tokio::select! {
         biased;
-        result = worker.pool().send_fast(attempt.pod.address, request, retryable, ctx.granted) => Ok(result),
+        result = worker.pool().send_fast(attempt.pod.address, request, &mut ctx.attempts, ctx.granted) => Ok(result),
         reason = deadlines.expired() => Err(reason),
     };
     let (outcome, request) = match result {
@@ -79,7 +79,8 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
         // The request was dropped with the call. A timeout is never retried, so it is not missed.
         Err(reason) => (AttemptOutcome::TimedOut(reason), None),
     };
-    let response = Box::pin(conclude(&mut ctx, permit, outcome, retryable, &mut None)).await.map(Box::new);
+    let repeat = request.as_ref().map_or(Repeat::Never, FastRequest::repeat);
+    let response = Box::pin(conclude(&mut ctx, permit, outcome, repeat, &mut None)).await.map(Box::new);
     match response {
         Some(response) => Some(Answered::Whole(response)),
         None => general(ctx, request?).await,

@@ -42,6 +42,7 @@ use plumbing::admission::limiter::Permit;
 use plumbing::body::Body;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::OnUpgrade;
+use policy::internal::retry::Repeat;
 use retry::Verdict;
 use upstream::AttemptOutcome;
 
@@ -71,7 +72,9 @@ async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>)
                     }
                     _ => upstream::send(&mut ctx, &request, &permit, None).await,
                 };
-                conclude(&mut ctx, permit, outcome, request.is_retryable(), &mut request.upgrade).await
+                let compat = ctx.session.activator.shared.config.compat;
+                let repeat = if request.is_buffered() { request.repeat(compat) } else { Repeat::Never };
+                conclude(&mut ctx, permit, outcome, repeat, &mut request.upgrade).await
             }),
             Err(refusal) => return queue::give_up(&mut ctx, refusal),
         };
@@ -86,10 +89,10 @@ async fn conclude(
     ctx: &mut RequestContext,
     permit: Permit,
     outcome: AttemptOutcome,
-    retryable: bool,
+    repeat: Repeat,
     upgrade: &mut Option<OnUpgrade>,
 ) -> Option<Response<Body>> {
-    match retry::classify(ctx, permit.pod(), outcome, retryable).await {
+    match retry::classify(ctx, permit.pod(), outcome, repeat).await {
         Verdict::Respond(response) => Some(respond::respond(ctx, permit, *response, upgrade.take())),
         Verdict::Fail(refusal) => Some(reject::reject(ctx, refusal)),
         Verdict::Retry(why) => {

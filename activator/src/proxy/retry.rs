@@ -1,9 +1,8 @@
-//! Phase 6: the retry rules.
+//! Phase 6: whether a request goes to another pod. [`policy::internal::retry`] has the rule, and the pool has made
+//! the retries at the same pod.
 //!
-//! - A request that no app has seen is retried, whatever its method, until its wait limit.
-//! - One that an app may have seen is retried once, if it is idempotent and has
-//!   no body, its connection was reset, and the pod then fails a probe.
-//! - An app's response is final, whatever its status. So is a timeout.
+//! - A request that did not reach the app is retried until its wait limit.
+//! - One that the app dropped is retried only if the pod then fails a probe. Otherwise the sidecar has retried it.
 
 use super::context::{RequestContext, Slot};
 use super::upstream::{AttemptOutcome, UpstreamResponse};
@@ -14,6 +13,7 @@ use plumbing::internal::Upload;
 use plumbing::server::refusal::Refusal;
 use policy::admit::PodKey;
 use policy::eject::FailureKind;
+use policy::internal::retry::{Failure, Repeat};
 
 /// What follows an attempt.
 pub(super) enum Verdict {
@@ -28,12 +28,12 @@ pub(super) enum Retry {
     PodDied,
 }
 
-/// Applies the rules, and reports a pod that is at fault for ejection.
+/// Applies the rules, and reports a pod that is at fault for ejection. `repeat` is `Never` unless the body is buffered.
 pub(super) async fn classify(
     ctx: &mut RequestContext,
     pod: PodKey,
     outcome: AttemptOutcome,
-    retryable: bool,
+    repeat: Repeat,
 ) -> Verdict {
     ctx.session.telemetry.tried(summary(&outcome));
     let (verdict, failure) = match outcome {
@@ -55,13 +55,13 @@ pub(super) async fn classify(
     }
     let worker = &ctx.session.downstream.worker;
     ejection::record_failure(&ctx.revision, pod, failure, worker);
-    // A live app that closed the connection did so on purpose. The probe is rare, so it is boxed.
-    if failure == FailureKind::Reset
-        && retryable
-        && !ctx.retried
+    // The pool has counted a connection of ours that broke, but not one of the sidecar's.
+    let is_apps_reset = failure == FailureKind::Reset && matches!(verdict, Verdict::Respond(_));
+    // The probe is rare, so it is boxed.
+    if is_apps_reset
+        && ctx.attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, true)
         && !Box::pin(ejection::passes_probe(&ctx.revision, pod, worker)).await
     {
-        ctx.retried = true;
         return Verdict::Retry(Retry::PodDied);
     }
     verdict

@@ -2,8 +2,8 @@
 
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
-use crate::revision::passthrough;
 use crate::revision::pods::Pod;
+use crate::revision::{passthrough, plain};
 use crate::routing::filters::Matched;
 use http::header::{CONTENT_LENGTH, EXPECT, HeaderValue, UPGRADE};
 use http::request::Parts;
@@ -13,19 +13,19 @@ use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
 use plumbing::client::{Received, SendError, SendOptions};
-use plumbing::internal::decline_http2;
+use plumbing::internal::{Delivery, decline_http2};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{Break, Hold};
 use plumbing::server::refusal::Refusal;
 use policy::eject::FailureKind;
+use policy::internal::retry::Repeat;
 use policy::revision::Timeouts;
 use policy::world::Protocol;
 use routes::internal::Rule;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tokio_util::either::Either;
 
 /// Wait for a sidecar's `100` over HTTP/2, which older sidecars never send.
 const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -125,8 +125,12 @@ impl Attempt {
         if let Some(refusal) = error.request_refusal() {
             return AttemptOutcome::Error(refusal, None);
         }
+        let may_requeue = replayable && ctx.session.activator.shared.behavior.retry;
+        if may_requeue && error.is_connect_timeout() && plain::holds(&ctx.revision, ctx.session.arrived.elapsed()) {
+            return AttemptOutcome::NotServed(RequeueCause::Gone);
+        }
         let failure = match &error {
-            SendError::NotSent { error } if replayable && ctx.session.activator.shared.behavior.retry => {
+            SendError::NotSent { error } if may_requeue => {
                 tracing::debug!(%revision, %pod, error, "a pod cannot be reached");
                 return AttemptOutcome::NotServed(RequeueCause::Ejected);
             }
@@ -197,7 +201,7 @@ pub(super) async fn send(
         attempt.pod = target.pod.clone();
         attempt.nonce = None;
     }
-    let (outgoing, options) = outgoing(ctx, request, &attempt, target);
+    let (outgoing, mut delivery) = outgoing(ctx, request, &attempt, target);
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
@@ -210,15 +214,12 @@ pub(super) async fn send(
             None => upload.extend(&mut deadlines),
         }
     }
-    let sending = match pod.condition.has_sidecar() {
-        true => Either::Left(worker.pool().send(pod.address, outgoing, options)),
-        false => Either::Right(worker.pool().send_to_app(pod.address, outgoing, options)),
-    };
     let result = tokio::select! {
-        result = sending => result,
+        result = worker.pool().deliver(pod.address, outgoing, &mut delivery) => result,
         reason = deadlines.expired() => return AttemptOutcome::TimedOut(reason),
     };
-    attempt.outcome(ctx, result, deadlines, request.body.as_ref().is_none_or(ReplayBody::can_be_sent_again))
+    ctx.attempts = delivery.attempts;
+    attempt.outcome(ctx, result, deadlines, request.is_buffered())
 }
 
 fn outgoing(
@@ -226,7 +227,7 @@ fn outgoing(
     request: &InboundRequest,
     attempt: &Attempt,
     additional: Option<&Target>,
-) -> (Request<Body>, SendOptions) {
+) -> (Request<Body>, Delivery) {
     let mut parts = request.parts.clone();
     let pod = &attempt.pod;
     target::to_pod(&mut parts, pod.address);
@@ -253,8 +254,9 @@ fn outgoing(
         translate(&mut parts, Some(protocol));
     }
     ctx.revision.secure(&mut parts.extensions, pod.address);
+    let repeat = request.repeat(ctx.session.activator.shared.config.compat);
     let options = SendOptions {
-        repeatable: request.is_retryable(),
+        repeatable: repeat != Repeat::Never && request.body.is_none(),
         trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
         // A refused connection to the main port is not retried: another pod, or our queue, is the better place.
         patience: additional.map_or(Duration::ZERO, |_| ADDITIONAL_CONNECT_RETRY),
@@ -263,7 +265,9 @@ fn outgoing(
         connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),
         head_bytes_max: None,
     };
-    (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), options)
+    let is_to_app = !pod.condition.has_sidecar();
+    let delivery = Delivery { options, repeat, attempts: ctx.attempts, is_to_app, waits_for_backlog: false };
+    (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), delivery)
 }
 
 /// Decides whether the body waits for a `100 Continue`. An `offered` body that is

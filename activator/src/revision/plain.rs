@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// How long a request waits while every endpoint is ejected.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a request waits for the last endpoint to accept a connection: nginx's connect timeout.
+const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The only default timeout, so that streams may last.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -30,6 +32,12 @@ pub(crate) fn create(
     new: impl FnOnce(RevisionId, &ServiceView) -> Revision,
 ) -> Revision {
     Revision { plain: Some(protocol), ..new(RevisionId::new("upstream", name.clone()), &VIEW) }
+}
+
+/// Whether a request that has `waited` tries again after a connect timeout, and the endpoint stays in use. Its listen
+/// backlog may only be full, and without another endpoint the request would fail.
+pub(crate) fn holds(upstream: &Revision, waited: Duration) -> bool {
+    upstream.plain.is_some() && upstream.pods.not_ejected() == 1 && waited < BACKLOG_WAIT_MAX
 }
 
 pub(crate) fn set_endpoints(upstream: &Revision, endpoints: &[SocketAddr]) {

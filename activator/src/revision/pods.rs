@@ -263,6 +263,10 @@ impl Pods {
         chosen.ejected.then(|| Ejected { key, pod: chosen.pod.clone(), rest: eject::rest(kind, failures), longest })
     }
 
+    pub(crate) fn not_ejected(&self) -> usize {
+        self.state.read().chosen.iter().filter(|chosen| !chosen.ejected).count()
+    }
+
     /// Ends [`Pods::eject`].
     pub(crate) fn restore(&self, key: PodKey) {
         // Resumed under the lock, so that it cannot undo a newer ejection.

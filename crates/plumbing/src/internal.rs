@@ -5,6 +5,7 @@ pub use crate::admission::memory::of_fields as memory_of_fields;
 pub use crate::body::held::{HeldMemory, HoldError};
 pub use crate::body::quiet::{OpenStream, Streams};
 pub use crate::body::upload::Upload;
+pub use crate::client::delivery::Delivery;
 pub use crate::client::simple::{SimpleClient, read_body, send_probe};
 pub use crate::client::warm_up::{WARM_UP, WarmUp};
 pub use crate::config::head_limit::{head_limit, read_head_limit};
@@ -14,6 +15,7 @@ pub use crate::message::upgrade::{decline_http2, upgrade_offers};
 pub use crate::net::peer::listener;
 pub use crate::server::blocked_write::{BlockedWrite, Progress};
 pub use crate::server::client_timeouts::ClientTimeouts;
+pub use crate::server::serve::port::{DrainRules, LINGER};
 pub use crate::server::tunnel::{TunnelOptions, open_tunnel};
 
 /// The process's limit on the memory that clients can make it hold.

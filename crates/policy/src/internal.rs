@@ -1,5 +1,6 @@
 //! What the workspace's crates share beyond the public API. It may change in any release.
 
+pub use crate::admission::retry;
 pub use crate::model::service::{
     AdditionalPort, Dependency, Order, OwnPort, Pod, PodState, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT,
 };

@@ -7,7 +7,8 @@ use super::version;
 use crate::sidecar::Sidecar;
 use http::{Request, Response};
 use plumbing::body::Body;
-use plumbing::client::{Pool, Received, SendError, SendOptions};
+use plumbing::client::{Pool, Received, SendError};
+use plumbing::internal::Delivery;
 use std::pin::pin;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
@@ -19,11 +20,11 @@ pub(super) fn send(
     sidecar: &Sidecar,
     pool: &Pool,
     request: Request<Body>,
-    options: SendOptions,
+    delivery: &mut Delivery,
 ) -> impl Future<Output = Sent> {
     match &sidecar.options.app_exited {
-        None => Either::Left(version::send(sidecar, pool, request, options)),
-        Some(exited) => Either::Right(Box::pin(send_until(exited, sidecar, pool, request, options))),
+        None => Either::Left(version::send(sidecar, pool, request, delivery)),
+        Some(exited) => Either::Right(Box::pin(send_until(exited, sidecar, pool, request, delivery))),
     }
 }
 
@@ -32,14 +33,15 @@ async fn send_until(
     sidecar: &Sidecar,
     pool: &Pool,
     request: Request<Body>,
-    mut options: SendOptions,
+    delivery: &mut Delivery,
 ) -> Sent {
-    let connected = options.connected.get_or_insert_default().clone();
-    let mut sending = pin!(version::send(sidecar, pool, request, options));
+    let connected = delivery.options.connected.get_or_insert_default().clone();
+    let earlier = delivery.attempts;
+    let mut sending = pin!(version::send(sidecar, pool, request, delivery));
     match exited.run_until_cancelled(&mut sending).await {
         Some(sent) => sent,
         // The app may have seen the request, and its response may still be on the way.
         None if connected.get().is_some() => sending.await,
-        None => Err(SendError::NotSent { error: "the app has exited".to_owned() }),
+        None => Err(version::not_sent("the app has exited".to_owned(), earlier)),
     }
 }

@@ -13,6 +13,7 @@ use plumbing::client::FastOutcome;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, FastRequest};
 use plumbing::server::downstream::Downstream;
+use policy::internal::retry::Attempts;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -33,9 +34,9 @@ pub(super) fn proxy(
                 break 'fast Err(rejection);
             }
             ctx.telemetry.at_app_fast(&mut request, ctx.moment);
-            let retryable = request.is_retryable();
+            let mut attempts = Attempts::default();
             let unsent = {
-                let call = pin!(downstream.worker.pool().send_fast(sidecar.app.get(), request, retryable, ctx.now));
+                let call = pin!(downstream.worker.pool().send_fast(sidecar.app.get(), request, &mut attempts, ctx.now));
                 let result = ctx.within_deadlines(call).await;
                 match result {
                     Ok(FastOutcome::Fast(response, home)) => {
@@ -46,7 +47,7 @@ pub(super) fn proxy(
                     Err(rejection) => break 'fast Err(rejection),
                 }
             };
-            Box::pin(upstream::send_unpooled(&mut ctx, unsent, retryable)).await
+            Box::pin(upstream::send_unpooled(&mut ctx, unsent, attempts)).await
         };
         Some(Answered::Whole(Box::new(match outcome {
             Ok(response) => respond::respond(ctx, Expected::default(), response),

@@ -24,6 +24,8 @@ pub(crate) struct ProxySettings {
     pub(super) exempt_kubelet_probes: bool,
     /// Send non-retryable requests on idle connections that the app may be closing.
     pub(super) reuse_unproven_connections: bool,
+    /// A full listen backlog holds a request until its own timeout.
+    pub(super) wait_for_backlog: bool,
     /// Buffer the start of a response as Go's server does.
     pub(super) buffer_response_start: bool,
     /// Respond 400 to a connection-specific header in HTTP/2 instead of resetting the stream.
@@ -49,6 +51,7 @@ impl ProxySettings {
             forward_h2c_upgrade: strict,
             exempt_kubelet_probes: strict,
             reuse_unproven_connections: strict,
+            wait_for_backlog: !strict,
             buffer_response_start: strict,
             respond_to_malformed_http2: strict,
             await_small_bodies: !strict,

@@ -5,14 +5,17 @@ use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
 use http::header::EXPECT;
-use http::{Request, Response};
+use http::{Request, Response, request};
 use hyper::body::Body as _;
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::client::{Received, SendOptions};
+use plumbing::internal::Delivery;
 use plumbing::message::flags::HeaderFlags;
+use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Hold, Interim};
+use policy::internal::retry::{Attempts, Repeat};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -22,41 +25,56 @@ type Outcome = Result<Response<Received>, Rejection>;
 pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
     let InboundRequest { arrived, head, is_uncounted: _, flags, mut parts, body, upload, interim } = request;
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
-    let mut options = options(ctx, head.idempotent && body.is_end_stream(), interim);
+    let mut delivery = delivery(ctx, &parts, head.idempotent, &body, interim);
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
-        options.hold =
+        delivery.options.hold =
             Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
     }
     let request = Request::from_parts(parts, ctx.telemetry.reads(body));
     async move {
         if ctx.sidecar.options.hold_slot {
             let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
-            return Box::pin(send_detached(ctx, request, options, deadlines)).await;
+            return Box::pin(send_detached(ctx, request, delivery, deadlines)).await;
         }
-        let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+        let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, &mut delivery));
         ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
     }
 }
 
-/// Sends a fast request that found no idle connection. Only the general client
-/// connects, retries and chooses the HTTP version.
-pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, retryable: bool) -> Outcome {
-    let options = options(ctx, retryable, Some(request.interim()));
+/// Sends a fast request that no idle connection has served. Only the general client
+/// connects and chooses the HTTP version.
+pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, attempts: Attempts) -> Outcome {
+    let interim = request.interim();
     let (parts, body) = request.into_general();
-    let request = Request::from_parts(parts, if body.is_empty() { Body::empty() } else { Body::full(body) });
-    let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, options));
+    let body = if body.is_empty() { Body::empty() } else { Body::full(body) };
+    let mut delivery =
+        Delivery { attempts, ..delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
+    let request = Request::from_parts(parts, body);
+    let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, &mut delivery));
     ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
 }
 
-fn options(ctx: &RequestContext<'_>, retryable: bool, interim: Option<Interim>) -> SendOptions {
-    SendOptions {
-        repeatable: retryable,
-        trusting: ctx.sidecar.settings.reuse_unproven_connections,
-        // An offer is handed back instead of waiting for the app to listen.
-        patience: if ctx.offer.is_some() { Duration::ZERO } else { ctx.sidecar.config.connect_retry },
+fn delivery(
+    ctx: &RequestContext<'_>,
+    parts: &request::Parts,
+    idempotent: bool,
+    body: &Body,
+    interim: Option<Interim>,
+) -> Delivery {
+    let sidecar = ctx.sidecar;
+    let has_body = !body.is_end_stream();
+    let repeat = head::repeat(&parts.method, idempotent, has_body, sidecar.config.compat);
+    // An offer is handed back instead of waiting for the app, because another pod may be free.
+    let waits = ctx.offer.is_none();
+    let options = SendOptions {
+        repeatable: repeat != Repeat::Never && !has_body,
+        trusting: sidecar.settings.reuse_unproven_connections,
+        patience: if waits { sidecar.config.connect_retry } else { Duration::ZERO },
         interim,
         ..SendOptions::default()
-    }
+    };
+    let waits_for_backlog = waits && sidecar.settings.wait_for_backlog;
+    Delivery { options, repeat, attempts: Attempts::default(), is_to_app: true, waits_for_backlog }
 }
 
 /// Sends the request in a task of its own, which keeps the slot until the app
@@ -64,7 +82,7 @@ fn options(ctx: &RequestContext<'_>, retryable: bool, interim: Option<Interim>) 
 async fn send_detached(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
-    options: SendOptions,
+    mut delivery: Delivery,
     mut deadlines: Deadlines,
 ) -> Outcome {
     let sidecar = ctx.sidecar.clone();
@@ -74,7 +92,7 @@ async fn send_detached(
     let (done, finished) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
         let outcome = tokio::select! {
-            sent = app_exit::send(&sidecar, &pool, request, options) => sent.map_err(Rejection::Upstream),
+            sent = app_exit::send(&sidecar, &pool, request, &mut delivery) => sent.map_err(Rejection::Upstream),
             reason = deadlines.expired() => Err(reason.into()),
             () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
         };

@@ -9,10 +9,12 @@ use http::{Request, Response, Version, request};
 use parking_lot::Mutex;
 use plumbing::body::Body;
 use plumbing::body::replay::ReplayBody;
-use plumbing::client::{AppProtocol, Greeting, Pool, Received, SendError, SendOptions};
+use plumbing::client::{AppProtocol, Greeting, Pool, Received, SendError};
+use plumbing::internal::Delivery;
 use plumbing::message::target;
 use plumbing::protocol::h1::Break;
 use plumbing::server::grpc_status;
+use policy::internal::retry::Attempts;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -53,7 +55,7 @@ pub(crate) async fn send(
     sidecar: &Sidecar,
     pool: &Pool,
     request: Request<Body>,
-    options: SendOptions,
+    delivery: &mut Delivery,
 ) -> Result<Response<Received>, SendError> {
     let (mut parts, body) = request.into_parts();
     let evidence = &sidecar.app_version.evidence;
@@ -79,20 +81,15 @@ pub(crate) async fn send(
     let may_switch = !http2 && !upgrades && sidecar.options.app_protocol == AppProtocol::Auto;
     let is_guess = may_switch && known.http1.is_none();
     let sent = match is_guess {
-        true => Box::pin(try_http1(sidecar, pool, parts, body, options)).await,
-        false => pool.send_to_app(sidecar.app.get(), Request::from_parts(parts, body), options).await,
+        true => Box::pin(try_http1(sidecar, pool, parts, body, delivery)).await,
+        false => pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await,
     };
     let sent = match sent {
         // An HTTP/2 app has replaced one that spoke HTTP/1.
         Err(SendError::OtherVersion { mut head }) if may_switch => {
             *evidence.lock() = Evidence::http2_only();
             target::in_version(&mut head, Version::HTTP_2);
-            Box::pin(pool.send_to_app(
-                sidecar.app.get(),
-                Request::from_parts(*head, Body::empty()),
-                SendOptions::default(),
-            ))
-            .await
+            Box::pin(pool.deliver(sidecar.app.get(), Request::from_parts(*head, Body::empty()), delivery)).await
         }
         sent => sent,
     };
@@ -100,7 +97,19 @@ pub(crate) async fn send(
     if matches!(sent, Err(SendError::NotSent { .. })) || (!is_guess && !upgrades && is_wrong_version(&sent)) {
         *evidence.lock() = Evidence::default();
     }
-    sent
+    match sent {
+        Err(SendError::NotSent { error }) => Err(not_sent(error, delivery.attempts)),
+        sent => sent,
+    }
+}
+
+/// The error of an attempt that did not reach the app. A client or an activator retries any request that was not
+/// sent, so that must hold for the earlier attempts too.
+pub(super) fn not_sent(error: String, earlier: Attempts) -> SendError {
+    match earlier.may_have_been_read() {
+        true => SendError::Broken { error, at: Break::BeforeAnswer },
+        false => SendError::NotSent { error },
+    }
 }
 
 /// True if the request upgrades to another protocol, such as a websocket. An offer of `h2c`, which
@@ -143,20 +152,14 @@ async fn try_http1(
     pool: &Pool,
     mut parts: request::Parts,
     body: Body,
-    options: SendOptions,
+    delivery: &mut Delivery,
 ) -> Result<Response<Received>, SendError> {
     let app = sidecar.app.get();
     let evidence = &sidecar.app_version.evidence;
     let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
-    let retry = SendOptions {
-        repeatable: options.repeatable,
-        patience: options.patience,
-        interim: options.interim.clone(),
-        ..SendOptions::default()
-    };
+    let earlier = delivery.attempts;
     let began = Instant::now();
-    let mut sent =
-        pool.send_to_app(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), options).await;
+    let mut sent = pool.deliver(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), delivery).await;
     let was_cut_off = matches!(sent, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
     if sent.is_ok() {
         evidence.lock().http1 = Some(true);
@@ -166,7 +169,9 @@ async fn try_http1(
             return Err(SendError::unprocessed());
         }
         target::in_version(&mut parts, Version::HTTP_2);
-        sent = pool.send_to_app(app, Request::from_parts(parts, Body::rewound(body.as_ref())), retry).await;
+        // The app cannot have read the attempts in HTTP/1.
+        delivery.attempts = earlier;
+        sent = pool.deliver(app, Request::from_parts(parts, Body::rewound(body.as_ref())), delivery).await;
     }
     body.iter().for_each(ReplayBody::commit);
     sent

@@ -98,14 +98,14 @@ async fn a_request_whose_pod_dies_is_retried_once_if_it_is_idempotent() {
 }
 
 #[tokio::test]
-async fn a_request_whose_live_app_closes_the_connection_is_not_retried() {
+async fn a_request_whose_live_app_closes_the_connection_is_retried_by_the_sidecar_alone() {
     let app = App::start().await;
     let pods = [TestSidecar::start(app.address, 1).await, TestSidecar::start(app.address, 1).await];
     let activator = TestActivator::start(1).await;
     activator.ready(&[("a", pods[0].address), ("b", pods[1].address)]).await;
     let response = read_until(&mut send(activator.address, CLOSE).await, "\r\n\r\n").await;
     assert!(response.starts_with("HTTP/1.1 502") && response.contains("reset_before_answer"), "{response}");
-    assert_eq!(app.received(), 1);
+    assert_eq!(app.received(), 2);
 }
 
 #[tokio::test]

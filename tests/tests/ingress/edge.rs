@@ -161,7 +161,7 @@ async fn only_a_local_client_sees_why_a_start_failed() {
 #[tokio::test]
 async fn an_unfinished_head_times_out() {
     let ingress = Ingress::start(&File::default(), &[("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "300ms")]).await;
-    for sent in ["", "GET / HTTP/1.1\r\nho"] {
+    for sent in ["G", "GET / HTTP/1.1\r\nho"] {
         assert_eq!(read_to_end(&mut send(ingress.http, sent).await).await, (String::new(), true));
     }
 }

@@ -118,7 +118,7 @@ async fn each_second_the_stat_that_is_scraped_is_pushed_too() {
         let receiver = Receiver::start("127.0.0.1:0", &seen);
         let (program, app) =
             pushing(receiver.address, &[("ZEROSCALE_COMPAT", mode), ("SERVING_REVISION", "rev-7")]).await;
-        let _running = send(program.main, GET).await;
+        let running = send(program.main, GET).await;
         until("the request is at the app", || app.in_flight() == 1).await;
         let began = Instant::now();
         got(&seen, 4).await;
@@ -137,6 +137,7 @@ async fn each_second_the_stat_that_is_scraped_is_pushed_too() {
         })
         .await;
         app.release();
+        drop(running);
         ends_soon(program).await;
     }
 }
@@ -182,6 +183,7 @@ async fn a_receiver_that_hangs_has_one_call_and_then_the_newest_stat() {
     let mut stream = send(program.main, GET).await;
     app.release();
     assert_ok(&mut stream).await;
+    drop(stream);
     sleep(Duration::from_millis(1500)).await;
     seen.hangs.store(false, Ordering::SeqCst);
     until("what hung is gone", || seen.handler.in_flight() == 0).await;
@@ -217,6 +219,7 @@ async fn shutdown_never_waits_for_the_receiver() {
         let mut stream = send(program.main, GET).await;
         app.release();
         assert_ok(&mut stream).await;
+        drop(stream);
         assert_eq!(program.stat().await.observed().pod_name.as_ref(), "pod-1", "the scrape goes on");
         ends_soon(program).await;
     }

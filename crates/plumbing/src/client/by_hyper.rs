@@ -1,8 +1,9 @@
 //! The connection pool of the hyper fallback. Unlike `http1`, it does not learn idle timeouts.
 
-use super::connect::Connector;
+use super::connect::{Connector, Patience};
+use super::delivery::Delivery;
 use super::http1::IDLE_CONNECTIONS_MAX;
-use super::{Received, SendError, SendOptions};
+use super::{Received, SendError};
 use crate::body::Body;
 use crate::client::idle::{IDLE_MAX, IdleLimit, Stake};
 use crate::protocol::h1::Break;
@@ -11,6 +12,7 @@ use http::{Request, Response, StatusCode, Version};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use policy::internal::retry::Failure;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -54,20 +56,24 @@ impl ByHyper {
         self: &Arc<Self>,
         address: SocketAddr,
         mut request: Request<Body>,
-        send_options: SendOptions,
+        delivery: &mut Delivery,
     ) -> Result<Response<Received>, SendError> {
         *request.version_mut() = Version::HTTP_11;
-        let mut again = !send_options.patience.is_zero();
+        let mut again = !delivery.options.patience.is_zero();
         loop {
-            let (mut sender, reused) = match self.take(address, send_options.stake()).await {
+            let pooled = match delivery.attempts.may_have_been_read() {
+                true => None,
+                false => self.take(address, delivery.options.stake()).await,
+            };
+            let (mut sender, was_reused) = match pooled {
                 Some(sender) => (sender, true),
-                None => match self.connect(address, send_options.patience).await {
+                None => match self.connect(address, delivery.patience()).await {
                     Ok(sender) => (sender, false),
                     Err(error) => return Err(SendError::NotSent { error }),
                 },
             };
-            send_options.note_connected();
-            let copy = send_options.repeatable.then(|| copy_of_head(&request));
+            delivery.options.note_connected();
+            let copy = delivery.options.repeatable.then(|| copy_of_head(&request));
             let mut failed = match sender.try_send_request(request).await {
                 Ok(response) => return self.on_response(address, sender, response).await,
                 Err(failed) => failed,
@@ -75,18 +81,18 @@ impl ByHyper {
             let error = failed.error();
             let text = error.to_string();
             let at = place(error);
-            match (failed.take_message(), copy) {
-                (Some(unsent), _) if reused || again => request = unsent,
+            request = match (failed.take_message(), copy) {
+                (Some(unsent), _) if was_reused || again => unsent,
                 (Some(_), _) => return Err(SendError::NotSent { error: text }),
-                (None, Some(copy)) if at == Break::BeforeAnswer && (reused || again) => {
-                    if !reused && !self.connector.is_gone(address).await {
+                (None, Some(copy)) if at == Break::BeforeAnswer => {
+                    if !delivery.retries(Failure::Dropped { was_reused }, true, &self.connector.wheel).await {
                         return Err(SendError::Broken { error: text, at });
                     }
-                    request = copy;
+                    copy
                 }
                 (None, _) => return Err(SendError::Broken { error: text, at }),
-            }
-            again &= reused;
+            };
+            again &= was_reused;
         }
     }
 
@@ -104,7 +110,7 @@ impl ByHyper {
         Ok(response.map(|body| Received::by_hyper(body, home, upgraded)))
     }
 
-    async fn connect(&self, address: SocketAddr, patience: Duration) -> Result<SendRequest<Body>, String> {
+    async fn connect(&self, address: SocketAddr, patience: Patience) -> Result<SendRequest<Body>, String> {
         let made = self.connector.connect(address, patience).await?;
         let (mut sender, driver) =
             http1::handshake(TokioIo::new(made.stream)).await.map_err(|error| error.to_string())?;

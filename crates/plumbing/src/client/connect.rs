@@ -15,6 +15,8 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Ends the error of a connection that the server did not accept in that time.
+pub(super) const TIMED_OUT: &str = "connection timed out";
 /// The backoff after a refused connection; doubles up to the cap.
 pub(super) const PAUSE: Duration = Duration::from_millis(5);
 pub(super) const PAUSE_CAP: Duration = Duration::from_millis(80);
@@ -29,6 +31,15 @@ pub(super) struct Connector {
     pub(super) backlogs: Arc<Backlogs>,
 }
 
+/// How long connecting goes on.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Patience {
+    /// How long a server that is not listening is retried.
+    pub(super) refusals: Duration,
+    /// A handshake that times out is started again, until the caller gives up.
+    pub(super) waits_for_backlog: bool,
+}
+
 /// A new connection.
 pub(super) struct Made {
     pub(super) stream: TcpStream,
@@ -37,9 +48,8 @@ pub(super) struct Made {
 }
 
 impl Connector {
-    /// Connects, retrying a server that is not listening for up to `patience`.
-    pub(super) async fn connect(&self, address: SocketAddr, patience: Duration) -> Result<Made, String> {
-        let until = (!patience.is_zero()).then(|| Instant::now() + patience);
+    pub(super) async fn connect(&self, address: SocketAddr, patience: Patience) -> Result<Made, String> {
+        let until = (!patience.refusals.is_zero()).then(|| Instant::now() + patience.refusals);
         let mut pause = PAUSE;
         loop {
             let failed = match self.once(address).await {
@@ -49,7 +59,10 @@ impl Connector {
                 }
                 Err(failed) => failed,
             };
-            let again = failed.kind() != io::ErrorKind::TimedOut && until.is_some_and(|until| Instant::now() < until);
+            let again = match failed.kind() {
+                io::ErrorKind::TimedOut => patience.waits_for_backlog,
+                _ => until.is_some_and(|until| Instant::now() < until),
+            };
             if !again {
                 return Err(format!("dial tcp {address}: connect: {}", describe(&failed)));
             }
@@ -62,7 +75,7 @@ impl Connector {
     pub(super) async fn open(
         &self,
         address: SocketAddr,
-        patience: Duration,
+        patience: Patience,
         tls: Option<&UpstreamTls>,
     ) -> Result<(Socket, Taken), String> {
         let Made { stream, fd } = self.connect(address, patience).await?;
@@ -72,12 +85,6 @@ impl Connector {
             () = self.wheel.sleep(CONNECT_TIMEOUT) => Err("timed out".to_owned()),
         };
         Ok((handshake.map_err(|error| format!("TLS handshake with {address}: {error}"))?, fd))
-    }
-
-    /// True if the server no longer accepts connections. If it does, an earlier close was
-    /// deliberate.
-    pub(super) async fn is_gone(&self, address: SocketAddr) -> bool {
-        self.once(address).await.is_err()
     }
 
     async fn once(&self, address: SocketAddr) -> io::Result<TcpStream> {
@@ -103,7 +110,7 @@ impl Connector {
             biased;
             stream = Box::pin(dial(address)) => stream,
             () = self.wheel.sleep_until(deadline) => {
-                Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"))
+                Err(io::Error::new(io::ErrorKind::TimedOut, TIMED_OUT))
             }
         }
     }

@@ -1,23 +1,16 @@
 //! The HTTP/1 connection pool. Each address has a LIFO stack, so surplus connections age out.
 
 use super::connect::Connector;
-use super::{FastOutcome, Pool, Received, SendError, SendOptions, pass_on};
+use super::resets::Resets;
 use crate::body::Body;
-use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::client::idle::{IDLE_MAX, IdleLimit, Stake};
-use crate::message::headers;
 use crate::net::fds::Taken;
 use crate::net::socket::keepalive;
-use crate::net::tls::upstream::UpstreamTls;
-use crate::protocol::h1::{self, Break, Called, Connection, FastRequest, Options, Outgoing};
-use http::header::{EXPECT, UPGRADE};
-use http::{HeaderMap, Request, Response, StatusCode, Version};
-use http_body::Body as _;
+use crate::protocol::h1::Connection;
 use parking_lot::Mutex;
+use policy::internal::retry::Failure;
 use std::collections::HashMap;
-use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::Duration;
@@ -32,7 +25,7 @@ const LEARNED_MAX: usize = 1024;
 const SWEEP_SLACK: Duration = Duration::from_secs(5);
 
 pub(super) struct Http1 {
-    connector: Connector,
+    pub(super) connector: Connector,
     servers: Mutex<Servers>,
     sweep_signal: Arc<SweepSignal>,
     /// Wakes the sweeper when an idle connection becomes readable.
@@ -52,25 +45,24 @@ struct Servers {
 struct Server {
     idle: Vec<Idle>,
     limit: IdleLimit,
+    resets: Resets,
     /// See [`Http1::close_next`].
     close_next: Option<Weak<()>>,
 }
 
-struct Idle {
-    connection: Connection<Body>,
-    fd: Taken,
-    since: Instant,
+pub(super) struct Idle {
+    pub(super) connection: Connection<Body>,
+    pub(super) fd: Taken,
+    pub(super) since: Instant,
 }
 
 /// Returns a connection to its pool.
 pub struct Home {
-    pool: Arc<Http1>,
-    address: SocketAddr,
-    fd: Taken,
-    /// The idle time that this connection survived.
-    worked: Option<Duration>,
+    pub(super) pool: Arc<Http1>,
+    pub(super) address: SocketAddr,
+    pub(super) fd: Taken,
     /// The request went without [`keepalive::limit_unacknowledged`].
-    may_fill_window: bool,
+    pub(super) may_fill_window: bool,
 }
 
 impl Home {
@@ -78,7 +70,7 @@ impl Home {
         if self.may_fill_window {
             keepalive::limit_unacknowledged(connection.socket(), true);
         }
-        self.pool.put(self.address, Idle { connection, fd: self.fd, since }, self.worked);
+        self.pool.put(self.address, Idle { connection, fd: self.fd, since });
     }
 }
 
@@ -102,160 +94,8 @@ impl Http1 {
         Arc::new(Http1 { connector, servers: Mutex::default(), sweep_signal, waker })
     }
 
-    /// `app_pool` is given when the server is an app: see [`Pool::unblocking`].
-    pub(super) async fn send(
-        self: &Arc<Self>,
-        address: SocketAddr,
-        mut request: Request<Body>,
-        mut send_options: SendOptions,
-        app_pool: Option<&Pool>,
-    ) -> Result<Response<Received>, SendError> {
-        *request.version_mut() = Version::HTTP_11;
-        let is_empty = request.body().is_end_stream();
-        let most = request.body().size_hint().upper();
-        if !is_empty && most == Some(0) {
-            // The head alone would be a complete request, but its HTTP/2 stream may still fail.
-            let end = poll_fn(|cx| Pin::new(request.body_mut()).poll_frame(cx)).await;
-            end.transpose().map_err(|error| SendError::Broken { error: error.to_string(), at: Break::RequestBody })?;
-        }
-        let expects = request.headers().contains_key(EXPECT);
-        let is_short = most.is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
-        let may_fill_window = !address.ip().is_loopback() && (!is_short || request.headers().contains_key(UPGRADE));
-        let tls = request.extensions().get::<Arc<UpstreamTls>>().cloned();
-        let mut outgoing = Outgoing::from(request);
-        let mut hold = std::mem::take(&mut send_options.hold);
-        let mut again = !send_options.patience.is_zero();
-        loop {
-            let (connection, fd, reused) = match self.take(address, send_options.stake(), Instant::now()) {
-                Some(idle) => (idle.connection, idle.fd, Some(idle.since)),
-                None => {
-                    let connecting = Box::pin(self.connector.open(address, send_options.patience, tls.as_deref()));
-                    let made = match app_pool {
-                        Some(pool) => Box::pin(pool.unblocking(address, connecting, |_| false)).await,
-                        None => connecting.await,
-                    };
-                    let (socket, fd) = match made {
-                        Ok(made) => made,
-                        Err(error) => {
-                            self.forget(address);
-                            return Err(SendError::NotSent { error });
-                        }
-                    };
-                    (Connection::over(socket), fd, None)
-                }
-            };
-            send_options.note_connected();
-            if may_fill_window {
-                keepalive::limit_unacknowledged(connection.socket(), false);
-            }
-            let mut on_interim =
-                send_options.interim.as_ref().map(|interim| |status, fields| pass_on(interim, expects, status, fields));
-            let options = Options {
-                on_interim: on_interim.as_mut().map(|pass| pass as &mut (dyn FnMut(StatusCode, HeaderMap) + Send)),
-                hold_body: Some(&mut hold),
-                head_bytes_max: send_options.head_bytes_max,
-            };
-            let sent = match app_pool {
-                Some(pool) if reused.is_none() => {
-                    let sending = Box::pin(connection.send(outgoing, options));
-                    Box::pin(pool.unblocking(address, sending, Result::is_ok)).await
-                }
-                _ => connection.send(outgoing, options).await,
-            };
-            match sent {
-                Ok(response) => {
-                    self.learn(address, reused, response.headers());
-                    let home = Home { pool: self.clone(), address, fd, worked: None, may_fill_window };
-                    return Ok(response.map(|body| Received::http1(body, home)));
-                }
-                Err(h1::SendError::NotSent { unsent, .. }) if reused.is_some() => {
-                    self.closed(address, reused);
-                    outgoing = *unsent;
-                }
-                Err(h1::SendError::NotSent { unsent, .. }) if again => {
-                    again = false;
-                    outgoing = *unsent;
-                }
-                Err(h1::SendError::NotSent { error, .. }) => return Err(SendError::NotSent { error }),
-                Err(h1::SendError::Broken { error, at: Break::BeforeAnswer, head: Some(head) })
-                    if send_options.repeatable && (reused.is_some() || again) =>
-                {
-                    if reused.is_none() && !self.connector.is_gone(address).await {
-                        return Err(SendError::Broken { error, at: Break::BeforeAnswer });
-                    }
-                    again &= reused.is_some();
-                    outgoing = Request::from_parts(*head, Body::empty()).into();
-                }
-                Err(h1::SendError::Broken { at: Break::Version, head: Some(head), .. }) if is_empty => {
-                    return Err(SendError::OtherVersion { head });
-                }
-                Err(h1::SendError::Broken { error, at, .. }) => return Err(SendError::Broken { error, at }),
-            }
-        }
-    }
-
-    /// Sends a fast request on a pooled connection.
-    #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
-    pub(super) fn call(
-        self: Arc<Self>,
-        address: SocketAddr,
-        mut request: FastRequest,
-        stake: Stake,
-        now: Instant,
-    ) -> impl Future<Output = FastOutcome> {
-        async move {
-            while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
-                match connection.call(&mut request).await {
-                    Called::Answered(source) => {
-                        if let Some(limit) = source.kept_for().and_then(headers::timeout_in) {
-                            self.learned(address, None, Some(limit));
-                        }
-                        let worked = Some(source.came_at().saturating_duration_since(since));
-                        return FastOutcome::Fast(
-                            source,
-                            Home { pool: self, address, fd, worked, may_fill_window: false },
-                        );
-                    }
-                    Called::Whole(connection) => {
-                        let home = Home { pool: self.clone(), address, fd, worked: None, may_fill_window: false };
-                        let sent = Box::pin(self.read_general(connection, home, since, &request)).await;
-                        return FastOutcome::General(Box::new(sent), request);
-                    }
-                    Called::NotSent => self.closed(address, Some(since)),
-                    // The general path retries it.
-                    Called::Broken(_) if stake == Stake::Nothing => break,
-                    Called::Broken(error) => {
-                        let broken = SendError::Broken { error, at: Break::BeforeAnswer };
-                        return FastOutcome::General(Box::new(Err(broken)), request);
-                    }
-                }
-            }
-            FastOutcome::NotSent(request)
-        }
-    }
-
-    /// Reads a response that needs the general parser.
-    async fn read_general(
-        &self,
-        connection: Connection<Body>,
-        home: Home,
-        since: Instant,
-        request: &FastRequest,
-    ) -> Result<Response<Received>, SendError> {
-        let interim = request.interim();
-        let mut on_interim = |status, fields| pass_on(&interim, false, status, fields);
-        let options = Options { on_interim: Some(&mut on_interim), ..Options::default() };
-        match connection.answer(request.method().clone(), options).await {
-            Ok(response) => {
-                self.learn(home.address, Some(since), response.headers());
-                Ok(response.map(|body| Received::http1(body, home)))
-            }
-            Err(h1::SendError::NotSent { error, .. }) => Err(SendError::Broken { error, at: Break::BeforeAnswer }),
-            Err(h1::SendError::Broken { error, at, .. }) => Err(SendError::Broken { error, at }),
-        }
-    }
-
-    fn take(&self, address: SocketAddr, stake: Stake, now: Instant) -> Option<Idle> {
+    /// The most recent idle connection, if a request with this stake may use it.
+    pub(super) fn take(&self, address: SocketAddr, stake: Stake, now: Instant) -> Option<Idle> {
         let mut servers = self.servers.lock();
         let server = servers.by_address.get_mut(&address)?;
         while let Some(idle) = server.idle.pop() {
@@ -281,12 +121,16 @@ impl Http1 {
                 server.idle.push(idle);
                 return None;
             }
+            if stake == Stake::Request && server.resets.take_new_connection(now) {
+                // This connection is closed, because the new one will take its place in the pool.
+                return None;
+            }
             return Some(idle);
         }
         None
     }
 
-    fn put(&self, address: SocketAddr, idle: Idle, worked: Option<Duration>) {
+    fn put(&self, address: SocketAddr, idle: Idle) {
         if !idle.connection.watch(&self.waker) {
             return;
         }
@@ -298,9 +142,6 @@ impl Http1 {
             *forget_at = 2 * by_address.len();
         }
         let server = by_address.entry(address).or_default();
-        if let Some(worked) = worked {
-            server.limit.worked_after(worked);
-        }
         let blocks_another = server.close_next.take().is_some_and(|waiter| waiter.strong_count() > 0);
         if !blocks_another && server.idle.len() < IDLE_CONNECTIONS_MAX {
             server.idle.push(idle);
@@ -326,36 +167,26 @@ impl Http1 {
         waiter
     }
 
-    /// Updates the estimate of the server's idle timeout from a response.
-    fn learn(&self, address: SocketAddr, reused: Option<Instant>, fields: &HeaderMap) {
-        let worked = reused.map(|since| since.elapsed());
-        self.learned(address, worked, headers::keep_alive_timeout(fields));
+    /// Records the idle timeout that the server advertises.
+    pub(super) fn note_idle_timeout(&self, address: SocketAddr, timeout: Duration) {
+        self.servers.lock().by_address.entry(address).or_default().limit.hint(timeout);
     }
 
-    fn learned(&self, address: SocketAddr, reused: Option<Duration>, hint: Option<Duration>) {
-        if reused.is_none() && hint.is_none() {
-            return;
-        }
-        let mut servers = self.servers.lock();
-        let server = servers.by_address.entry(address).or_default();
-        if let Some(worked) = reused {
-            server.limit.worked_after(worked);
-        }
-        if let Some(limit) = hint {
-            server.limit.hint(limit);
+    /// Learns from a request that failed on a connection which had been idle for `age`.
+    pub(super) fn note_failed_reuse(&self, address: SocketAddr, age: Duration, failure: Failure) {
+        if let Some(server) = self.servers.lock().by_address.get_mut(&address) {
+            match failure {
+                Failure::Unread => server.limit.closed_after(age),
+                Failure::Dropped { .. } => server.resets.record(Instant::now()),
+            }
         }
     }
 
-    /// A connection that was taken for reuse turned out to be closed.
-    fn closed(&self, address: SocketAddr, reused: Option<Instant>) {
-        if let (Some(since), Some(server)) = (reused, self.servers.lock().by_address.get_mut(&address)) {
-            server.limit.closed_after(since.elapsed());
-        }
-    }
-
-    fn forget(&self, address: SocketAddr) {
+    /// Drops all that is known of a server that has exited.
+    pub(super) fn forget(&self, address: SocketAddr) {
         if let Some(server) = self.servers.lock().by_address.get_mut(&address) {
             server.limit.forget();
+            server.resets = Resets::default();
             server.idle.clear();
         }
     }

@@ -1,7 +1,7 @@
 //! The HTTP/2 connection pool.
 
 use super::SendError;
-use super::connect::Connector;
+use super::connect::{Connector, Patience};
 use crate::net::fds::Taken;
 use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::Break;
@@ -14,7 +14,6 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
 
 /// Streams put on one connection before another is made: what servers
 /// commonly allow at least.
@@ -102,7 +101,7 @@ impl Http2 {
     pub(super) async fn link(
         &self,
         address: SocketAddr,
-        patience: Duration,
+        patience: Patience,
         extensions: &http::Extensions,
     ) -> Result<(Link, Stream), SendError> {
         let gate = {
@@ -154,7 +153,7 @@ impl Http2 {
     async fn connect(
         &self,
         address: SocketAddr,
-        patience: Duration,
+        patience: Patience,
         tls: Option<&UpstreamTls>,
     ) -> Result<Multiplexed, String> {
         let (socket, fd) = self.connector.open(address, patience, tls).await?;

@@ -1,6 +1,7 @@
-//! One request to an HTTP/2 server, retried while the server has not processed it.
+//! One request to an HTTP/2 server, and its retries.
 
 use super::connect::{PAUSE, PAUSE_CAP};
+use super::delivery::{Delivery, RETRY_BYTES_MAX, is_buffered};
 use super::http2::Http2;
 use super::{REQUEST_HEAD_TOO_LARGE, Received, SendError, SendOptions, pass_on};
 use crate::body::Body;
@@ -12,15 +13,13 @@ use crate::server::grpc_status;
 use http::header::{CONTENT_LENGTH, EXPECT};
 use http::{Method, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
+use policy::internal::retry;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Bytes of a body buffered for a retry. This covers the usual 64 KiB stream
-/// window plus one read, all that is sent to a stream that the server ignores.
-const RETRY_BYTES_MAX: usize = 256 << 10;
 /// How long refusals are retried, from the first. A time rather than a count, so
 /// that the activator's retries do not multiply the sidecar's.
 const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,7 +32,7 @@ impl Http2 {
         &self,
         address: SocketAddr,
         request: Request<Body>,
-        mut send_options: SendOptions,
+        delivery: &mut Delivery,
     ) -> Result<Response<Received>, SendError> {
         let (mut parts, body) = request.into_parts();
         for_server(&parts.method, &mut parts.headers, &body);
@@ -44,14 +43,13 @@ impl Http2 {
             parts.headers.remove(CONTENT_LENGTH);
         }
         let body = ReplayBody::for_retry(body, RETRY_BYTES_MAX);
-        let mut may_outlive_server = !send_options.patience.is_zero() && send_options.repeatable && body.is_none();
         let mut first_refusal = None;
         let mut pause = PAUSE;
         let mut retirements = 0;
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
-            let (link, stream) = self.link(address, send_options.patience, &parts.extensions).await?;
-            send_options.note_connected();
+            let (link, stream) = self.link(address, delivery.patience(), &parts.extensions).await?;
+            delivery.options.note_connected();
             // Servers may close the whole connection over such a head.
             if let Some(limit) = link.exceeded_head_limit(&parts) {
                 return Err(broken(format!("{REQUEST_HEAD_TOO_LARGE} of {limit} bytes"), Break::RequestBody));
@@ -60,7 +58,7 @@ impl Http2 {
             let (error, unprocessed) = match opened {
                 Ok((receiving, sending)) => {
                     let pipe = sending.map(|sending| Pipe::new(sending, Body::rewound(body.as_ref())));
-                    match response(receiving, pipe, &parts, &mut send_options).await {
+                    match response(receiving, pipe, &parts, &mut delivery.options).await {
                         Ok(response) => {
                             body.iter().for_each(ReplayBody::commit);
                             return Ok(response.map(|body| Received::http2(body, stream)));
@@ -71,28 +69,35 @@ impl Http2 {
                 }
                 Err(error) => {
                     stream.retire_connection();
-                    if error == Error::Closed && (send_options.patience.is_zero() || !may_retry_refusal()) {
+                    if error == Error::Closed && (delivery.options.patience.is_zero() || !may_retry_refusal()) {
                         return Err(SendError::NotSent { error: error.to_string() });
                     }
                     (error, Some(Unprocessed::Refused))
                 }
             };
-            let is_buffered = body.as_ref().is_none_or(ReplayBody::can_be_sent_again);
+            let failure = match (unprocessed, error) {
+                (Some(_), _) => retry::Failure::Unread,
+                (None, Error::GivenUp(Reason::HEAD_TOO_LARGE)) => return Err(broken(HEAD_TOO_LARGE, Break::Answer)),
+                (None, Error::Closed | Error::GoneAway(_)) => {
+                    stream.retire_connection();
+                    // Go repeats no stream that the server may have processed, whatever its connection's age.
+                    retry::Failure::Dropped { was_reused: false }
+                }
+                // A reset of this stream alone is the server's reply to the request.
+                (None, _) => return Err(broken(error, Break::BeforeAnswer)),
+            };
+            drop(stream);
+            let wheel = &self.connector.wheel;
+            let retries = Box::pin(delivery.retries(failure, is_buffered(body.as_ref()), wheel)).await;
             match unprocessed {
-                Some(Unprocessed::Retired) if is_buffered && retirements < RETIREMENTS_MAX => retirements += 1,
-                Some(Unprocessed::Refused) if is_buffered && may_retry_refusal() => {
-                    drop(stream);
-                    self.connector.wheel.sleep(pause).await;
+                None if retries => {}
+                None => return Err(broken(error, Break::BeforeAnswer)),
+                Some(Unprocessed::Retired) if retries && retirements < RETIREMENTS_MAX => retirements += 1,
+                Some(Unprocessed::Refused) if retries && may_retry_refusal() => {
+                    wheel.sleep(pause).await;
                     pause = (pause * 2).min(PAUSE_CAP);
                 }
                 Some(_) => return Err(SendError::unprocessed()),
-                None if error == Error::GivenUp(Reason::HEAD_TOO_LARGE) => {
-                    return Err(broken(HEAD_TOO_LARGE, Break::Answer));
-                }
-                None if std::mem::take(&mut may_outlive_server) && self.connector.is_gone(address).await => {
-                    stream.retire_connection();
-                }
-                None => return Err(broken(error, Break::BeforeAnswer)),
             }
         }
     }

@@ -5,12 +5,15 @@ mod backlog;
 #[cfg(feature = "hyper-http1")]
 mod by_hyper;
 mod connect;
+pub(crate) mod delivery;
 mod http1;
+mod http1_request;
 mod http2;
 mod http2_request;
 pub mod idle;
 mod protocol;
 mod received;
+mod resets;
 pub(crate) mod simple;
 pub(crate) mod warm_up;
 mod write_first;
@@ -32,10 +35,12 @@ use crate::protocol::h1::limits::{HEAD_TOO_LARGE, TOO_MANY_FIELDS};
 use crate::protocol::h1::{Break, FastRequest, Hold, Interim, Source};
 use crate::runtime::wheel::Wheel;
 use crate::server::refusal::{Refusal, UNPROCESSED};
-use connect::Connector;
+use connect::{Connector, TIMED_OUT};
+use delivery::Delivery;
 use http::{HeaderMap, Request, Response, StatusCode, Version, request};
 use http1::Http1;
 use http2::Http2;
+use policy::internal::retry::{Attempts, Repeat};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -48,8 +53,8 @@ pub struct SendOptions {
     /// Reuse connections that the server may be about to close, as Knative does. This occasionally
     /// loses a non-retryable request.
     pub trusting: bool,
-    /// How long to retry refused connections. If non-zero, a retryable request is also retried once
-    /// after the server exits.
+    /// How long to retry refused connections. If non-zero, a `repeatable` request is also retried
+    /// once after a new connection has failed.
     pub patience: Duration,
     /// Forwards 1xx responses to the client.
     pub interim: Option<Interim>,
@@ -96,6 +101,12 @@ impl SendError {
         SendError::Broken { error: UNPROCESSED.to_owned(), at: Break::BeforeAnswer }
     }
 
+    /// True if the server accepted no connection in time, as when its listen backlog is full.
+    #[doc(hidden)]
+    pub fn is_connect_timeout(&self) -> bool {
+        matches!(self, SendError::NotSent { error } if error.ends_with(TIMED_OUT))
+    }
+
     /// The response for a failure that concerns only this request and not the server's health: a refused stream or an
     /// oversized head.
     pub fn request_refusal(&self) -> Option<Refusal> {
@@ -129,7 +140,7 @@ pub enum FastOutcome {
     Fast(Source, Home),
     /// A response on the general path or an error, and the request as sent.
     General(Box<Result<Response<Received>, SendError>>, FastRequest),
-    /// No pooled connection worked. The request is safe to send on the general path.
+    /// No pooled connection worked. The general path may send the request.
     NotSent(FastRequest),
 }
 
@@ -192,7 +203,7 @@ impl Pool {
         request: Request<Body>,
         send_options: SendOptions,
     ) -> impl Future<Output = Result<Response<Received>, SendError>> {
-        self.dispatch(address, request, send_options, false)
+        self.deliver_owned(address, request, Delivery::of(send_options, false))
     }
 
     /// [`Pool::send`] for an app, which unlike a sidecar may serve only a few
@@ -206,40 +217,64 @@ impl Pool {
         request: Request<Body>,
         send_options: SendOptions,
     ) -> impl Future<Output = Result<Response<Received>, SendError>> {
-        self.dispatch(address, request, send_options, true)
+        self.deliver_owned(address, request, Delivery::of(send_options, true))
     }
 
-    async fn dispatch(
+    async fn deliver_owned(
         &self,
         address: SocketAddr,
         request: Request<Body>,
-        send_options: SendOptions,
-        is_app: bool,
+        mut delivery: Delivery,
+    ) -> Result<Response<Received>, SendError> {
+        self.deliver(address, request, &mut delivery).await
+    }
+
+    /// [`Pool::send`] for a proxy, which may have made attempts already, and may make more elsewhere.
+    /// [`SendError::NotSent`] describes the last attempt only.
+    #[doc(hidden)]
+    pub async fn deliver(
+        &self,
+        address: SocketAddr,
+        request: Request<Body>,
+        delivery: &mut Delivery,
     ) -> Result<Response<Received>, SendError> {
         if request.version() == Version::HTTP_2 {
-            return self.shared.http2.send(address, request, send_options).await;
+            return self.shared.http2.send(address, request, delivery).await;
         }
         #[cfg(feature = "hyper-http1")]
         if let Some(by_hyper) = &self.shared.by_hyper {
             if request.extensions().get::<Arc<crate::net::tls::upstream::UpstreamTls>>().is_some() {
                 return Err(SendError::NotSent { error: "ZEROSCALE_HTTP1=hyper has no TLS to upstreams".to_owned() });
             }
-            return by_hyper.send(address, request, send_options).await;
+            return by_hyper.send(address, request, delivery).await;
         }
-        self.shared.http1.send(address, request, send_options, is_app.then_some(self)).await
+        self.shared.http1.send(address, request, delivery, self).await
     }
 
-    /// Sends a fast request on a pooled connection. For `repeatable` see [`SendOptions`].
+    /// Makes a fast request's first attempts, on pooled connections, and counts them in `attempts`.
     #[doc(hidden)]
-    pub fn send_fast(
+    #[inline]
+    pub fn send_fast<'a>(
         &self,
         address: SocketAddr,
         request: FastRequest,
-        repeatable: bool,
+        attempts: &'a mut Attempts,
         now: Instant,
-    ) -> impl Future<Output = FastOutcome> + use<> {
-        let stake = if repeatable { Stake::Nothing } else { Stake::Request };
-        self.shared.http1.clone().call(address, request, stake, now)
+    ) -> impl Future<Output = FastOutcome> + use<'a> {
+        let repeat = request.repeat();
+        self.send_fast_with(address, request, repeat, attempts, now)
+    }
+
+    #[inline]
+    pub(crate) fn send_fast_with<'a>(
+        &self,
+        address: SocketAddr,
+        request: FastRequest,
+        repeat: Repeat,
+        attempts: &'a mut Attempts,
+        now: Instant,
+    ) -> impl Future<Output = FastOutcome> + use<'a> {
+        self.shared.http1.clone().call(address, request, repeat, attempts, now)
     }
 }
 

@@ -1,6 +1,7 @@
 //! An app's HTTP version: the setting, and the probes that detect it.
 
 use super::Pool;
+use super::connect::Patience;
 use crate::protocol::http2::{FRAME_HEAD_BYTES, begins_with_settings};
 use http::Version;
 use std::net::SocketAddr;
@@ -57,7 +58,7 @@ impl Pool {
     pub async fn probe_protocol(&self, address: SocketAddr, version: Version) -> Greeting {
         let connector = &self.shared.connector;
         let exchange = async {
-            let Ok(mut made) = connector.connect(address, Duration::ZERO).await else { return Greeting::Silent };
+            let Ok(mut made) = connector.connect(address, Patience::default()).await else { return Greeting::Silent };
             // A failed write may still leave a reply to read.
             let _ = made.stream.write_all(if version == Version::HTTP_2 { HTTP2_PROBE } else { b"" }).await;
             let mut reply = [0; FRAME_HEAD_BYTES];

@@ -4,6 +4,8 @@ use crate::message::flags::HeaderFlags;
 use crate::message::headers;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Method, request};
+use policy::compat::Compat;
+use policy::internal::retry::{Idempotence, Repeat};
 use std::borrow::Cow;
 
 /// What a proxy needs to know about a request before it forwards it.
@@ -144,6 +146,18 @@ pub(crate) const IDEMPOTENCY_KEYS: [&str; 2] = ["idempotency-key", "x-idempotenc
 /// True for an idempotent method or, as in Go, a request with an idempotency key.
 pub fn is_idempotent(parts: &http::request::Parts) -> bool {
     parts.method.is_idempotent() || parts.headers.keys().any(|name| IDEMPOTENCY_KEYS.contains(&name.as_str()))
+}
+
+/// When a request may be sent twice. `idempotent` is the result of [`is_idempotent`].
+#[doc(hidden)]
+#[inline]
+pub fn repeat(method: &Method, idempotent: bool, has_body: bool, compat: Compat) -> Repeat {
+    let idempotence = match (method.is_idempotent(), idempotent) {
+        (true, _) => Idempotence::Method,
+        (false, true) => Idempotence::Key,
+        (false, false) => Idempotence::None,
+    };
+    Repeat::of(idempotence, has_body, compat)
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Counts written bytes that the peer has not acknowledged.
 //!
-//! If a server closes without acknowledging any of a request, it never read it, so a retry is safe.
 //! The call has no safe wrapper, hence `unsafe`.
 #![allow(unsafe_code)]
 

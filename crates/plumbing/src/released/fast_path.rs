@@ -4,6 +4,7 @@ use crate::client::{FastOutcome, Home, Pool, Received, SendError};
 use crate::protocol::h1::{FastRequest, Source};
 use bytes::Bytes;
 use http::Response;
+use policy::internal::retry::{Attempts, Repeat};
 use std::net::SocketAddr;
 use tokio::time::Instant;
 
@@ -27,9 +28,10 @@ impl Pool {
         repeatable: bool,
         now: Instant,
     ) -> impl Future<Output = Answer> + use<> {
-        let sending = self.send_fast(address, request, repeatable, now);
+        let pool = self.clone();
+        let repeat = if repeatable { Repeat::AfterReuse } else { Repeat::Never };
         async move {
-            match sending.await {
+            match pool.send_fast_with(address, request, repeat, &mut Attempts::default(), now).await {
                 FastOutcome::Fast(source, home) => Answer::Plain(source, home),
                 FastOutcome::General(result, request) => Answer::Whole(result, request),
                 FastOutcome::NotSent(request) => Answer::NotSent(request),

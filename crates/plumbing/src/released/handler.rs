@@ -87,7 +87,7 @@ where
 
 impl<'c, G> From<Conditions<'c, G>> for ConnectionOptions<'c, G> {
     fn from(Conditions { settings, wheel, gone, plain }: Conditions<'c, G>) -> Self {
-        ConnectionOptions { settings, wheel, gone, fast_path: plain }
+        ConnectionOptions { settings, wheel, gone, fast_path: plain, idle_seconds: None }
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod blocked_write;
 pub(crate) mod client_timeouts;
+pub(crate) mod close;
 pub mod downstream;
 pub mod graceful_close;
 pub mod grpc_status;

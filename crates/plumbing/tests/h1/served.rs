@@ -130,6 +130,7 @@ where
                     settings: &settings,
                     wheel: &wheel,
                     fast_path: None,
+                    idle_seconds: None,
                     gone: move |hint| if gone(hint) { Guess::Gone } else { Guess::Here },
                 };
                 let drain = Box::pin(async move {

@@ -4,4 +4,5 @@ pub mod admit;
 pub mod eject;
 pub mod list;
 pub mod pick;
+pub mod retry;
 pub mod wake;

@@ -147,7 +147,13 @@ async fn ours(
 ) -> io::Result<Heard> {
     let (client, server) = pair()?;
     let settings = Settings::default();
-    let conditions = ConnectionOptions { settings: &settings, wheel, gone: |_: DisconnectHint| Guess::Here, fast_path };
+    let conditions = ConnectionOptions {
+        settings: &settings,
+        wheel,
+        gone: |_: DisconnectHint| Guess::Here,
+        fast_path,
+        idle_seconds: None,
+    };
     let served = async {
         let end = plumbing::protocol::h1::serve_connection(server, conditions, std::future::pending(), handler);
         // Its socket is with what it ended with, if it is anywhere.

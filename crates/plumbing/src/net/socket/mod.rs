@@ -76,10 +76,9 @@ impl Socket {
         Some(read)
     }
 
-    /// True if the kernel has input, whatever epoll has reported.
+    /// See [`has_unread`].
     pub(crate) fn has_unread(&self) -> bool {
-        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-        matches!(rustix::net::recv(self.tcp(), &mut [0; 1], flags), Ok((1.., _)))
+        has_unread(self.tcp())
     }
 
     /// Makes the close a reset, which shows that a response is incomplete and frees its unsent data.
@@ -96,6 +95,24 @@ impl Socket {
     #[inline]
     pub(crate) fn has_input(&self) -> bool {
         self.tcp().try_io(Interest::READABLE, || Ok(())).is_ok()
+    }
+}
+
+/// True if the kernel has input. After a pause of the process, timers fire before epoll reports what has arrived
+/// meanwhile, so a timer asks this before it closes a socket.
+pub(crate) fn has_unread(socket: &TcpStream) -> bool {
+    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+    matches!(rustix::net::recv(socket, &mut [0; 1], flags), Ok((1.., _)))
+}
+
+/// Waits for the peer's first bytes or its close. False if `timeout` completes while there is no input.
+pub(crate) async fn await_input(socket: &TcpStream, timeout: impl Future<Output = ()>) -> bool {
+    // Readiness alone may be spurious.
+    let mut first = [0];
+    tokio::select! {
+        biased;
+        _ = socket.peek(&mut first) => true,
+        () = timeout => has_unread(socket),
     }
 }
 

@@ -23,18 +23,20 @@ pub use pem::certified_key;
 pub use rustls::sign::CertifiedKey;
 
 use crate::admission::memory;
+use crate::net::socket;
 use crate::runtime::wheel::Wheel;
 use current::Current;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, SupportedProtocolVersion};
+use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -194,34 +196,64 @@ impl Acceptor {
     /// # Errors
     /// If the client speaks no allowed TLS version or is too slow, or too many handshakes are in progress.
     pub async fn accept(&self, stream: TcpStream, wheel: &Wheel) -> io::Result<TlsStream<TcpStream>> {
+        self.accept_before(stream, wheel, |_| Poll::Pending).await
+    }
+
+    /// [`Acceptor::accept`] with a second timeout, which is polled again after it has expired.
+    pub(crate) async fn accept_before(
+        &self,
+        stream: TcpStream,
+        wheel: &Wheel,
+        mut poll_deadline: impl FnMut(&mut Context<'_>) -> Poll<()>,
+    ) -> io::Result<TlsStream<TcpStream>> {
         let Some(_guard) = self.shared.enter() else {
             return Err(io::Error::new(ErrorKind::ResourceBusy, "too many TLS handshakes are under way"));
         };
-        tokio::select! {
-            done = self.handshake(stream) => done,
-            () = wheel.sleep(self.shared.handshake_timeout) => {
-                Err(io::Error::new(ErrorKind::TimedOut, "the TLS handshake took too long"))
-            }
+        let mut timeout = wheel.sleep(self.shared.handshake_timeout);
+        let mut poll_late = |cx: &mut Context<'_>| match Pin::new(&mut timeout).poll(cx) {
+            Poll::Pending => poll_deadline(cx),
+            expired => expired,
+        };
+        if !socket::await_input(&stream, poll_fn(&mut poll_late)).await {
+            return Err(too_slow());
         }
+        if plain::suspected(&stream).await? {
+            return tokio::select! {
+                error = plain::refuse(stream) => Err(error),
+                () = poll_fn(poll_late) => Err(too_slow()),
+            };
+        }
+        self.handshake(stream, poll_late).await
     }
 
-    async fn handshake(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        if plain::suspected(&stream).await? {
-            return Err(plain::refuse(stream).await);
-        }
+    async fn handshake(
+        &self,
+        stream: TcpStream,
+        mut poll_late: impl FnMut(&mut Context<'_>) -> Poll<()>,
+    ) -> io::Result<TlsStream<TcpStream>> {
         if let Some(current) = &self.shared.current {
             current.look();
         }
         let mut accepting = self.shared.tls.accept(stream);
         let mut memory = memory::Handshake::new();
-        std::future::poll_fn(|cx| {
+        let mut has_had_last_read = false;
+        poll_fn(|cx| {
             // rustls does not say how much it has buffered, so the input is counted before it is read.
             let unread = accepting.get_ref().and_then(|stream| rustix::io::ioctl_fionread(stream).ok());
             let polled = Pin::new(&mut accepting).poll(cx);
-            if polled.is_pending() && !memory.receive(unread.unwrap_or(0) as usize) {
+            if polled.is_ready() {
+                return polled;
+            }
+            if !memory.receive(unread.unwrap_or(0) as usize) {
                 return Poll::Ready(Err(io::Error::new(ErrorKind::OutOfMemory, "no memory for the TLS handshake")));
             }
-            polled
+            ready!(poll_late(cx));
+            // Unread input may be the end of the handshake, with a request behind it.
+            let may_finish = accepting.get_ref().is_some_and(socket::has_unread);
+            if may_finish && !std::mem::replace(&mut has_had_last_read, true) {
+                return Poll::Pending;
+            }
+            Poll::Ready(Err(too_slow()))
         })
         .await
     }
@@ -230,6 +262,10 @@ impl Acceptor {
     pub fn under_way(&self) -> usize {
         self.shared.under_way.load(Ordering::Relaxed)
     }
+}
+
+fn too_slow() -> io::Error {
+    io::Error::new(ErrorKind::TimedOut, "the TLS handshake took too long")
 }
 
 impl Shared {

@@ -2,7 +2,7 @@
 
 use super::feed::{Fed, Feed};
 use super::inbox::Inbox;
-use super::limits::{ANSWER_HEAD_BYTES_MAX, INTERIM_MAX, UNREAD_BYTES_MAX};
+use super::limits::{ANSWER_HEAD_BYTES_MAX, INTERIM_MAX};
 use super::lines::Scan;
 use super::outbox::Outbox;
 use super::outgoing::{Break, Hold, Options, Outgoing, SendError, framing, write_head};
@@ -12,7 +12,7 @@ use super::response::with_scratch;
 use super::start::{Start, Started};
 use crate::admission::memory::Blocked;
 use crate::net::socket::Socket;
-use crate::net::unacked;
+use crate::net::unread;
 use crate::protocol::http2;
 use bytes::Bytes;
 use http::{Method, Response, StatusCode, Version};
@@ -34,13 +34,19 @@ pub(super) struct Wire<B> {
     pub(super) out: Outbox,
     /// A write failed, but a response may still be readable.
     write_failed: bool,
-    /// The whole body went into the first write. It is kept for a retry until the response starts.
-    spent: bool,
+    /// The first error of a write. It consumes the socket's error, which a read then does not report.
+    write_error: Option<io::ErrorKind>,
     /// Set while the upstream does not take the request body.
     blocked: Option<Blocked>,
     /// A request's body, until it has been sent.
     pub(super) feed: Option<Feed<B>>,
     pub(super) hold: Hold,
+}
+
+/// A request that got no response, and the connection that it was sent on.
+pub(crate) struct Failed<B> {
+    pub(crate) error: SendError<B>,
+    pub(crate) connection: Connection<B>,
 }
 
 impl<B> Connection<B>
@@ -59,7 +65,7 @@ where
         let blocked = None;
         let feed = None;
         let hold = Hold::No;
-        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, spent: false, blocked, feed, hold }))
+        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, write_error: None, blocked, feed, hold }))
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -88,33 +94,40 @@ where
     /// Sends a request and waits for the response head. The response body owns the connection and
     /// keeps sending any remaining request body. Dropping the future closes the connection.
     pub async fn send(
-        mut self,
+        self,
         request: impl Into<Outgoing<B>>,
-        mut options: Options<'_>,
+        options: Options<'_>,
     ) -> Result<Response<Received<B>>, SendError<B>> {
-        let outgoing = request.into();
+        self.try_send(request.into(), options).await.map_err(|failed| failed.error)
+    }
+
+    /// [`Connection::send`], which after a failure returns the connection for [`Connection::proves_unread`].
+    pub(crate) async fn try_send(
+        mut self,
+        outgoing: Outgoing<B>,
+        mut options: Options<'_>,
+    ) -> Result<Response<Received<B>>, Failed<B>> {
         // On a new TLS connection, waiting input is a session ticket.
         if self.0.socket.is_plain() && self.is_stale() {
-            return Err(not_sent(outgoing, "the connection is closed"));
+            return Err(Failed { error: not_sent(outgoing, "the connection is closed"), connection: self });
         }
         let method = outgoing.parts.method.clone();
         let hold = options.hold_body.take();
         let mut no_hold = Hold::No;
         let hold = hold.unwrap_or(&mut no_hold);
-        let mut start = Some(self.0.start(outgoing, std::mem::take(hold))?);
+        let mut start = match self.0.start(outgoing, std::mem::take(hold)) {
+            Ok(start) => Some(start),
+            Err(error) => return Err(Failed { error, connection: self }),
+        };
         let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
         let mut sent = None;
         let head = poll_fn(|cx| {
             let wire = &mut *self.0;
             match start.as_mut().map(|start| start.poll(wire, cx)) {
-                Some(Started::Sent) => {
-                    sent = start.take();
-                    wire.spent = wire.feed.as_ref().is_some_and(Feed::is_whole);
-                }
+                Some(Started::Sent) => sent = start.take(),
                 Some(Started::Waits) | None => {}
                 Some(Started::BodyFailed(error)) => return Poll::Ready(Err(broken(&error, Break::RequestBody))),
                 Some(Started::Failed(error)) => {
-                    *hold = std::mem::take(&mut wire.hold);
                     let failed = start.take().map(|start| start.failed(wire, error));
                     return Poll::Ready(Err(failed.unwrap_or_else(|| broken("EOF", Break::BeforeAnswer))));
                 }
@@ -125,11 +138,22 @@ where
             reader.poll(wire, &mut options, cx)
         })
         .await;
-        match head {
-            Ok(head) => Ok(self.respond(head)),
-            Err(SendError::Broken { error, at, head: None }) => Err(self.0.undo(sent, error, at)),
-            Err(failed) => Err(failed),
-        }
+        let error = match head {
+            Ok(head) => return Ok(self.respond(head)),
+            Err(SendError::Broken { error, at, head: None }) => {
+                SendError::Broken { error, at, head: sent.or(start).map(|start| Box::new(start.into_parts())) }
+            }
+            Err(error) => error,
+        };
+        *hold = std::mem::take(&mut self.0.hold);
+        Err(Failed { error, connection: self })
+    }
+
+    /// After a close without a response: true on proof that the upstream did not read the request. Under TLS the
+    /// request's length on the wire is unknown, so there is none.
+    pub(crate) async fn proves_unread(self) -> bool {
+        let Wire { socket, inbox, out, write_error, .. } = *self.0;
+        inbox.ended && socket.is_plain() && unread::is_proven(socket.tcp(), out.written, write_error).await
     }
 
     /// Waits for the head of the response to a fast request that has been sent.
@@ -153,9 +177,6 @@ where
             self.0.feed = None;
             self.0.write_failed = true;
         }
-        if std::mem::take(&mut self.0.spent) {
-            self.0.feed = None;
-        }
         let mut response = Response::new(Received::new(self, head.decoder, head.keep_alive, head.upgrade));
         *response.status_mut() = head.status;
         *response.version_mut() = Version::HTTP_11;
@@ -168,7 +189,6 @@ where
         self.0.inbox.rest();
         self.0.out.release();
         self.0.feed = None;
-        self.0.spent = false;
         self
     }
 }
@@ -203,7 +223,6 @@ where
         loop {
             let held = self.hold.is_held(cx);
             let fed = match self.feed.as_mut() {
-                Some(_) if self.spent => Fed::Whole,
                 Some(feed) if !held || feed.is_whole() => feed.poll(&mut self.out, cx)?,
                 Some(_) => Fed::Waiting,
                 None => Fed::Whole,
@@ -211,15 +230,16 @@ where
             let flushed = self.out.poll_flush(&mut self.socket, cx);
             Blocked::set(&mut self.blocked, flushed.is_pending());
             match (flushed, fed) {
-                (Poll::Ready(Err(_)), _) => {
+                (Poll::Ready(Err(error)), _) => {
                     // The upstream may have responded before closing.
                     self.write_failed = true;
-                    self.end_feed();
+                    self.note_write_error(&error);
+                    self.feed = None;
                     self.out.clear();
                     return Ok(());
                 }
                 (Poll::Ready(Ok(())), Fed::Whole) => {
-                    self.end_feed();
+                    self.feed = None;
                     return Ok(());
                 }
                 (Poll::Ready(Ok(())), Fed::Full) => {}
@@ -228,39 +248,13 @@ where
         }
     }
 
-    fn end_feed(&mut self) {
-        if !self.spent {
-            self.feed = None;
-        }
-    }
-
-    /// Recovers what it can of a request that got no response: all of it, if it was never read.
-    fn undo(&mut self, sent: Option<Start>, error: String, at: Break) -> SendError<B> {
-        let Some(start) = sent else { return SendError::Broken { error, at, head: None } };
-        let written = self.out.written;
-        let unread = at == Break::BeforeAnswer && self.is_unread(written);
-        let undone = match self.feed.take_if(|_| self.spent) {
-            Some(feed) if unread => start.undone(feed.into_body()),
-            _ => Err(Box::new(start.into_parts())),
-        };
-        match undone {
-            Ok(unsent) => SendError::NotSent { unsent: Box::new(unsent), error },
-            Err(head) => SendError::Broken { error, at, head: Some(head) },
-        }
-    }
-
-    /// True if the upstream closed without reading the request. Its FIN acknowledges all that it
-    /// had received, so unacknowledged bytes arrived too late. A reset proves nothing.
-    pub(super) fn is_unread(&self, written: u64) -> bool {
-        self.inbox.ended
-            && self.socket.is_plain()
-            && written <= UNREAD_BYTES_MAX
-            && unacked::bytes(self.socket.tcp()) >= written
+    pub(super) fn note_write_error(&mut self, error: &io::Error) {
+        self.write_error.get_or_insert(error.kind());
     }
 
     /// True once all of the request has been written.
     pub(super) fn is_sent(&self) -> bool {
-        (self.spent || self.feed.is_none()) && self.out.is_empty() && !self.write_failed
+        self.feed.is_none() && self.out.is_empty() && !self.write_failed
     }
 
     /// Queues the unwritten rest of a fast request for the general path.

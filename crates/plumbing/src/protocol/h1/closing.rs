@@ -1,19 +1,18 @@
-//! Lingering close.
-//!
-//! Closing a socket with unread input sends a reset, which may overtake the response. So the
-//! client's remaining input is read and discarded for a while.
+//! The ends of a connection that take time: a refusal, the unread rest of a body, and the close.
 
 use super::chunk::Piece;
 use super::exchange::After;
-use super::limits::{DRAIN_TIME_MAX, LINGER_QUIET_MAX, LINGER_TIME_MAX};
+use super::inbox::Inbox;
+use super::limits::{DRAIN_TIME_MAX, LINGER_TIME_MAX};
 use super::link::{Link, State};
 use super::outbox::Outbox;
 use crate::runtime::wheel::Wheel;
+use crate::server::close::{self, Input};
 use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::task::{Context, Poll};
 
-/// Sends an encoded refusal and closes the connection.
+/// Sends an encoded refusal, which is the last response.
 pub(super) async fn refuse(link: &Link, wheel: &Wheel, response: Vec<u8>) -> After {
     let mut out = Outbox::default();
     out.flat(&response);
@@ -31,7 +30,7 @@ pub(super) async fn refuse(link: &Link, wheel: &Wheel, response: Vec<u8>) -> Aft
         link.state().poll_flush_all(&mut out, cx).map(|written| written.is_ok())
     })
     .await;
-    if written { linger(link, wheel).await } else { After::Closed }
+    if written { After::Close(Input::Expected) } else { After::Closed }
 }
 
 /// Discards the rest of a request body. True if the connection can be reused.
@@ -58,29 +57,14 @@ fn poll_drain(state: &mut State, cx: &mut Context<'_>) -> Poll<bool> {
     }
 }
 
-/// Half-closes, then discards input until the client closes or a timeout passes.
-pub(super) async fn linger(link: &Link, wheel: &Wheel) -> After {
-    let mut late = pin!(wheel.sleep(LINGER_TIME_MAX));
-    let mut quiet = wheel.sleep(LINGER_QUIET_MAX);
-    let mut shut = false;
-    poll_fn(|cx| {
+/// See [`close::gracefully`].
+pub(super) async fn close(link: &Link, input: Input, wheel: &Wheel) {
+    let socket = {
         let mut state = link.state();
-        if !shut {
-            let Some(socket) = &mut state.socket else { return Poll::Ready(()) };
-            let _ = tokio::io::AsyncWrite::poll_shutdown(Pin::new(socket), cx);
-            shut = true;
-        }
-        loop {
-            state.inbox.bytes.clear();
-            match state.poll_fill(cx) {
-                Poll::Ready(Ok(0) | Err(_)) => return Poll::Ready(()),
-                Poll::Ready(Ok(_)) => quiet.reset(tokio::time::Instant::now() + LINGER_QUIET_MAX),
-                Poll::Pending => break,
-            }
-        }
-        drop(state);
-        if late.as_mut().poll(cx).is_ready() { Poll::Ready(()) } else { Pin::new(&mut quiet).poll(cx) }
-    })
-    .await;
-    After::Closed
+        state.inbox = Inbox::default();
+        state.socket.take()
+    };
+    if let Some(mut socket) = socket {
+        close::gracefully(&mut socket, input, wheel).await;
+    }
 }

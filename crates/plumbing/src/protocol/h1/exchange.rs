@@ -14,6 +14,7 @@ use super::server::{ConnectionOptions, Drain, RequestHandler};
 use super::upgrade::Upgraded;
 use super::withheld::Withheld;
 use crate::server::blocked_write::BlockedWrite;
+use crate::server::close::Input;
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body::Body;
@@ -27,6 +28,9 @@ use std::task::{Context, Poll, ready};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum After {
     Next,
+    /// The connection closes once its response is delivered.
+    Close(Input),
+    /// The socket is dropped at once.
     Closed,
     Upgraded,
 }
@@ -96,11 +100,13 @@ where
     D: Future<Output = ()> + Unpin,
 {
     let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
+    let is_last_by_request = !traits.keep_alive && !draining;
     traits.keep_alive &= !draining;
+    traits.idle_seconds = conditions.idle_seconds.unwrap_or(0);
     let (plan, sent) = write_response::<H, _, _>(link, traits, response, presence).await;
     match sent {
         Sent::Whole if plan.upgrade => hand_over(link),
-        Sent::Whole => after(link, conditions, plan.keep_alive).await,
+        Sent::Whole => after(link, conditions, plan.keep_alive, is_last_by_request).await,
         Sent::Cut => {
             // For a close-delimited body, only a reset shows that it is truncated.
             if plan.encoder == Encoder::UntilClose {
@@ -282,8 +288,14 @@ fn hand_over(link: &Link) -> After {
     After::Closed
 }
 
-/// Decides, once the response is written, whether the connection can be reused.
-pub(super) async fn after<G>(link: &Link, conditions: &ConnectionOptions<'_, G>, keep_alive: bool) -> After {
+/// Decides, once the response is written, whether the connection can be reused. `is_last_by_request`: the client has
+/// asked for the close, and the process is not about to exit.
+pub(super) async fn after<G>(
+    link: &Link,
+    conditions: &ConnectionOptions<'_, G>,
+    keep_alive: bool,
+    is_last_by_request: bool,
+) -> After {
     let (complete, ended, more, reader) = {
         let mut state = link.state();
         let reader = state.finish();
@@ -296,16 +308,18 @@ pub(super) async fn after<G>(link: &Link, conditions: &ConnectionOptions<'_, G>,
         reader.wake();
     }
     if !complete {
-        // Boxed, so that these rare cases do not enlarge every request's future.
+        // Boxed, so that this rare case does not enlarge every request's future.
         if keep_alive && Box::pin(closing::drain(link, conditions.wheel)).await {
             let reuse = conditions.settings.reuse_after_early_answer;
-            return if reuse { After::Next } else { After::Closed };
+            return if reuse { After::Next } else { After::Close(Input::Finished) };
         }
-        return Box::pin(closing::linger(link, conditions.wheel)).await;
+        return After::Close(Input::Expected);
     }
     match (keep_alive, more) {
         (true, _) if !ended || more => After::Next,
-        (false, true) => Box::pin(closing::linger(link, conditions.wheel)).await,
+        (false, true) => After::Close(Input::Expected),
+        (false, false) if !is_last_by_request => After::Close(Input::Finished),
+        // No input will come that could cause a reset, so the kernel delivers the rest.
         _ => After::Closed,
     }
 }

@@ -43,8 +43,8 @@ pub const READ_AHEAD_BYTES_MAX: usize = 16 << 10;
 pub(super) const HELD_READ_BYTES: usize = 512;
 /// Available body bytes gathered into one write.
 pub const QUEUED_BYTES_MAX: usize = 64 << 10;
-/// A request up to this size fits one segment. If the upstream's FIN does not acknowledge it, none
-/// of it was read.
+/// Unused, and kept for the users of earlier releases.
+#[doc(hidden)]
 pub const UNREAD_BYTES_MAX: u64 = 1024;
 /// Data up to this size is copied into the output instead of getting an iovec.
 pub const FLAT_BYTES_MAX: usize = 1024;
@@ -55,8 +55,10 @@ pub const GONE_STEP: Duration = Duration::from_millis(25);
 pub const DRAIN_BYTES_MAX: u64 = 256 << 10;
 /// How long the rest of a body is read and discarded if no close was announced.
 pub const DRAIN_TIME_MAX: Duration = LINGER_TIME_MAX;
-/// The longest lingering close. Closing at once could reset the connection before the client has
-/// read our response.
+/// The longest lingering close, in either HTTP version. Closing at once could reset the connection
+/// before the client has read our response.
 pub const LINGER_TIME_MAX: Duration = Duration::from_secs(30);
-/// A lingering close ends after this much silence.
+/// A lingering close stops expecting input after this much silence.
 pub const LINGER_QUIET_MAX: Duration = Duration::from_secs(5);
+/// In a drain, how much longer than an idle connection one with an unfinished head or handshake stays open.
+pub(crate) const UNFINISHED_TIME_MAX: Duration = Duration::from_millis(500);

@@ -49,6 +49,7 @@ mod upgrade;
 mod withheld;
 
 pub use client::Connection;
+pub(crate) use client::Failed;
 pub(crate) use date::now as date;
 pub use error::BodyError;
 pub use fast::{Answered, Answering, Called, FastRequest, Held, Relay, Rules, Source, Turn};

@@ -38,6 +38,10 @@ impl<B> Outgoing<B> {
         &mut self.parts
     }
 
+    pub(crate) fn into_parts(self) -> request::Parts {
+        self.parts
+    }
+
     /// Recovers the request.
     ///
     /// # Errors
@@ -85,8 +89,8 @@ pub enum Break {
 pub struct Options<'a> {
     /// Called with each interim response (1xx, but not 101), in order.
     pub on_interim: Option<&'a mut (dyn FnMut(StatusCode, HeaderMap) + Send)>,
-    /// When to send the body of a request with `Expect: 100-continue`. Consumed only once something
-    /// is written, so that it still applies to a retry.
+    /// When to send the body of a request with `Expect: 100-continue`. A request that
+    /// fails leaves it as far as it still applies, for a retry.
     pub hold_body: Option<&'a mut Hold>,
     /// Largest head of a response, in bytes; `None` = the codec's own limit.
     pub head_bytes_max: Option<usize>,

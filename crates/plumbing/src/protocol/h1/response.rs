@@ -16,13 +16,15 @@ pub(super) struct RequestTraits {
     pub(super) may_upgrade: bool,
     /// The connection may be used again.
     pub(super) keep_alive: bool,
+    /// For [`write_idle_timeout`]; 0 advertises none.
+    pub(super) idle_seconds: u32,
 }
 
 impl RequestTraits {
     pub(super) fn of(method: &Method, version: Version, upgrade: bool, keep_alive: bool) -> RequestTraits {
         let is_connect = method == Method::CONNECT;
         let may_upgrade = upgrade || is_connect;
-        RequestTraits { version, is_head: method == Method::HEAD, is_connect, may_upgrade, keep_alive }
+        RequestTraits { version, is_head: method == Method::HEAD, is_connect, may_upgrade, keep_alive, idle_seconds: 0 }
     }
 }
 
@@ -109,10 +111,18 @@ pub(super) fn write(
     // The defaults need no header: HTTP/1.0 closes, HTTP/1.1 does not.
     match (traits.version == Version::HTTP_10, plan.keep_alive) {
         _ if plan.upgrade => {}
+        (_, true) if traits.idle_seconds > 0 => write_idle_timeout(traits.idle_seconds, out),
         (true, true) => out.extend_from_slice(b"Connection: keep-alive\r\n"),
         (false, false) => out.extend_from_slice(b"Connection: close\r\n"),
         _ => {}
     }
+    out.extend_from_slice(b"\r\n");
+}
+
+/// Tells a client how long its connection may stay idle, so that it can give the connection up before we close it.
+pub(super) fn write_idle_timeout(seconds: u32, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"Connection: keep-alive\r\nKeep-Alive: timeout=");
+    encode::number(seconds.into(), out);
     out.extend_from_slice(b"\r\n");
 }
 

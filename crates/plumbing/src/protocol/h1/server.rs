@@ -4,7 +4,7 @@ use super::closing;
 use super::exchange::{After, handled, send_result};
 use super::fast::{self, Answered, Answering, Exchanged, FastRequest, Held, Rewritten, Rules};
 use super::incoming::Incoming;
-use super::limits::BUFFER_BYTES;
+use super::limits::{BUFFER_BYTES, UNFINISHED_TIME_MAX};
 use super::lines::{Scan, empty_lines};
 use super::link::{Link, State};
 use super::malformed;
@@ -15,6 +15,7 @@ use crate::admission::memory::HeadCharge;
 use crate::net::socket::Socket;
 use crate::runtime::wheel::{Sleep, Wheel};
 use crate::server::blocked_write::{BlockedWrite, Progress};
+use crate::server::close::Input;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
@@ -22,7 +23,7 @@ use std::fmt::Display;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -56,6 +57,9 @@ pub struct ConnectionOptions<'c, G> {
     pub gone: G,
     /// How to rewrite fast requests; `None` disables the fast path.
     pub fast_path: Option<Rules>,
+    /// Set if the owner drains a connection that stays idle or unused. The head timeout then starts only with a
+    /// head's first byte, and responses advertise these seconds unless they are 0.
+    pub idle_seconds: Option<u32>,
 }
 
 /// Handles the requests of one connection.
@@ -66,6 +70,12 @@ pub trait RequestHandler<B> {
     /// How long an idle connection stays open during a drain.
     fn linger(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// [`RequestHandler::linger`], or `None` while the drain is only announced, and idle connections stay.
+    #[doc(hidden)]
+    fn drain_linger(&self) -> Option<Duration> {
+        Some(self.linger())
     }
 
     /// Handles a fast request; required if [`ConnectionOptions::fast_path`] is set. `None` closes the
@@ -160,10 +170,10 @@ where
     D: Future<Output = ()> + Unpin,
 {
     // Not `async fn`, which would store its arguments twice.
-    let mut drain = Drain { signal: drain, begun: false, linger: handler.linger(), lingering: None };
+    let mut drain = Drain { signal: drain, begun: false, closes_at: None };
     async move {
         let Open(link) = &open;
-        let mut since = Some(Instant::now());
+        let mut since = conditions.idle_seconds.is_none().then(Instant::now);
         // All fast requests of the connection reuse one timer.
         let mut timer = None;
         loop {
@@ -172,11 +182,12 @@ where
             } else {
                 let scan = Scan::default();
                 let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan, charge: None };
-                std::future::poll_fn(|cx| waiting.poll(&mut drain, cx)).await
+                std::future::poll_fn(|cx| waiting.poll(&mut drain, &handler, cx)).await
             };
             // Each exchange is boxed, so that an idle connection's future stays small.
             let after = match next {
                 Next::Ended => return End::Closed,
+                Next::TimedOut => After::Close(Input::Finished),
                 Next::Http2 => return preface(link),
                 Next::Refused(response) => Box::pin(closing::refuse(link, conditions.wheel, response)).await,
                 Next::Fast(found, turn) => {
@@ -205,6 +216,10 @@ where
             };
             match after {
                 After::Next => since = None,
+                After::Close(input) => {
+                    Box::pin(closing::close(link, input, conditions.wheel)).await;
+                    return End::Closed;
+                }
                 After::Closed => return End::Closed,
                 After::Upgraded => return End::Upgraded,
             }
@@ -234,8 +249,8 @@ fn preface<B>(link: &Link) -> End<B> {
 pub(super) struct Drain<D> {
     signal: D,
     begun: bool,
-    linger: Duration,
-    lingering: Option<Box<Sleep>>,
+    /// When the connection closes if it is idle.
+    closes_at: Option<Instant>,
 }
 
 impl<D: Future<Output = ()> + Unpin> Drain<D> {
@@ -245,13 +260,12 @@ impl<D: Future<Output = ()> + Unpin> Drain<D> {
         self.begun
     }
 
-    /// True once an idle connection is to be closed.
-    fn poll_idle(&mut self, wheel: &Wheel, cx: &mut Context<'_>) -> bool {
-        if !self.poll(cx) || self.linger.is_zero() {
-            return self.begun;
+    /// When the connection closes if it stays idle; `None` until its linger has started.
+    fn closes_at<B>(&mut self, handler: &impl RequestHandler<B>, cx: &mut Context<'_>) -> Option<Instant> {
+        if self.poll(cx) && self.closes_at.is_none() {
+            self.closes_at = handler.drain_linger().map(|linger| Instant::now() + linger);
         }
-        let timer = self.lingering.get_or_insert_with(|| Box::new(wheel.sleep(self.linger)));
-        Pin::new(&mut **timer).poll(cx).is_ready()
+        self.closes_at
     }
 }
 
@@ -263,6 +277,8 @@ enum Next<B> {
     /// With the encoded response.
     Refused(Vec<u8>),
     Http2,
+    /// No whole head has arrived in time, and the socket is empty.
+    TimedOut,
     Ended,
 }
 
@@ -280,8 +296,12 @@ struct Waiting<'a, G> {
 }
 
 impl<G> Waiting<'_, G> {
-    fn poll<B, D: Future<Output = ()> + Unpin>(&mut self, drain: &mut Drain<D>, cx: &mut Context<'_>) -> Poll<Next<B>> {
-        let settings = self.conditions.settings;
+    fn poll<B, D: Future<Output = ()> + Unpin>(
+        &mut self,
+        drain: &mut Drain<D>,
+        handler: &impl RequestHandler<B>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Next<B>> {
         let mut state = self.link.state();
         loop {
             if !state.inbox.bytes.is_empty()
@@ -295,14 +315,6 @@ impl<G> Waiting<'_, G> {
             match state.poll_fill(cx) {
                 Poll::Ready(Ok(_)) => {}
                 Poll::Ready(Err(_)) => return Poll::Ready(Next::Ended),
-                // Close only if the socket is empty, or a request that has arrived would be lost.
-                Poll::Pending
-                    if state.inbox.bytes.is_empty()
-                        && drain.poll_idle(self.conditions.wheel, cx)
-                        && !state.has_unseen() =>
-                {
-                    return Poll::Ready(Next::Ended);
-                }
                 Poll::Pending => break,
             }
         }
@@ -315,13 +327,26 @@ impl<G> Waiting<'_, G> {
             }
         }
         drop(state);
-        if idle && self.since.is_none() {
-            return Poll::Pending;
+        if !idle {
+            self.since.get_or_insert_with(Instant::now);
         }
-        let since = *self.since.get_or_insert_with(Instant::now);
-        let due = since + settings.head_timeout;
+        let of_drain = drain.closes_at(handler, cx).map(|at| if idle { at } else { at + UNFINISHED_TIME_MAX });
+        let of_head = self.since.map(|since| since + self.conditions.settings.head_timeout);
+        match (of_drain, of_head) {
+            (None, None) => Poll::Pending,
+            (Some(due), None) | (None, Some(due)) => self.poll_timeout(due, cx),
+            (Some(of_drain), Some(of_head)) => self.poll_timeout(of_drain.min(of_head), cx),
+        }
+    }
+
+    fn poll_timeout<B>(&mut self, due: Instant, cx: &mut Context<'_>) -> Poll<Next<B>> {
         let timer = self.timer.get_or_insert_with(|| Box::new(self.conditions.wheel.sleep_until(due)));
-        Pin::new(&mut **timer).poll(cx).map(|()| Next::Ended)
+        if timer.deadline() != due {
+            timer.reset(due);
+        }
+        ready!(Pin::new(&mut **timer).poll(cx));
+        // Input that has arrived will wake this task, and may be a whole request.
+        if self.link.state().has_unseen() { Poll::Pending } else { Poll::Ready(Next::TimedOut) }
     }
 
     /// Parses the buffered input; `None` if more is needed.

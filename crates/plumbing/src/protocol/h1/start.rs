@@ -50,7 +50,11 @@ impl Start {
                 self.unrecoverable |= feed.has_trailers();
             }
         }
-        match wire.out.poll_flush(&mut wire.socket, cx) {
+        let flushed = wire.out.poll_flush(&mut wire.socket, cx);
+        if let Poll::Ready(Err(error)) = &flushed {
+            wire.note_write_error(error);
+        }
+        match flushed {
             _ if wire.out.written > 0 => Started::Sent,
             Poll::Pending => Started::Waits,
             Poll::Ready(Ok(())) => Started::Sent,
@@ -61,14 +65,6 @@ impl Start {
     /// The head, once it has been sent.
     pub(super) fn into_parts(self) -> request::Parts {
         self.parts
-    }
-
-    /// Recovers the request, if the first write covered all of it.
-    pub(super) fn undone<B>(self, body: B) -> Result<Outgoing<B>, Box<request::Parts>> {
-        match self.unrecoverable {
-            false => Ok(Outgoing { parts: self.parts, begun: self.begun, body }),
-            true => Err(Box::new(self.parts)),
-        }
     }
 
     pub(super) fn failed<B>(self, wire: &mut Wire<B>, error: String) -> SendError<B>

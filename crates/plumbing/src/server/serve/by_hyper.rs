@@ -1,6 +1,7 @@
 //! Serves HTTP/1 with the hyper fallback.
 
-use super::{Answering, HyperResponse, Settings};
+use super::Settings;
+use super::requests::Answering;
 use crate::body::Body;
 use crate::body::incoming::Incoming;
 use crate::net::socket::Socket;
@@ -16,7 +17,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::future::Future;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
 use tokio::io::AsyncReadExt;
 
 /// The smallest head limit that hyper accepts.
@@ -58,6 +60,17 @@ where
         tracing::debug!(%peer, %error, "a connection ended with an error");
     }
     None
+}
+
+/// Adapts the response future to hyper's infallible service.
+struct HyperResponse<F>(Answering<F>);
+
+impl<F: Future<Output = Response<Body>>> Future for HyperResponse<F> {
+    type Output = Result<Response<Body>, std::convert::Infallible>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx).map(Ok)
+    }
 }
 
 enum Begun {

@@ -7,6 +7,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// How long a connection may stay open before its first request: nginx's default.
+pub(super) const UNUSED_MAX: Duration = Duration::from_secs(60);
+
 /// Expires when a connection has had no request in progress for `timeout`.
 pub(super) struct IdleTimer {
     timeout: Duration,
@@ -19,7 +22,7 @@ pub(super) struct IdleTimer {
 
 impl IdleTimer {
     pub(super) fn new(timeout: Duration) -> IdleTimer {
-        IdleTimer { timeout, deadline: Instant::now() + timeout, requests: 0, timer: None }
+        IdleTimer { timeout, deadline: Instant::now() + timeout.min(UNUSED_MAX), requests: 0, timer: None }
     }
 
     /// Must be called by the connection's own task, after each time it polls the connection.
@@ -38,5 +41,25 @@ impl IdleTimer {
             ready!(Pin::new(self.timer.insert(downstream.worker.wheel().sleep_until(self.deadline))).poll(cx));
         }
         Poll::Ready(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::poll_fn;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unused_connection_gets_a_minute_and_a_used_one_the_idle_timeout() {
+        for (timeout, is_used, expected) in [(75, false, 60), (75, true, 75), (20, false, 20)] {
+            let downstream = Downstream::anybody();
+            let began = Instant::now();
+            let mut timer = IdleTimer::new(Duration::from_secs(timeout));
+            if is_used {
+                drop(downstream.begin());
+            }
+            poll_fn(|cx| timer.poll(&downstream, cx)).await;
+            assert_eq!(began.elapsed().as_secs(), expected);
+        }
     }
 }

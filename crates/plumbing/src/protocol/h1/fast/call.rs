@@ -1,7 +1,6 @@
 //! Sends a fast request on a pooled connection and reads the response head.
 
 use super::super::client::{Connection, Wire};
-use super::super::limits::UNREAD_BYTES_MAX;
 use super::relay::Source;
 use super::request::FastRequest;
 use super::response::{self, Head, Parsed};
@@ -40,7 +39,10 @@ impl Connection<Body> {
                 Called::Whole(self)
             }
             Outcome::NotSent => Called::NotSent,
-            Outcome::Broken(error) => Called::Broken(error),
+            Outcome::Broken(error) => {
+                self.0.out.written = calling.written as u64;
+                if Box::pin(self.proves_unread()).await { Called::NotSent } else { Called::Broken(error) }
+            }
         }
     }
 }
@@ -64,19 +66,17 @@ struct Calling<'p> {
 impl Calling<'_> {
     fn poll(&mut self, wire: &mut Wire<Body>, cx: &mut Context<'_>) -> Poll<Outcome> {
         if !self.write_failed
-            && let Poll::Ready(Err(_)) = self.poll_write(wire, cx)
+            && let Poll::Ready(Err(error)) = self.poll_write(wire, cx)
         {
             if self.written == 0 {
                 return Poll::Ready(Outcome::NotSent);
             }
             self.write_failed = true;
+            wire.note_write_error(&error);
         }
         loop {
             match ready!(wire.inbox.poll_fill(&mut wire.socket, cx)) {
                 Ok(1..) => {}
-                Ok(0) if wire.inbox.bytes.is_empty() && wire.is_unread(self.written as u64) => {
-                    return Poll::Ready(Outcome::NotSent);
-                }
                 Ok(0) if wire.inbox.bytes.is_empty() => return Poll::Ready(Outcome::Broken("EOF".to_owned())),
                 Ok(0) => return Poll::Ready(Outcome::Other),
                 Err(error) => return Poll::Ready(Outcome::Broken(error.to_string())),
@@ -117,11 +117,6 @@ impl Calling<'_> {
             }
             self.written += count;
             self.left -= count;
-            if self.left == 0 && self.written as u64 > UNREAD_BYTES_MAX {
-                // A request this long is never retried as unread. Freeing its buffer now lets the
-                // next request reuse it while it is in the CPU cache.
-                self.request.sent();
-            }
         }
         Pin::new(&mut wire.socket).poll_flush(cx)
     }

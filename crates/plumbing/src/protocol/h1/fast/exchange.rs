@@ -62,8 +62,10 @@ where
             Some(Answered::Held(turn)) => return Exchanged::Held(turn),
             None => return Exchanged::Over(After::Closed),
         };
-        let keep_alive = keep_alive && !poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
-        relay.begin(keep_alive);
+        let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
+        let is_last_by_request = !keep_alive && !draining;
+        let keep_alive = keep_alive && !draining;
+        relay.begin(keep_alive, conditions.idle_seconds.unwrap_or(0));
         let sent = poll_fn(|cx| {
             let sent = relay.poll(link, cx);
             if sent.is_pending() { presence.poll_gone(cx).map(|()| Sent::ClientGone) } else { sent }
@@ -72,7 +74,7 @@ where
         *timer = relay.take_timer();
         drop(relay);
         Exchanged::Over(match sent {
-            Sent::Whole => after(link, conditions, keep_alive).await,
+            Sent::Whole => after(link, conditions, keep_alive, is_last_by_request).await,
             Sent::Cut | Sent::ClientGone => After::Closed,
         })
     }

@@ -125,12 +125,12 @@ impl Relay {
         self.timer.take()
     }
 
-    /// Completes the head and queues any buffered body. `keep_alive` refers to the client's
+    /// Completes the head and queues any buffered body. The arguments describe the client's
     /// connection.
-    pub(super) fn begin(&mut self, keep_alive: bool) {
+    pub(super) fn begin(&mut self, keep_alive: bool, idle_seconds: u32) {
         let at = self.head.at;
         self.closing = !keep_alive;
-        self.head.finish(keep_alive);
+        self.head.finish(keep_alive, idle_seconds);
         if let Some(chunks) = &mut self.chunks {
             chunks.out.flat(&self.head.out);
             heads::give(std::mem::take(&mut self.head.out));

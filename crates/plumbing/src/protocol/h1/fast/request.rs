@@ -22,6 +22,8 @@ use crate::message::trust::Trust;
 use crate::runtime::wheel::{Sleep, Wheel};
 use bytes::{Buf, Bytes, BytesMut};
 use http::{HeaderValue, Method};
+use policy::compat::Compat;
+use policy::internal::retry::{Idempotence, Repeat};
 use policy::revision::Timeouts;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -191,12 +193,24 @@ impl FastRequest {
 
     /// True if it has no body and is [idempotent](crate::message::head::is_idempotent).
     pub fn is_retryable(&self) -> bool {
+        self.repeat() != Repeat::Never && self.body_bytes() == 0
+    }
+
+    /// When it may be sent twice. Strict mode has no fast path.
+    #[doc(hidden)]
+    pub fn repeat(&self) -> Repeat {
         let is_key = |line: &[u8]| {
             let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
             crate::message::head::IDEMPOTENCY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key.as_bytes()))
         };
-        self.body_bytes() == 0
-            && (self.method().is_idempotent() || self.rewritten.head.split(|byte| *byte == b'\n').any(is_key))
+        let has_body = self.body_bytes() > 0;
+        let idempotence = match self.method().is_idempotent() {
+            true => Idempotence::Method,
+            // A key does not count beside a body, so the search is spared.
+            false if !has_body && self.rewritten.head.split(|byte| *byte == b'\n').any(is_key) => Idempotence::Key,
+            false => Idempotence::None,
+        };
+        Repeat::of(idempotence, has_body, Compat::Better)
     }
 
     pub fn body_bytes(&self) -> usize {
@@ -224,13 +238,6 @@ impl FastRequest {
     /// The length of head and body.
     pub(super) fn bytes(&self) -> usize {
         self.rewritten.head.len() + self.body_bytes()
-    }
-
-    /// Frees the body once it cannot be retried. A pod may still hand a request back.
-    pub(super) fn sent(&mut self) {
-        if self.rewritten.common.is_none() {
-            self.rewritten.give_body();
-        }
     }
 
     /// Converts the request for the general path. One for a pod gets the client's host back.
@@ -291,15 +298,11 @@ struct Named {
 impl Drop for Rewritten {
     fn drop(&mut self) {
         heads::give(std::mem::take(&mut self.head));
-        self.give_body();
+        self.body.iter_mut().for_each(|piece| buffers::give(std::mem::take(piece)));
     }
 }
 
 impl Rewritten {
-    fn give_body(&mut self) {
-        self.body.iter_mut().for_each(|piece| buffers::give(std::mem::take(piece)));
-    }
-
     fn host(&self) -> &[u8] {
         match &self.host {
             Host::Within(from, to) => &self.head[*from as usize..*to as usize],

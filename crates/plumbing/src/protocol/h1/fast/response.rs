@@ -1,7 +1,7 @@
 //! Recognizes a fast response and rewrites its head for the client.
 
 use super::super::fields::length;
-use super::super::response::is_bodiless;
+use super::super::response::{is_bodiless, write_idle_timeout};
 use super::super::{date, encode};
 use super::fields::{Field, GRPC, field, write};
 use super::heads;
@@ -38,8 +38,8 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// Appends the framing, `Date`, `Connection` and the empty line.
-    pub(super) fn finish(&mut self, keep_alive: bool) {
+    /// Appends the framing, `Date`, `Connection` and the empty line. `idle_seconds` is advertised unless it is 0.
+    pub(super) fn finish(&mut self, keep_alive: bool, idle_seconds: u32) {
         let out = &mut self.out;
         if self.chunked {
             out.extend_from_slice(b"Transfer-Encoding: chunked\r\n");
@@ -52,6 +52,9 @@ impl Head {
             out.extend_from_slice(b"Date: ");
             out.extend_from_slice(&date::now());
             out.extend_from_slice(b"\r\n");
+        }
+        if keep_alive && idle_seconds > 0 {
+            write_idle_timeout(idle_seconds, out);
         }
         out.extend_from_slice(if keep_alive { b"\r\n" } else { b"Connection: close\r\n\r\n" });
     }

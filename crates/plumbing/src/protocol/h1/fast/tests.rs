@@ -318,7 +318,7 @@ fn both_paths_send_the_same_response_to_the_client() {
             let mut out = Vec::new();
             general_response::write(&asked, plan, &parts, length, &mut out);
             let begun = head.out.len();
-            head.finish(keep_alive);
+            head.finish(keep_alive, 0);
             assert_eq!(sorted(&head.out), sorted(&out), "{text:?}");
             head.out.truncate(begun);
         }

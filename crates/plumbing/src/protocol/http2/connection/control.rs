@@ -3,7 +3,6 @@
 use super::super::CANCELS_MAX;
 use super::super::frame::{self, Head, flag, kind};
 use super::super::reason::{Error, Reason};
-use super::go_away::LAST_PING;
 use super::{Connection, Key, Side, WINDOW_BYTES_MAX};
 
 impl Connection {
@@ -41,7 +40,7 @@ impl Connection {
             self.leave();
         } else if cancels == CANCELS_MAX + self.limits.streams_max as usize {
             // The client has ignored the first GOAWAY.
-            self.go_away.finalize(self.streams.last_theirs, &mut self.outbox);
+            self.refuse_new_streams();
         }
     }
 
@@ -54,8 +53,8 @@ impl Connection {
         }
         if !head.has(flag::ACK) {
             self.reply(|out| frame::write(out, kind::PING, flag::ACK, 0, payload));
-        } else if payload == LAST_PING {
-            self.go_away.finalize(self.streams.last_theirs, &mut self.outbox);
+        } else {
+            self.go_away.acknowledged(payload, self.streams.last_theirs, &mut self.outbox);
         }
         self.floods.count_idle_frame()
     }

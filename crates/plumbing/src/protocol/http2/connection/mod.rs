@@ -192,6 +192,13 @@ impl Connection {
         }
     }
 
+    /// Sends the final GOAWAY after [`Connection::leave`], without waiting for the peer.
+    pub(super) fn refuse_new_streams(&mut self) {
+        if self.end.is_none() {
+            self.go_away.finalize(self.streams.last_theirs, &mut self.outbox);
+        }
+    }
+
     /// Closes a client connection that has no streams. True if it did.
     pub(super) fn close_if_idle(&mut self) -> bool {
         let idle = self.has_capacity() && self.streams.open_count() == 0;

@@ -637,10 +637,13 @@ fn an_end_that_was_announced_serves_what_had_begun() {
     let mut peer = Peer::client();
     peer.ours.leave();
     let said = peer.written();
-    assert_eq!((said[0].0.kind, said[1].0.kind), (kind::GOAWAY, kind::PING));
-    assert_eq!(said[0].1[..4], 0x7fff_ffff_u32.to_be_bytes());
+    assert_eq!((said.len(), said[0].0.kind, said[1].0.kind), (2, kind::PING, kind::GOAWAY));
+    assert_eq!(said[1].1[..4], 0x7fff_ffff_u32.to_be_bytes());
+    peer.send(kind::PING, flag::ACK, 0, &said[0].1);
+    let asked = peer.written();
+    assert_eq!((asked.len(), asked[0].0.kind), (1, kind::PING));
     peer.send_head(1, END, GET);
-    peer.send(kind::PING, flag::ACK, 0, &said[1].1);
+    peer.send(kind::PING, flag::ACK, 0, &asked[0].1);
     let told = peer.written();
     assert_eq!((told[0].0.kind, &told[0].1[..4]), (kind::GOAWAY, &1_u32.to_be_bytes()[..]));
     // Later streams are ignored.
