@@ -11,6 +11,7 @@ mod files;
 pub mod fixtures;
 pub mod host;
 pub mod lags;
+pub mod latency;
 mod launch;
 pub mod local;
 pub mod otlp;
