@@ -1,11 +1,8 @@
 //! Clients that never repeat a request that they have sent, and count each outcome.
 
-use anyhow::{Result, ensure};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::{Request, Uri};
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use crate::pool::Pool;
+use anyhow::{Context, Result, ensure};
+use hyper::Uri;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,46 +12,35 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const LOAD_INTERVAL: Duration = Duration::from_millis(5);
 /// Half an hour, in case the test that started the load has died.
 const LOAD_REQUESTS_MAX: usize = 360_000;
-/// Half of the time for which a draining activator keeps an idle connection. HTTP/1 cannot announce the close of one,
-/// so a request that is written at that moment is lost with any server. A client avoids that by giving up first.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Client = hyper_util::client::legacy::Client<HttpConnector, Full<Bytes>>;
-
-fn client(idle_connections: usize) -> Client {
-    hyper_util::client::legacy::Builder::new(TokioExecutor::new())
-        .pool_max_idle_per_host(idle_connections)
-        .pool_idle_timeout(IDLE_TIMEOUT)
-        .build_http()
-}
-
-async fn post(client: Client, url: Uri) -> Result<Value> {
-    let response = tokio::time::timeout(TIMEOUT, client.request(Request::post(url).body("hello".into())?)).await??;
-    let (head, body) = response.into_parts();
-    let body = body.collect().await?.to_bytes();
-    ensure!(head.status == 200, "{} {:?} {body:?}", head.status, head.headers.get("x-zeroscale-reason"));
+async fn post(pool: Pool) -> Result<Value> {
+    let (response, is_new) = tokio::time::timeout(TIMEOUT, pool.post()).await?;
+    let connection = if is_new { "on a new connection" } else { "on a reused connection" };
+    let (head, body) = response.context(connection)?.into_parts();
+    ensure!(head.status == 200, "{connection}: {} {:?} {body:?}", head.status, head.headers.get("x-zeroscale-reason"));
     Ok(serde_json::from_slice(&body)?)
 }
 
 pub(crate) async fn once(url: Uri) -> Result<Value> {
     let sent = crate::unix_seconds();
-    let mut response = post(client(0), url).await?;
+    let mut response = post(Pool::new(url, 0)).await?;
     (response["sent"], response["received"]) = (sent.into(), crate::unix_seconds().into());
     Ok(response)
 }
 
 pub(crate) async fn burst(url: Uri, count: usize) -> Value {
-    tally(&(0..count).map(|_| post(client(0), url.clone())).collect::<JoinSet<_>>().join_all().await)
+    tally(&(0..count).map(|_| post(Pool::new(url.clone(), 0))).collect::<JoinSet<_>>().join_all().await)
 }
 
 /// Open loop. A quarter of the requests use a new connection and so follow the
 /// EndpointSlices; the others keep theirs and so meet every drain.
 pub(crate) async fn load(url: Uri) -> Value {
-    let (fresh, pooled) = (client(0), client(100));
+    let fresh = Pool::new(url.clone(), 0);
+    let pooled = Pool::new(url, 100);
     let (mut requests, mut ticks) = (JoinSet::new(), tokio::time::interval(LOAD_INTERVAL));
     for index in (0..LOAD_REQUESTS_MAX).take_while(|_| std::fs::remove_file("/tmp/stop").is_err()) {
         ticks.tick().await;
-        requests.spawn(post(if index % 4 == 0 { &fresh } else { &pooled }.clone(), url.clone()));
+        requests.spawn(post(if index % 4 == 0 { &fresh } else { &pooled }.clone()));
     }
     tally(&requests.join_all().await)
 }

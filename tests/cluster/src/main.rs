@@ -10,6 +10,7 @@
 
 mod app;
 mod client;
+mod pool;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

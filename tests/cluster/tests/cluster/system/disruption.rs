@@ -30,17 +30,62 @@ fn changes_to_the_workload_lose_nothing() {
     }
 }
 
+/// Upgrades the chart with a change that replaces all its pods. `mark` must be new.
+fn replace_system_pods(mark: &str) {
+    let before = list(SYSTEM, "pods", "");
+    helm_upgrade(&format!("--set activator.podAnnotations.test={mark},autoscaler.podAnnotations.test={mark}"));
+    assert!(list(SYSTEM, "pods", "").iter().all(|new| before.iter().all(|old| name(old) != name(new))));
+}
+
 #[test]
 fn an_upgrade_loses_nothing() {
     until_settled();
     let ns = Namespace::new("upgrade");
     ns.deploy_two_pods();
-    let before = list(SYSTEM, "pods", "");
-    let report = ns.under_load(|| {
-        helm_upgrade(&format!("--set activator.podAnnotations.test={0},autoscaler.podAnnotations.test={0}", ns.0))
+    assert_none_lost("helm upgrade", &ns.under_load(|| replace_system_pods(&ns.0)));
+}
+
+#[test]
+#[ignore = "slow: runs with --full, or by name"]
+fn five_upgrades_on_a_busy_machine_lose_nothing() {
+    const REQUESTS_MIN: u64 = 100_000;
+    until_settled();
+    let services = ["busy-1", "busy-2", "busy-3"].map(Namespace::new);
+    for ns in &services {
+        ns.deploy_two_pods();
+        ns.switch_to("activator");
+    }
+    let mut served = 0;
+    beside_busy_loops(2, || {
+        for round in 1.. {
+            let mut reports = Vec::new();
+            under_load_of_all(&services, &mut reports, || replace_system_pods(&format!("{}-{round}", services[0].0)));
+            for report in &reports {
+                assert_none_lost(&format!("upgrade {round}"), report);
+                served += report["ok"].as_u64().unwrap();
+            }
+            if round >= 5 && served >= REQUESTS_MIN {
+                return println!("figure: {round} upgrades beside two busy loops: 0 of {served} lost");
+            }
+        }
     });
-    assert!(list(SYSTEM, "pods", "").iter().all(|new| before.iter().all(|old| name(old) != name(new))));
-    assert_none_lost("helm upgrade", &report);
+}
+
+/// Runs `event` while each namespace has its load, and collects their reports.
+fn under_load_of_all(namespaces: &[Namespace], reports: &mut Vec<Value>, event: impl FnOnce()) {
+    let Some((first, rest)) = namespaces.split_first() else { return event() };
+    let report = first.under_load(|| under_load_of_all(rest, reports, event));
+    reports.push(report);
+}
+
+fn beside_busy_loops(count: usize, work: impl FnOnce()) {
+    // The loops end when this is dropped, also by a panic.
+    let running = std::sync::Arc::new(());
+    for _ in 0..count {
+        let running = std::sync::Arc::downgrade(&running);
+        std::thread::spawn(move || while running.strong_count() > 0 {});
+    }
+    work();
 }
 
 #[test]

@@ -1,0 +1,87 @@
+//! Keeps HTTP/1 connections as Go's client does, and says of a failed request which kind of connection it had.
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::header::HOST;
+use hyper::{Request, Response, Uri};
+use hyper_util::rt::TokioIo;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+
+/// That of Go's default transport.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+
+type Connection = SendRequest<Full<Bytes>>;
+
+/// The connections to one server. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Pool {
+    url: Uri,
+    idle_max: usize,
+    /// With the time since when each is idle; the most recent is last.
+    idle: Arc<Mutex<Vec<(Connection, Instant)>>>,
+}
+
+impl Pool {
+    pub(crate) fn new(url: Uri, idle_max: usize) -> Pool {
+        Pool { url, idle_max, idle: Arc::default() }
+    }
+
+    /// Sends a POST, and again only if none of it was written. Also returns whether its connection was a new one.
+    pub(crate) async fn post(&self) -> (Result<Response<Bytes>>, bool) {
+        loop {
+            let kept = self.take();
+            let is_new = kept.is_none();
+            match self.try_post(kept).await {
+                Ok(None) if !is_new => {}
+                result => return (result.and_then(|response| response.context("closed before the request")), is_new),
+            }
+        }
+    }
+
+    /// `None` if the connection closed before the request was written.
+    async fn try_post(&self, kept: Option<Connection>) -> Result<Option<Response<Bytes>>> {
+        let mut connection = match kept {
+            Some(connection) => connection,
+            None => self.connect().await.context("connect")?,
+        };
+        if connection.ready().await.is_err() {
+            return Ok(None);
+        }
+        let host = self.url.authority().context("the URL has no host")?.as_str();
+        let target = self.url.path_and_query().map_or("/", |target| target.as_str());
+        let request = Request::post(target).header(HOST, host).body("hello".into())?;
+        let (head, body) = match connection.try_send_request(request).await {
+            Ok(response) => response.into_parts(),
+            Err(failed) if failed.message().is_some() => return Ok(None),
+            Err(failed) => return Err(failed.into_error().into()),
+        };
+        let body = body.collect().await?.to_bytes();
+        self.put_back(connection);
+        Ok(Some(Response::from_parts(head, body)))
+    }
+
+    async fn connect(&self) -> Result<Connection> {
+        let host = self.url.host().context("the URL has no host")?.trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, self.url.port_u16().unwrap_or(80))).await?;
+        let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(driver);
+        Ok(connection)
+    }
+
+    fn take(&self) -> Option<Connection> {
+        let mut idle = self.idle.lock().expect("no holder panics");
+        idle.retain(|(connection, since)| !connection.is_closed() && since.elapsed() < IDLE_TIMEOUT);
+        idle.pop().map(|(connection, _)| connection)
+    }
+
+    fn put_back(&self, connection: Connection) {
+        let mut idle = self.idle.lock().expect("no holder panics");
+        if idle.len() < self.idle_max {
+            idle.push((connection, Instant::now()));
+        }
+    }
+}
