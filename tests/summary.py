@@ -27,18 +27,19 @@ def read(element: ElementTree.Element) -> Case:
     )
 
 
-def main(report: str) -> None:
+def main(report: str, ignored: int) -> None:
     cases = [read(element) for element in ElementTree.parse(report).iter("testcase")]
     print("\nThe slowest tests:")
     for case in sorted(cases, key=lambda case: case.seconds, reverse=True)[:SLOWEST]:
         print(f"{case.seconds:8.1f} s  {case.name}")
     failed = sum(case.has_failed for case in cases)
-    skipped = [case.skip_line for case in cases if case.skip_line and not case.has_failed]
-    for line in skipped:
+    skip_lines = [case.skip_line for case in cases if case.skip_line and not case.has_failed]
+    for line in skip_lines:
         print(line)
-    passed = len(cases) - failed - len(skipped)
-    print(f"{passed} passed, {failed} failed" + (f", {len(skipped)} skipped" if skipped else ""))
+    passed = len(cases) - failed - len(skip_lines)
+    skipped = len(skip_lines) + ignored
+    print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1], int(sys.argv[2]))
