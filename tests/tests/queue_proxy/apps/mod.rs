@@ -130,7 +130,7 @@ async fn drain(name: &str, app: SocketAddr) {
     for _ in 0..8 {
         running.push(work());
     }
-    let steady: Vec<_> = (0..4).map(|_| tokio::spawn(repeat_until_closed(address))).collect();
+    let steady: Vec<_> = (0..4).map(|_| tokio::spawn(repeat_until_refused(address))).collect();
     sleep(Duration::from_millis(150)).await;
     let began = Instant::now();
     program.terminate();
@@ -148,16 +148,24 @@ async fn drain(name: &str, app: SocketAddr) {
     for client in steady {
         served += client.await.expect("none is lost");
     }
-    print_uncaptured(&format!("{name}: drained in {took:.1?}, {served} requests on kept connections"));
+    print_uncaptured(&format!("{name}: drained in {took:.1?}, {served} steady requests"));
     assert!(served > 20, "{served}");
     // The latest began after 1.2 s and took 3 s.
     assert!(took >= Duration::from_millis(4100) && took < Duration::from_secs(8), "{took:?}");
 }
 
-/// Asks again and again on one connection, until it is closed between two
-/// requests; how often there was a response.
-async fn repeat_until_closed(address: SocketAddr) -> u32 {
-    let mut client = Client::open(address).await.expect("it listens");
+/// Sends requests until the port refuses a connection, and counts the responses. A drain closes each connection after
+/// its next response.
+async fn repeat_until_refused(address: SocketAddr) -> u32 {
+    let mut served = 0;
+    while let Some(client) = Client::open(address).await {
+        served += repeat_until_closed(client).await;
+    }
+    served
+}
+
+/// Sends requests on one connection until it closes between two of them, and counts the responses.
+async fn repeat_until_closed(mut client: Client) -> u32 {
     let mut served = 0;
     loop {
         match client.get("/").await {
