@@ -57,9 +57,9 @@ impl Pool {
         let (head, body) = match connection.try_send_request(request).await {
             Ok(response) => response.into_parts(),
             Err(failed) if failed.message().is_some() => return Ok(None),
-            Err(failed) => return Err(failed.into_error().into()),
+            Err(failed) => return Err(failed.into_error()).context("after sending"),
         };
-        let body = body.collect().await?.to_bytes();
+        let body = body.collect().await.context("after sending")?.to_bytes();
         self.put_back(connection);
         Ok(Some(Response::from_parts(head, body)))
     }

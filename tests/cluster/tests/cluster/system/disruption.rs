@@ -117,9 +117,7 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
         let report = ns.under_load(|| crash(pod, container));
         println!("figure: killed {container}, {path} path: {report}");
         let failures = report["failures"].as_object().unwrap();
-        let was_sent = |error: &String| {
-            ["SendRequest", "Canceled", "reading a body", "reset_before_answer"].iter().any(|kind| error.contains(kind))
-        };
+        let was_sent = |error: &String| error.contains("after sending") || error.contains("reset_before_answer");
         assert!(failures.keys().all(was_sent), "{report}");
         assert!(failures.values().filter_map(Value::as_u64).sum::<u64>() <= most, "{report}");
     }
