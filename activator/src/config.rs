@@ -179,6 +179,10 @@ pub(crate) struct Behavior {
     pub(crate) route_by_host: bool,
     /// Requests are offered to our sidecars and retried where that is safe; failing pods are ejected.
     pub(crate) retry: bool,
+    /// The queue is fair among clients, and serves the newest first while clients give up.
+    pub(crate) reorder_queue: bool,
+    /// An abandoned request keeps its slot while an app without a sidecar works on it.
+    pub(crate) hold_abandoned: bool,
     /// Pokes for revisions that have pods are sent in batches.
     pub(crate) batch_pokes: bool,
     /// A poke at zero is repeated until a pod appears.
@@ -210,6 +214,8 @@ impl Behavior {
             fast_path: !strict && config.observer.supports_fast_path(),
             route_by_host: !strict,
             retry: !strict,
+            reorder_queue: !strict,
+            hold_abandoned: !strict,
             batch_pokes: !strict,
             repeat_pokes: !strict,
             report_bursts: !strict,

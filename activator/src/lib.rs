@@ -49,7 +49,6 @@ use policy::moment::Moment;
 use policy::revision::RevisionId;
 use policy::world::Holding;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, watch};
@@ -111,12 +110,6 @@ impl Scope {
     /// Which peers may set internal and forwarding headers on this listener.
     fn trust(&self) -> &Trust {
         if self.is_ingress() { &self.config.ingress.trust } else { &self.config.trust }
-    }
-
-    /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
-    fn is_listed_proxy(&self, peer: IpAddr) -> bool {
-        let proxies = &self.trust().proxies;
-        proxies.contains(peer) && !proxies.covers_everybody()
     }
 
     /// Whether a kubelet's probe from this peer is for us rather than for an app.

@@ -11,6 +11,8 @@ pub mod health;
 pub mod push;
 pub mod readiness;
 pub mod report;
+#[doc(hidden)]
+pub mod responses;
 pub mod stats;
 
 use prost::Message;

@@ -20,6 +20,7 @@ mod proxy;
 mod push;
 pub mod readiness;
 mod report;
+mod responses;
 mod sidecar;
 
 use crate::proxy::ProxyService;

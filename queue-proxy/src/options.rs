@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 pub struct Options {
     /// The HTTP version used towards the app (`ZEROSCALE_APP_PROTOCOL`).
     pub app_protocol: AppProtocol,
-    /// When a client disconnects, its request keeps its slot until the app has
-    /// responded, instead of being cancelled (`ZEROSCALE_HOLD_SLOT`).
+    /// The app does not learn of a client's disconnect, and the request keeps its slot until the
+    /// app has responded (`ZEROSCALE_HOLD_SLOT`).
     pub hold_slot: bool,
     /// The pod's service account token (`ZEROSCALE_TOKEN_FILE`). It marks an
     /// injected sidecar, which pushes stats to every address of its receiver

@@ -4,11 +4,12 @@
 //! reports.
 
 use crate::readiness::{Target, connect};
+use crate::report::WireReport;
 use plumbing::duration;
 use plumbing::protocol::grpc::{Call, Link};
 use policy::revision::RevisionId;
 use proto::push::PUSH;
-use proto::stats::{Stat, WireStatMessage, WireStatMessages};
+use proto::stats::{WireStatMessage, WireStatMessages};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -47,7 +48,7 @@ pub(crate) struct Push {
     pub(crate) revision: RevisionId,
     pub(crate) token_file: Option<PathBuf>,
     /// Each report as it is made.
-    pub(crate) reports: watch::Receiver<Stat>,
+    pub(crate) reports: watch::Receiver<WireReport>,
 }
 
 impl Push {
@@ -142,12 +143,13 @@ impl Push {
 
     /// Encodes the newest report.
     fn message(&mut self) -> Vec<u8> {
+        let WireReport { stat, responses } = self.reports.borrow_and_update().clone();
         let message = WireStatMessage {
             namespace: self.revision.namespace.as_bytes().to_vec(),
             name: self.revision.name.as_bytes().to_vec(),
-            stat: Some(self.reports.borrow_and_update().clone()),
+            stat: Some(stat),
         };
-        proto::encode(&WireStatMessages { messages: vec![message] })
+        proto::responses::encode_with(&WireStatMessages { messages: vec![message] }, responses)
     }
 }
 

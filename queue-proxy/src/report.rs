@@ -4,8 +4,9 @@ use crate::config::Config;
 use crate::sidecar::Sidecar;
 use plumbing::runtime::alarm::Alarm;
 use plumbing::runtime::clock;
-use plumbing::telemetry::stats::StatSink;
+use plumbing::telemetry::stats::{Report, StatSink};
 use policy::compat::Compat;
+use policy::internal::capacity::Responses;
 use policy::moment::Moment;
 use policy::stat::{Stat, StatBatch};
 use policy::timeline::{REPORT_PERIOD, next_report};
@@ -16,30 +17,38 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval};
 
+/// A report in its wire form.
+#[derive(Clone)]
+pub(crate) struct WireReport {
+    pub(crate) stat: WireStat,
+    pub(crate) responses: Option<Responses>,
+}
+
 /// The latest report, for scrapes and pushes.
 pub(crate) struct Latest {
     began: Instant,
     /// Holds only the pod's name until the first report.
-    report: watch::Sender<WireStat>,
+    report: watch::Sender<WireReport>,
 }
 
 impl Latest {
     pub(crate) fn new(pod: &PodName) -> Latest {
-        Latest { began: Instant::now(), report: watch::Sender::new(WireStat::of_pod(pod)) }
+        let report = WireReport { stat: WireStat::of_pod(pod), responses: None };
+        Latest { began: Instant::now(), report: watch::Sender::new(report) }
     }
 
     /// The latest report. Reading does not reset it.
-    pub(crate) fn stat(&self) -> WireStat {
+    pub(crate) fn get(&self) -> WireReport {
         self.report.borrow().clone()
     }
 
     /// Subscribes to future reports. A slow subscriber sees only the newest.
-    pub(crate) fn follow(&self) -> watch::Receiver<WireStat> {
+    pub(crate) fn follow(&self) -> watch::Receiver<WireReport> {
         self.report.subscribe()
     }
 
-    fn set(&self, stat: &Stat) {
-        self.report.send_replace(WireStat::of(stat, self.began.elapsed()));
+    fn set(&self, stat: &Stat, responses: Option<Responses>) {
+        self.report.send_replace(WireReport { stat: WireStat::of(stat, self.began.elapsed()), responses });
     }
 }
 
@@ -56,10 +65,11 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
             request_count: report.request_count,
             proxied_request_count: report.proxied_request_count,
         };
-        latest.set(&stat);
+        let responses = sidecar.responses.as_ref().map(|counter| counter.take(report.request_count as u32));
+        latest.set(&stat, responses);
         if let Some(sink) = &sink {
             let stats = vec![(sidecar.config.revision.clone(), stat)];
-            sink.send(StatBatch { at: clock::now(), stats, poke: false });
+            sink.send_report(Report { batch: StatBatch { at: clock::now(), stats, poke: false }, responses });
         }
     }
 }
@@ -115,7 +125,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_stat_has_only_a_name_until_the_first_report_and_then_stays() {
         let latest = Latest::new(&"pod-1".into());
-        assert_eq!(proto::encode(&latest.stat()), b"\x0a\x05pod-1");
+        assert_eq!(proto::encode(&latest.get().stat), b"\x0a\x05pod-1");
         tokio::time::advance(Duration::from_millis(400)).await;
         let stat = Stat {
             pod_name: "pod-1".into(),
@@ -124,9 +134,9 @@ mod tests {
             request_count: 2.0,
             proxied_request_count: 0.0,
         };
-        latest.set(&stat);
+        latest.set(&stat, None);
         for _ in 0..2 {
-            let stat = latest.stat();
+            let stat = latest.get().stat;
             assert_eq!((stat.request_count, stat.process_uptime, stat.timestamp), (2.0, 0.4, 0));
         }
     }

@@ -6,11 +6,13 @@ use crate::config::Config;
 use crate::options::Options;
 use crate::proxy::{AppVersion, ProxySettings};
 use crate::readiness::Prober;
+use crate::responses::ResponseCounter;
 use observe::Observer;
 use parking_lot::Mutex;
 use plumbing::admission::drain::Drain;
 use plumbing::admission::limiter::Limiter;
 use plumbing::client::AppProtocol;
+use plumbing::internal::Abandoned;
 use plumbing::message::trust::{Ranges, Trust};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
@@ -35,6 +37,9 @@ pub(crate) struct Sidecar {
     pub(crate) trust_without_secret: Trust,
     /// `None` = no limit.
     pub(crate) limiter: Option<Limiter>,
+    /// `None` with a limit, and in strict mode.
+    pub(crate) responses: Option<ResponseCounter>,
+    pub(crate) abandoned: Abandoned,
     pub(crate) drain: Drain,
     pub(crate) app: AppAddress,
     prober: Prober,
@@ -72,9 +77,11 @@ impl Sidecar {
             settings: ProxySettings::new(config.compat, &options, &observer),
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
             app: AppAddress::new(config.app, &options.app_fallbacks),
+            responses: (limiter.is_none() && config.compat == Compat::Better).then(ResponseCounter::default),
             config,
             options,
             limiter,
+            abandoned: Abandoned::default(),
             drain,
             prober,
             app_version: AppVersion::default(),
@@ -148,6 +155,13 @@ pub(crate) struct InFlightGuard {
 }
 
 impl InFlightGuard {
+    /// See [`Timeline::take_over`].
+    pub(crate) fn take_over(&mut self) {
+        if std::mem::replace(&mut self.kind, Kind::Direct) == Kind::Proxied {
+            self.sidecar.timeline.lock().take_over(clock::now());
+        }
+    }
+
     /// Like dropping the guard, but without reading the clock.
     pub(crate) fn leave(mut self, at: Moment) {
         self.left = true;

@@ -5,6 +5,7 @@ use crate::probing::{free_slots, probe};
 use crate::revision::Revision;
 use crate::revision::condition::Condition;
 use crate::revision::pods::Ejected;
+use plumbing::admission::limiter::Permit;
 use plumbing::server::worker::Worker;
 use policy::admit::PodKey;
 use policy::eject::FailureKind;
@@ -20,6 +21,20 @@ pub(crate) fn record_failure(revision: &Arc<Revision>, key: PodKey, kind: Failur
         return revision.eject_unreachable(key);
     }
     eject(revision, key, kind, Condition::failed, worker);
+}
+
+/// Counts a 5xx response. An ejection for these ends by time, because the pod's probe may well pass.
+#[cold]
+pub(crate) fn record_server_error(revision: &Arc<Revision>, permit: &Permit, worker: &Worker) {
+    let Some(backoff) = permit.note_error() else { return };
+    if let Some(pod) = revision.pods.get(permit.pod()) {
+        tracing::warn!(revision = %revision.id, pod = %pod.name, ?backoff, "ejected a pod that responds with errors");
+    }
+    let limiter = revision.limiter.clone();
+    worker.spawn(async move {
+        tokio::time::sleep(backoff).await;
+        limiter.update(|_, _| ());
+    });
 }
 
 /// Ejects a suspended pod whose failure is counted already, and which then failed a probe.

@@ -3,8 +3,6 @@
 use super::context::{InboundRequest, RequestContext};
 use super::upstream::{self, AttemptOutcome, Target};
 use crate::probing::ejection;
-use crate::revision::condition::Condition;
-use crate::revision::pods::Pod;
 use plumbing::admission::limiter::{Permit, RequeueCause};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::refusal::Refusal;
@@ -12,14 +10,14 @@ use plumbing::server::refusal::Refusal;
 pub(super) async fn send(
     ctx: &mut RequestContext,
     request: &InboundRequest,
-    permit: &Permit,
+    permit: &mut Permit,
     port: u16,
 ) -> AttemptOutcome {
     let closed =
         || AttemptOutcome::Error(Refusal::because(ReasonCode::ConnectFailed, "the app's port is closed"), None);
     let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     let Some((number, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return closed() };
-    let pod = Pod::new(pod.name.clone(), (pod.address.ip(), number).into(), Condition::with_sidecar(false));
+    let pod = pod.app_at(number);
     let outcome = upstream::send(ctx, request, permit, Some(&Target { pod, protocol })).await;
     if !matches!(outcome, AttemptOutcome::NotServed(RequeueCause::Ejected))
         || !ejection::passes_probe(&ctx.revision, permit.pod(), &ctx.session.downstream.worker).await

@@ -83,7 +83,10 @@ fn request_slot(
     }
     let (in_flight, wake) = count(session, revision, || Some(client::describe(session, head)));
     session.telemetry.queued();
-    let slot = Slot::Requested(revision.limiter.ask_at(arrived));
+    let slot = Slot::Requested(match shared.behavior.reorder_queue {
+        true => revision.limiter.ask_for(arrived, || client::address(session, head)),
+        false => revision.limiter.ask_at(arrived),
+    });
     Ok(Admission { slot, in_flight: Some(in_flight), wake, memory: None })
 }
 

@@ -2,19 +2,12 @@
 
 use super::context::Session;
 use plumbing::message::head::bare_host;
-use plumbing::message::trust::Ranges;
 use plumbing::message::view::RequestHead;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
-/// The client's address: the last in `X-Forwarded-For` that is not a trusted proxy's. If everybody
-/// is trusted, as in Knative, any entry may be forged, and the peer counts.
+/// The client's address, after trusted proxies.
 pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
-    let peer = session.downstream.ip();
-    let shared = &session.activator.shared;
-    if !shared.is_listed_proxy(peer) {
-        return peer;
-    }
-    last_untrusted(head.header("x-forwarded-for").unwrap_or_default(), &shared.trust().proxies).unwrap_or(peer)
+    session.activator.shared.trust().client(session.downstream.ip(), head)
 }
 
 /// Longer paths are cut in [`describe`].
@@ -31,17 +24,6 @@ pub(super) fn describe(session: &Session, head: &impl RequestHead) -> String {
     format!("{method} {}{cut} from {}", shown.escape_debug(), address(session, head))
 }
 
-/// Stops at an entry that is no address, because what precedes it cannot be attributed.
-fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<IpAddr> {
-    let parse = |entry: &[u8]| {
-        let entry = str::from_utf8(entry).ok()?.trim();
-        let address = entry.parse().or_else(|_| entry.parse().map(|with_port: SocketAddr| with_port.ip())).ok()?;
-        Some(IpAddr::to_canonical(&address))
-    };
-    let entries = list.rsplit(|byte| *byte == b',').map_while(parse);
-    entries.reduce(|nearer, farther| if proxies.contains(nearer) { farther } else { nearer })
-}
-
 /// Headers that show a proxy, and that header trust does not remove.
 const PROXY_HEADERS: [&str; 4] = ["via", "x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
 
@@ -52,7 +34,7 @@ pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
     let host = head.header("x-forwarded-host").and_then(|host| str::from_utf8(host).ok()).unwrap_or(head.host());
     session.seems_local = !session.forwarded
         && peer.is_loopback()
-        && !session.activator.shared.is_listed_proxy(peer)
+        && !session.activator.shared.trust().is_listed_proxy(peer)
         && is_local_name(&bare_host(host))
         // An ingress sets this header itself, and has noted a client's as `forwarded`.
         && (session.activator.shared.is_ingress() || head.header("x-real-ip").is_none())
@@ -71,24 +53,4 @@ fn is_local_name(host: &str) -> bool {
     host == "localhost"
         || host.ends_with(".localhost")
         || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_client_is_the_last_untrusted_address() {
-        let proxies = "10.0.0.0/8".parse().unwrap();
-        for (list, client) in [
-            ("192.0.2.1, 10.0.0.1", "192.0.2.1"),
-            ("198.51.100.9, 192.0.2.1,10.0.0.2, 10.0.0.1", "192.0.2.1"),
-            ("192.0.2.1:4711, 10.0.0.1", "192.0.2.1"),
-            ("[2001:db8::1]:80, 10.0.0.1", "2001:db8::1"),
-            ("10.0.0.7, 10.0.0.1", "10.0.0.7"),
-            ("192.0.2.1, unknown, 10.0.0.1", "10.0.0.1"),
-        ] {
-            assert_eq!(last_untrusted(list.as_bytes(), &proxies), client.parse().ok(), "{list}");
-        }
-    }
 }

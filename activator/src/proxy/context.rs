@@ -12,7 +12,7 @@ use http::request::Parts;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::replay::{PrefixBudget, ReplayBody};
-use plumbing::internal::{Budget, Charge, Upload};
+use plumbing::internal::{Budget, Charge, Upload, WaitingClient};
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Interim, OnUpgrade};
@@ -99,6 +99,8 @@ impl Session {
 pub(super) struct RequestContext {
     pub(super) session: Session,
     pub(super) revision: Arc<Revision>,
+    /// Set from when the request has to wait until its response begins.
+    pub(super) waiting_client: Option<WaitingClient>,
     pub(super) admission: Admission,
     /// When it got its current slot.
     pub(super) granted: Instant,
@@ -116,12 +118,21 @@ impl RequestContext {
         Box::new(RequestContext {
             session,
             revision,
+            waiting_client: None,
             admission,
             granted,
             cold_start: None,
             attempts,
             found_port_closed: false,
         })
+    }
+
+    /// A response begins, so the client has not given up.
+    #[inline]
+    pub(super) fn client_stayed(&mut self) {
+        if let Some(client) = self.waiting_client.take() {
+            client.stayed();
+        }
     }
 }
 

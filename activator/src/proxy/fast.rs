@@ -1,6 +1,7 @@
 //! The fast path: the first attempt of a simple HTTP/1 request, sent as bytes on
 //! a pooled connection. Anything more continues in the general loop.
 
+use super::abandon::AtPod;
 use super::context::{InboundRequest, RequestContext, Slot};
 use super::hold::Holding;
 use super::upstream::{Attempt, AttemptOutcome};
@@ -10,6 +11,7 @@ use crate::routing::filters::Matched;
 use plumbing::admission::limiter::{Acquisition, Permit};
 use plumbing::body::Body;
 use plumbing::client::FastOutcome;
+use plumbing::internal::Awaited;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
@@ -49,7 +51,7 @@ fn holding(request: &FastRequest) -> Holding {
     Holding { head_bytes, body: None, client: Some(request.interim()) }
 }
 
-async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit: Permit) -> Option<Answered<Body>> {
+async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut permit: Permit) -> Option<Answered<Body>> {
     let Some(attempt) = Attempt::new(&mut ctx, &permit).filter(|attempt| is_eligible(&ctx, &attempt.pod)) else {
         return unsent(ctx, request, permit).await;
     };
@@ -64,10 +66,19 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, permit:
     let worker = &ctx.session.downstream.worker;
     let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
     deadlines.require_progress(attempt.progress_timeout);
-    let result = tokio::select! {
-        biased;
-        result = worker.pool().send_fast(attempt.pod.address, request, &mut ctx.attempts, ctx.granted) => Ok(result),
-        reason = deadlines.expired() => Err(reason),
+    let result = {
+        let RequestContext { session, revision, admission, attempts, granted, .. } = &mut *ctx;
+        let pod = &attempt.pod;
+        let call = &mut Awaited::default();
+        let at_pod = AtPod { call, deadlines: &mut deadlines, permit: &mut permit, admission, revision, pod, session };
+        let pool = session.downstream.worker.pool();
+        let result = tokio::select! {
+            biased;
+            result = pool.send_fast(pod.address, request, attempts, at_pod.call, *granted) => Ok(result),
+            reason = at_pod.deadlines.expired() => Err(reason),
+        };
+        at_pod.finish();
+        result
     };
     let (outcome, request) = match result {
         Ok(FastOutcome::Fast(response, home)) => {

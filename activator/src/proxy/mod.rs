@@ -3,6 +3,7 @@
 //! [`service`] takes a request from its connection. Most HTTP/1 requests stay
 //! bytes and go through [`fast`], which runs the same phases for one attempt.
 
+mod abandon;
 mod access_log;
 mod additional;
 mod admit;
@@ -65,12 +66,12 @@ async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>)
         (request, permit) = queue::acquire(&mut ctx, request).await;
         // Boxed, so that a queued request does not carry the state of an attempt.
         let attempt = match permit {
-            Ok(permit) => Box::pin(async {
+            Ok(mut permit) => Box::pin(async {
                 let outcome = match ctx.session.activator.shared.listener {
                     Listener::Additional(_, port) => {
-                        Box::pin(additional::send(&mut ctx, &request, &permit, port)).await
+                        Box::pin(additional::send(&mut ctx, &request, &mut permit, port)).await
                     }
-                    _ => upstream::send(&mut ctx, &request, &permit, None).await,
+                    _ => upstream::send(&mut ctx, &request, &mut permit, None).await,
                 };
                 let compat = ctx.session.activator.shared.config.compat;
                 let repeat = if request.is_buffered() { request.repeat(compat) } else { Repeat::Never };

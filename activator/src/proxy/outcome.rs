@@ -1,8 +1,10 @@
-//! Records how long a revision took to respond, and whether its response then failed.
+//! Records how a pod has responded, how long that took, and whether its response then failed.
 
 use super::context::RequestContext;
+use crate::probing::ejection;
 use crate::revision::Revision;
 use http::{HeaderMap, StatusCode};
+use plumbing::admission::limiter::Permit;
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::message::headers::REASON;
 use plumbing::message::reason_code::ReasonCode;
@@ -12,7 +14,12 @@ use tokio::time::Instant;
 
 /// The head of the app's response has arrived `at` that time.
 #[inline]
-pub(super) fn responded(ctx: &RequestContext, at: Moment) {
+pub(super) fn responded(ctx: &RequestContext, permit: &Permit, is_server_error: bool, at: Moment) {
+    if !is_server_error {
+        permit.note_success();
+    } else if ctx.session.activator.shared.behavior.retry {
+        ejection::record_server_error(&ctx.revision, permit, &ctx.session.downstream.worker);
+    }
     if ctx.revision.plain.is_none() {
         ctx.revision.events.lock().requests.record(at.since(ctx.session.arrived_at));
     }

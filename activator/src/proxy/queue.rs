@@ -12,7 +12,7 @@ use http::{Response, StatusCode};
 use plumbing::admission::limiter::{Acquisition, Permit, Waiting};
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
-use plumbing::internal::HoldError;
+use plumbing::internal::{HoldError, WaitingClient};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
@@ -30,8 +30,12 @@ pub(super) async fn acquire(
     ctx: &mut RequestContext,
     request: Box<InboundRequest>,
 ) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
-    if !ctx.admission.slot.must_wait() {
+    let Slot::Requested(Acquisition::Wait(position)) = &ctx.admission.slot else {
         return (request, poll_fn(|cx| poll_acquire(ctx, Holding::default, cx)).await);
+    };
+    // The limiter does not know the client of a request that a pod has handed back.
+    if ctx.session.activator.shared.behavior.reorder_queue {
+        position.identify(client::address(&ctx.session, &request.parts));
     }
     let parked = Parked::new(request);
     let holding =
@@ -74,6 +78,10 @@ pub(super) fn poll_acquire(
 
 /// The response to a request that got no slot.
 pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
+    if refusal.reason == ReasonCode::ClientGone {
+        ctx.waiting_client = None;
+    }
+    ctx.client_stayed();
     if ctx.revision.is_paused() {
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);
@@ -90,6 +98,9 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
 
 fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
     ctx.admission.memory = Some(memory::waiting(&ctx.revision));
+    if ctx.session.activator.shared.behavior.reorder_queue {
+        ctx.waiting_client.get_or_insert_with(|| WaitingClient::new(&position, ctx.session.arrived_at));
+    }
     let revision = &ctx.revision;
     let downstream = &ctx.session.downstream;
     let trial = start_failure(ctx).map(|failure| revision.trial().ok_or(failure)).transpose()?;

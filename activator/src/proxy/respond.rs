@@ -16,6 +16,7 @@ use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
+use policy::internal::is_server_error;
 use std::sync::atomic::Ordering;
 
 pub(super) fn respond(
@@ -25,9 +26,13 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
+    ctx.client_stayed();
     match outcome::of_sidecar(ctx, parts.status, &parts.headers) {
         Some(reason) => ctx.revision.note_failure(reason),
-        None => outcome::responded(ctx, clock::now()),
+        None => {
+            let grpc_status = if ctx.session.is_grpc { grpc_status::code(&parts.headers) } else { None };
+            outcome::responded(ctx, &permit, is_server_error(parts.status.as_u16(), grpc_status), clock::now());
+        }
     }
     let shared = &ctx.session.activator.shared;
     let guarded = ctx.session.guarded.take();
@@ -86,7 +91,8 @@ pub(super) fn relay(
     let status = response.status().as_u16();
     let received = response.came_at();
     let received_at = clock::at(received);
-    outcome::responded(ctx, received_at);
+    ctx.client_stayed();
+    outcome::responded(ctx, &permit, is_server_error(status, None), received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));

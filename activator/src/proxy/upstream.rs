@@ -1,5 +1,6 @@
 //! Phase 5: one attempt at one pod, up to the response head.
 
+use super::abandon::AtPod;
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
@@ -13,7 +14,7 @@ use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::body::replay::ReplayBody;
 use plumbing::client::{Received, SendError, SendOptions};
-use plumbing::internal::{Delivery, decline_http2};
+use plumbing::internal::{Awaited, Delivery, decline_http2};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{Break, Hold};
@@ -193,7 +194,7 @@ fn of_backend(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
 pub(super) async fn send(
     ctx: &mut RequestContext,
     request: &InboundRequest,
-    permit: &Permit,
+    permit: &mut Permit,
     target: Option<&Target>,
 ) -> AttemptOutcome {
     let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
@@ -214,12 +215,18 @@ pub(super) async fn send(
             None => upload.extend(&mut deadlines),
         }
     }
+    let RequestContext { session, revision, admission, .. } = ctx;
+    let at_pod = AtPod { call: &mut delivery, deadlines: &mut deadlines, permit, admission, revision, pod, session };
     let result = tokio::select! {
-        result = worker.pool().deliver(pod.address, outgoing, &mut delivery) => result,
-        reason = deadlines.expired() => return AttemptOutcome::TimedOut(reason),
+        result = session.downstream.worker.pool().deliver(pod.address, outgoing, at_pod.call) => Ok(result),
+        reason = at_pod.deadlines.expired() => Err(reason),
     };
+    at_pod.finish();
     ctx.attempts = delivery.attempts;
-    attempt.outcome(ctx, result, deadlines, request.is_buffered())
+    match result {
+        Ok(result) => attempt.outcome(ctx, result, deadlines, request.is_buffered()),
+        Err(reason) => AttemptOutcome::TimedOut(reason),
+    }
 }
 
 fn outgoing(
@@ -266,7 +273,8 @@ fn outgoing(
         head_bytes_max: None,
     };
     let is_to_app = !pod.condition.has_sidecar();
-    let delivery = Delivery { options, repeat, attempts: ctx.attempts, is_to_app, waits_for_backlog: false };
+    let awaited = Awaited::default();
+    let delivery = Delivery { options, repeat, attempts: ctx.attempts, is_to_app, waits_for_backlog: false, awaited };
     (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), delivery)
 }
 

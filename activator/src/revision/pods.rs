@@ -6,7 +6,7 @@ use http::HeaderMap;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use plumbing::admission::limiter::Limiter;
-use plumbing::internal::{SECRET, Secret};
+use plumbing::internal::{Abandoned, SECRET, Secret};
 use policy::admit::PodKey;
 use policy::eject::{self, FailureKind};
 use policy::world::PodName;
@@ -24,6 +24,8 @@ pub(crate) struct Pod {
     pub(crate) condition: Condition,
     /// What its sidecar demands with internal headers.
     pub(crate) secret: Option<Secret>,
+    /// Those of its abandoned requests that no sidecar holds.
+    pub(crate) abandoned: Abandoned,
 }
 
 type Identity = (PodName, SocketAddr, Option<Secret>);
@@ -39,7 +41,27 @@ impl Pod {
         condition: Condition,
         secret: Option<Secret>,
     ) -> Arc<Pod> {
-        Arc::new(Pod { name, address, host: address.to_string().into(), condition, secret })
+        Arc::new(Pod {
+            name,
+            address,
+            host: address.to_string().into(),
+            condition,
+            secret,
+            abandoned: Abandoned::default(),
+        })
+    }
+
+    /// Another port of the same pod, which leads past its sidecar.
+    pub(crate) fn app_at(&self, port: u16) -> Arc<Pod> {
+        let address = SocketAddr::new(self.address.ip(), port);
+        Arc::new(Pod {
+            name: self.name.clone(),
+            address,
+            host: address.to_string().into(),
+            condition: Condition::with_sidecar(false),
+            secret: None,
+            abandoned: self.abandoned.clone(),
+        })
     }
 
     /// A StatefulSet's new pod may have the name and the address of the old one.

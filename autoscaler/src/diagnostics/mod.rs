@@ -1,6 +1,7 @@
 //! Read-only views of the scaler: [`status`], [`why`], Prometheus metrics, and recordings
 //! ([`record`]) that [`explain`] replays. Nothing here changes a decision.
 
+pub(crate) mod capacity;
 pub(crate) mod doze;
 pub mod explain;
 mod exposition;
@@ -75,7 +76,7 @@ impl Autoscaler {
         for id in self.named(name)? {
             let (inquiry, beat) = {
                 let deciders = self.deciders.lock();
-                let inquiry = deciders.get(&id).map(|decider| Inquiry::new(decider, &deciders));
+                let inquiry = deciders.get(&id).map(|decider| Inquiry::new(decider, &deciders, now));
                 (inquiry, deciders.beat(self.config.tick, now))
             };
             match (inquiry, at) {

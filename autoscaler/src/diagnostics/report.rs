@@ -1,5 +1,6 @@
 //! The revisions of `GET /status`: each one's [`RevisionStatus`] and its current traffic.
 
+use super::capacity::CapacityReport;
 use super::doze::DozeReport;
 use super::needs::NeedsReport;
 use super::signals::SignalsReport;
@@ -36,6 +37,8 @@ pub struct RevisionReport {
     pub(crate) needs: Option<NeedsReport>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sleep: Option<SleepReport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) capacity: Option<CapacityReport>,
 }
 
 impl RevisionReport {
@@ -49,6 +52,12 @@ impl RevisionReport {
     #[doc(hidden)]
     pub fn needs(&self) -> Option<&NeedsReport> {
         self.needs.as_ref()
+    }
+
+    /// Set if the revision needs a limit or a target, and has neither.
+    #[doc(hidden)]
+    pub fn capacity(&self) -> Option<&CapacityReport> {
+        self.capacity.as_ref()
     }
 
     /// `None` from an autoscaler of an earlier release.
@@ -75,7 +84,8 @@ impl Autoscaler {
             let needs = NeedsReport::of(decider, &deciders);
             let status = status::of(id, decider, now, shown);
             let sleep = Some(SleepReport::of(decider, now));
-            RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep }
+            let capacity = CapacityReport::of(decider, now);
+            RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep, capacity }
         });
         reports.collect()
     }

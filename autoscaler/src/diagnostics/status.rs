@@ -4,7 +4,7 @@ use super::signals::SignalsReport;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 pub use crate::scaler::demand::LimitStatus;
-use crate::scaler::history::Record;
+use crate::scaler::history::{Record, limit_name};
 use policy::internal::settings::DOZE;
 use policy::internal::{ServiceSpec, doze};
 use policy::limit::{LimitKind, Step};
@@ -164,7 +164,7 @@ pub(super) fn limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
     let name = |limit| match limit {
         // A doze extends the retention, and is the last to end.
         LimitKind::Retention if doze::is_enabled(spec) => DOZE.name,
-        limit => limit.as_str(),
+        limit => limit_name(limit, record.is_by_capacity()),
     };
     let named = |step: &Step| LimitStatus { limit: name(step.limit).to_owned(), from: step.from, to: step.to };
     // `LimitKind` lists the limits in the order in which they apply.

@@ -13,11 +13,13 @@ use policy::collect::{Collection, Dropped, Silence};
 use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::backlog::Backlog;
+use policy::internal::capacity::{self, Capacity, Responses};
 use policy::internal::doze;
 use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState, evaluate_with_signals};
 use policy::internal::needs::{self, Need, NeedState};
 use policy::internal::settings::DOZE;
 use policy::internal::{Order, Pod, ServiceView};
+use policy::limit::LimitKind;
 use policy::moment::Moment;
 use policy::reconciler::Takeover;
 use policy::reporters::{Heard, Reporters};
@@ -42,6 +44,8 @@ pub(crate) enum Input<'a> {
     View(&'a Arc<ServiceView>),
     /// A stat pushed by a pod or an activator.
     Stat { at: Moment, stat: &'a Stat, urgent: bool },
+    /// A pod's count of responses.
+    Responses(Responses),
     /// The result of a scrape round.
     Scraped { outcome: &'a Outcome, took: Duration },
     /// New signal settings; `None` clears them.
@@ -64,6 +68,8 @@ pub(crate) enum Effect {
 pub(crate) struct Evaluated {
     pub(crate) evaluation: Evaluation,
     pub(crate) signals: Option<Arc<SignalsReport>>,
+    /// Whether the decision's minimum is that of a learned capacity, and not a schedule's.
+    pub(crate) by_capacity: bool,
     /// Pods ordered so far; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) order: Option<Order>,
@@ -131,6 +137,8 @@ pub(crate) struct Decider {
     pub(crate) wakes: Wakes,
     /// Boxed, because most revisions have none.
     pub(crate) signals: Option<Box<Signals>>,
+    /// Set from the first requests of a revision that has neither a limit nor a target.
+    pub(crate) capacity: Option<Box<Capacity>>,
     /// Notifies KEDA's streams of each evaluation. The first stream creates it.
     pub(crate) evaluations: Option<watch::Sender<()>>,
 }
@@ -170,6 +178,7 @@ impl Decider {
             dropped_stats: 0,
             decisions: 0,
             signals: None,
+            capacity: None,
             evaluations: None,
             view,
             id,
@@ -253,6 +262,11 @@ impl Decider {
                     return Effect::Decided(self.evaluate(now).into());
                 }
             }
+            Input::Responses(responses) if self.has_use_for(&responses) => {
+                let capacity = self.capacity.get_or_insert_with(|| Capacity::new(&self.view.spec, now).into());
+                capacity.report(responses, ready(&self.view), now);
+            }
+            Input::Responses(_) => {}
             Input::Scraped { outcome, took } => self.scraped(outcome, now, took),
             Input::Signals(spec) => self.set_signals(spec, now),
             Input::Reading(reading) => {
@@ -288,6 +302,26 @@ impl Decider {
         self.collection.set_silence(silence(view, self.silence));
         self.wakes.follow_pods(!view.pods.is_empty(), now);
         self.view = view.clone();
+        self.capacity.iter_mut().for_each(|capacity| capacity.resize(&view.spec));
+    }
+
+    fn learns_capacity(&self) -> bool {
+        let scales_on_requests = self.signals.as_ref().is_none_or(|signals| signals.spec.requests == Requests::Scale);
+        self.compat == Compat::Better && scales_on_requests && capacity::is_unknown(&self.view.spec)
+    }
+
+    /// False for most reports, which are of idle pods or of revisions with a target.
+    pub(crate) fn has_use_for(&self, responses: &Responses) -> bool {
+        self.learns_capacity()
+            && !self.capacity.as_ref().map_or(responses.is_idle(), |capacity| capacity.ignores(responses))
+    }
+
+    /// The least pods for a learned capacity.
+    fn capacity_floor(&mut self, now: Moment) -> Option<i32> {
+        if self.capacity.is_some() && !self.learns_capacity() {
+            self.capacity = None;
+        }
+        self.capacity.as_mut()?.floor(&self.view.spec, ready(&self.view), now)
     }
 
     fn set_signals(&mut self, spec: Option<&Arc<SignalSpec>>, now: Moment) {
@@ -454,11 +488,13 @@ impl Decider {
             self.reporters.fill(now, &mut self.collection, is_known);
         }
         self.early.expire(now);
+        let scheduled = self.schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(now))).max();
+        let learned = self.capacity_floor(now);
         let inputs = ScaleInputs {
             ready: ready(&view),
             starting: starting(&view),
             pods: !view.pods.is_empty(),
-            floor: self.schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(now))).max(),
+            floor: scheduled.max(learned),
             in_path_for: (view.path == Path::Activator).then(|| now.since(view.path_since)),
         };
         let state = ScalerState {
@@ -476,8 +512,14 @@ impl Decider {
                 (evaluation, Some(demand))
             }
         };
-        let signals = demand.as_ref().map(|demand| Arc::new(SignalsReport::of(demand)));
+        let mut signals = demand.as_ref().map(SignalsReport::of);
+        if learned > scheduled {
+            signals.iter_mut().for_each(SignalsReport::attribute_floor_to_capacity);
+        }
+        let signals = signals.map(Arc::new);
         let Evaluation { decision, verdict } = &evaluation;
+        let by_capacity =
+            learned > scheduled && decision.as_ref().is_ok_and(|made| made.why.steps.contains(LimitKind::Override));
         if let Some(pods) = verdict.order {
             self.ordered = Some(pods);
         }
@@ -497,7 +539,15 @@ impl Decider {
         }
         let doze = self.would_doze && self.needs.need.allows_doze() && kept.is_none();
         let ordered = self.wanted();
-        let fresh = NewDecision { at: now, decision, verdict, ordered, signals: signals.as_ref(), kept: kept.as_ref() };
+        let fresh = NewDecision {
+            at: now,
+            decision,
+            verdict,
+            ordered,
+            signals: signals.as_ref(),
+            kept: kept.as_ref(),
+            by_capacity,
+        };
         let last_rule = demand.and_then(|demand| demand.steps.last().map(|step| step.0));
         let reason = match doze {
             true => DOZE.name,
@@ -527,7 +577,7 @@ impl Decider {
         }
         let concerns_dependencies = state_before.is_some_and(|before| before != self.state());
         let history = (before, self.history.bytes());
-        Evaluated { evaluation, signals, ordered, order, kept, concerns_dependencies, history }
+        Evaluated { evaluation, signals, by_capacity, ordered, order, kept, concerns_dependencies, history }
     }
 
     /// Records for diagnostics what has used the revision, and what has woken it.
@@ -562,6 +612,7 @@ impl Decider {
             + self.backlog.heap_bytes()
             + self.memory.heap_bytes()
             + self.early.heap_bytes()
+            + self.capacity.as_ref().map_or(0, |capacity| size_of::<Capacity>() + capacity.heap_bytes())
             + self.signals.as_ref().map_or(0, |signals| size_of::<Signals>() + signals.heap_bytes())
     }
 
@@ -587,6 +638,7 @@ fn short_reason(fresh: &NewDecision<'_>, last_rule: Option<Rule>) -> &'static st
     match (fresh.decision, acted) {
         (Err(why), _) => why.as_str(),
         (Ok(_), Some(limit)) => limit,
+        (Ok(_), None) if fresh.by_capacity => capacity::RULE,
         (Ok(made), None) if made.panic => "panic",
         (Ok(_), None) if fresh.ordered == Some(0) => "idle",
         (Ok(_), None) => "load",

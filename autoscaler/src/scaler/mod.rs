@@ -34,9 +34,11 @@ use pace::Pace;
 pub use pace::Tick;
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
+use plumbing::telemetry::stats::Report;
 use policy::active::{Active, Activity, Idle};
 use policy::compat::Compat;
 use policy::internal::backlog::Profile;
+use policy::internal::capacity::Responses;
 use policy::internal::{Converter, Order, Snapshot};
 use policy::moment::Moment;
 use policy::reconciler::{Reconciler, Takeover};
@@ -338,6 +340,22 @@ impl Autoscaler {
         }
         self.evaluate_dependencies(&mut deciders, &mut orders, now);
         orders
+    }
+
+    /// [`Autoscaler::record_stats`], with a sidecar's count of responses.
+    pub(crate) fn record_report(&self, report: &Report, now: Moment) -> Vec<Order> {
+        if let (Some(responses), [(revision, _)]) = (report.responses, &report.batch.stats[..]) {
+            self.record_responses(revision, responses, now);
+        }
+        self.record_stats(&report.batch, now)
+    }
+
+    /// Records one pod's count of responses.
+    #[doc(hidden)]
+    pub fn record_responses(&self, revision: &RevisionId, responses: Responses, now: Moment) {
+        if let Some(decider) = self.deciders.lock().get_mut(revision).filter(|it| it.has_use_for(&responses)) {
+            self.tap.pass(decider, &Input::Responses(responses), now);
+        }
     }
 
     /// Applies an input. A reconciler gets the resulting decision in place of the order.

@@ -46,9 +46,9 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
                 let snapshot = world.borrow().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
-            batch = stats.next() => {
-                let Some(batch) = batch else { return };
-                autoscaler.give(autoscaler.record_stats(&batch, clock::now()), &orders);
+            report = stats.next_report() => {
+                let Some(report) = report else { return };
+                autoscaler.give(autoscaler.record_report(&report, clock::now()), &orders);
             }
             () = autoscaler.work_due.notified() => {}
             _ = ticks.tick() => autoscaler.tick(),

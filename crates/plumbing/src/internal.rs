@@ -1,10 +1,12 @@
 //! What the workspace's other crates need of this one beyond its public API. It may change in any release.
 
 pub use crate::admission::budget::{Budget, Charge, Reserve};
+pub use crate::admission::limiter::departure::WaitingClient;
 pub use crate::admission::memory::of_fields as memory_of_fields;
 pub use crate::body::held::{HeldMemory, HoldError};
 pub use crate::body::quiet::{OpenStream, Streams};
 pub use crate::body::upload::Upload;
+pub use crate::client::abandoned::{Abandoned, Awaited};
 pub use crate::client::delivery::Delivery;
 pub use crate::client::simple::{SimpleClient, read_body, send_probe};
 pub use crate::client::warm_up::{WARM_UP, WarmUp};

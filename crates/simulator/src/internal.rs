@@ -2,6 +2,9 @@
 
 pub use crate::error::InputError;
 pub use crate::model::events::Change;
+pub use crate::model::requests::{Call, End};
+pub use crate::scenario::distribution::Distribution;
+pub use crate::scenario::overload::{App, Crowd, Failures, Overload, RequestKind};
 
 use crate::Simulation;
 use crate::model::Outcome;
@@ -14,4 +17,14 @@ pub fn service_spec(yaml: &str) -> Result<policy::internal::ServiceSpec, InputEr
 /// Runs a scenario without a trace.
 pub fn run(yaml: &str) -> Result<Outcome, InputError> {
     Ok(Simulation::of(crate::scenario::Setup::parse(yaml)?.into()).finish())
+}
+
+/// Runs a scenario request by request, with what `adjust` adds to it beyond the keys of a file.
+pub fn run_requests(yaml: &str, adjust: impl FnOnce(&mut Overload)) -> Result<(Outcome, Vec<Call>), InputError> {
+    let mut setup = crate::scenario::Setup::parse(yaml)?;
+    adjust(setup.overload.as_mut().ok_or_else(|| "the scenario has no key for single requests".to_owned())?);
+    let mut run = Simulation::of(setup.into());
+    while run.step() {}
+    let calls = run.calls().unwrap_or_default().to_vec();
+    Ok((run.finish(), calls))
 }

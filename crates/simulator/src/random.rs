@@ -19,6 +19,10 @@ impl Random {
         Random(parent.fork())
     }
 
+    pub(crate) fn bits(&mut self) -> u64 {
+        self.0.u64(..)
+    }
+
     /// From 0 up to 1.
     pub(crate) fn uniform(&mut self) -> f64 {
         self.0.f64()

@@ -38,13 +38,14 @@ impl Scenario {
     /// # Errors
     /// A message that names the line and the key.
     pub fn parse(yaml: &str) -> Result<Scenario, String> {
-        let Setup { load, demand, requests, policy, service, pods, hpa, nodes, variation, learned, .. } =
+        let Setup { load, demand, requests, policy, service, pods, hpa, nodes, variation, learned, overload, .. } =
             Setup::parse(yaml).map_err(crate::error::InputError::into_message)?;
         let unsupported = [
             ("request-duration", variation.durations != Durations::Same),
             ("pod-start", variation.starts.is_some()),
             ("first-pod-start", variation.first_start.is_some()),
             ("profile", learned != Profile::default()),
+            ("client-timeout, client-tries, app-workers, app-cancels or failing-pods", overload.is_some()),
         ];
         if let Some((key, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
             return Err(format!("scenario: {key}: a `Scenario` cannot hold this value; use `Plan`"));
@@ -71,6 +72,7 @@ impl<'a> Simulation<'a> {
             doze_cost: 1.0,
             variation: Variation::default(),
             learned: Profile::default(),
+            overload: None,
         }))
     }
 }

@@ -74,7 +74,7 @@ pub(crate) struct InstanceFlags {
     /// Count the time that a request is held toward its timeouts, as Knative does
     #[arg(long, help_heading = "Requests")]
     pub(crate) charge_wait: bool,
-    /// When a client disconnects, keep its slot until the app has responded
+    /// Hide a client's disconnect from the app, and keep its slot until the app has responded
     #[arg(long, env = "ZEROSCALE_HOLD_SLOT", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Requests")]
     pub(crate) hold_slot: bool,
     /// Maximum cold starts per second that one client can trigger [default: no limit]

@@ -64,6 +64,9 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     if revision.signals.as_ref().is_none_or(|signals| signals.scales_on_requests()) {
         rows.add(&status.metric, &revision.load_averages());
     }
+    if let Some(capacity) = revision.capacity() {
+        rows.add("capacity", &capacity.text());
+    }
     revision.signals.iter().for_each(|signals| rows.add("signals", &signals.lines().join("\n")));
     if !is_worker && let Some(requests) = requests {
         rows.add("requests", requests);

@@ -1,6 +1,6 @@
 //! The port that the autoscaler scrapes (9090): the stat of the last second.
 
-use crate::report::Latest;
+use crate::report::{Latest, WireReport};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
@@ -30,7 +30,8 @@ fn answer(latest: &Latest, request: &Request<Incoming>) -> Response<Body> {
     if request.uri().path() != METRICS {
         return side::not_found();
     }
-    let mut response = Response::new(Body::full(Bytes::from(proto::encode(&latest.stat()))));
+    let WireReport { stat, responses } = latest.get();
+    let mut response = Response::new(Body::full(Bytes::from(proto::responses::encode_with(&stat, responses))));
     response.headers_mut().insert(CONTENT_TYPE, PROTOBUF);
     response
 }

@@ -6,6 +6,7 @@ use http::HeaderValue;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::Permit;
 use plumbing::body::deadline::Deadlines;
+use plumbing::internal::WaitingClient;
 use plumbing::server::downstream::Downstream;
 use policy::moment::Moment;
 use std::future::poll_fn;
@@ -18,6 +19,9 @@ use tokio::time::Instant;
 pub(super) struct RequestContext<'a> {
     pub(super) sidecar: &'a Arc<Sidecar>,
     pub(super) downstream: &'a Downstream,
+    /// Set from when the request has to wait until its response begins. It is dropped first, so that a departure
+    /// is known when the slot is passed on.
+    pub(super) waiting_client: Option<WaitingClient>,
     pub(super) slot: Slot,
     /// They start on arrival, so time in the queue counts.
     pub(super) deadlines: Deadlines,
@@ -39,6 +43,11 @@ pub(super) struct Slot {
 }
 
 impl Slot {
+    /// Counts the request as our own, because its client has left the activator that counted it.
+    pub(super) fn take_over(&mut self) {
+        self.in_flight.iter_mut().for_each(InFlightGuard::take_over);
+    }
+
     /// Like dropping the slot, but without reading the clock.
     pub(super) fn release(self, at: Moment) {
         drop(self.permit);
@@ -49,6 +58,27 @@ impl Slot {
 }
 
 impl RequestContext<'_> {
+    /// A response begins, so the client has not given up.
+    #[inline]
+    pub(super) fn client_stayed(&mut self) {
+        if let Some(client) = self.waiting_client.take() {
+            client.stayed();
+        }
+    }
+
+    /// The head of the app's response has arrived.
+    #[inline]
+    pub(super) fn responded(&mut self, status: u16, at: Moment) {
+        self.client_stayed();
+        self.telemetry.answered_at(status, at);
+        if let Some(responses) = &self.sidecar.responses
+            && status < 500
+            && self.slot.in_flight.is_some()
+        {
+            responses.responded(self.moment, at);
+        }
+    }
+
     /// Awaits `future` until one of the request's deadlines passes.
     pub(super) fn within_deadlines<F: Future + Unpin>(
         &mut self,

@@ -4,12 +4,14 @@
 //! Every request allocates this future, and glibc's thread cache serves only up
 //! to 1,032 bytes, so the rare branches are boxed.
 
+use super::abandon::AtApp;
 use super::reject::Rejection;
 use super::respond::Expected;
 use super::{admit, queue, receive, reject, respond, upstream};
 use crate::sidecar::Sidecar;
 use plumbing::body::Body;
 use plumbing::client::FastOutcome;
+use plumbing::internal::Awaited;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, FastRequest};
 use plumbing::server::downstream::Downstream;
@@ -30,14 +32,21 @@ pub(super) fn proxy(
             if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), false, is_endless) {
                 break 'fast Err(rejection);
             }
-            if let Err(rejection) = queue::acquire(&mut ctx).await {
+            if let Err(rejection) = queue::acquire(&mut ctx, &request).await {
                 break 'fast Err(rejection);
             }
             ctx.telemetry.at_app_fast(&mut request, ctx.moment);
             let mut attempts = Attempts::default();
             let unsent = {
-                let call = pin!(downstream.worker.pool().send_fast(sidecar.app.get(), request, &mut attempts, ctx.now));
-                let result = ctx.within_deadlines(call).await;
+                let now = ctx.now;
+                let mut awaited = Awaited::default();
+                let at_app = AtApp { ctx: &mut ctx, call: &mut awaited };
+                let result = {
+                    let pool = downstream.worker.pool();
+                    let call = pin!(pool.send_fast(sidecar.app.get(), request, &mut attempts, at_app.call, now));
+                    at_app.ctx.within_deadlines(call).await
+                };
+                at_app.finish(&result);
                 match result {
                     Ok(FastOutcome::Fast(response, home)) => {
                         return Some(Answered::Relay(respond::relay(ctx, response, home)));

@@ -3,6 +3,7 @@
 //! `proxy` below is the general path, which handles any request. `fast.rs` drives
 //! the same phases for common HTTP/1.1 requests without building header maps.
 
+mod abandon;
 mod admit;
 mod app_exit;
 mod context;
@@ -54,7 +55,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.is_uncounted, is_endless) {
             break 'sent Err(rejection);
         }
-        if let Err(rejection) = queue::acquire(&mut ctx).await {
+        if let Err(rejection) = queue::acquire(&mut ctx, &request.parts).await {
             break 'sent Err(rejection);
         }
         upstream::send(&mut ctx, request).await
@@ -66,6 +67,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         }
         // A body timeout is the cause of whatever failure followed it.
         Err(_) if upload.is_some_and(|upload| upload.has_timed_out()) => {
+            ctx.client_stayed();
             ctx.telemetry.answers(Refusal::new(ReasonCode::BodyTimeout).closing().response(), End::Whole)
         }
         Err(rejection) => reject::reject(ctx, rejection),

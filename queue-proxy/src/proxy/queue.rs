@@ -1,12 +1,14 @@
-//! Phase 3: wait, first in, first out, until the app is below its concurrency limit.
+//! Phase 3: wait until the app is below its concurrency limit.
 
 use super::context::RequestContext;
 use super::reject::Rejection;
 use plumbing::admission::limiter::Acquisition;
+use plumbing::internal::WaitingClient;
+use plumbing::message::view::RequestHead;
 use plumbing::runtime::clock;
 use tokio::time::Instant;
 
-pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejection> {
+pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
     // An offer has its permit already, and an uncounted probe needs none.
     let needs_permit = ctx.slot.permit.is_none() && ctx.slot.in_flight.is_some();
     if !needs_permit {
@@ -14,7 +16,12 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejectio
     }
     let Some(limiter) = ctx.sidecar.limiter.as_ref() else { return Ok(()) };
     ctx.telemetry.queued();
-    let waiting = match limiter.ask_at(ctx.moment) {
+    let reorders = ctx.sidecar.settings.reorder_queue;
+    let asked = match reorders {
+        true => limiter.ask_for(ctx.moment, || ctx.sidecar.config.trust.client(ctx.downstream.ip(), head)),
+        false => limiter.ask_at(ctx.moment),
+    };
+    let waiting = match asked {
         Acquisition::Go(permit) => {
             ctx.slot.permit = Some(permit);
             return Ok(());
@@ -22,6 +29,7 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>) -> Result<(), Rejectio
         Acquisition::Refuse(why) => return Err(Rejection::Refused(why.into())),
         Acquisition::Wait(waiting) => waiting,
     };
+    ctx.waiting_client = reorders.then(|| WaitingClient::new(&waiting, ctx.moment));
     let permit = ctx.within_deadlines(waiting).await?.map_err(|why| Rejection::Refused(why.into()))?;
     ctx.slot.permit = Some(permit);
     ctx.now = Instant::now();

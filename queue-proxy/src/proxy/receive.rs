@@ -88,7 +88,9 @@ pub(super) fn receive<'a>(
     let interim = body.interim();
     let (body, upload) = Upload::watch(body, &parts.headers, downstream);
     let deadlines = deadlines(sidecar, downstream, now, upload.as_ref());
-    let ctx = RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment };
+    let slot = Slot::default();
+    let ctx =
+        RequestContext { sidecar, downstream, waiting_client: None, slot, deadlines, telemetry, offer, now, moment };
     if head.probe.is_none() {
         rewrite(&ctx, &mut parts, flags, &body);
     }
@@ -141,7 +143,8 @@ pub(super) fn receive_fast<'a>(
     deadlines.require_progress(sidecar.options.progress_timeout);
     let offer = request.take_offer();
     leave_timeouts_to_activator(downstream, offer.is_some());
-    RequestContext { sidecar, downstream, slot: Slot::default(), deadlines, telemetry, offer, now, moment }
+    let slot = Slot::default();
+    RequestContext { sidecar, downstream, waiting_client: None, slot, deadlines, telemetry, offer, now, moment }
 }
 
 fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Body) {

@@ -24,7 +24,8 @@ impl From<ReasonCode> for Rejection {
     }
 }
 
-pub(super) fn reject(ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
+pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
+    ctx.client_stayed();
     let sidecar = ctx.sidecar;
     let refusal = match (rejection, &ctx.offer) {
         (Rejection::NoFreeSlot, Some(nonce)) => {

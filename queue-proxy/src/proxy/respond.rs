@@ -36,7 +36,7 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
         lease::take_from_response(sidecar, &mut parts.headers);
     }
-    ctx.telemetry.answered_at(parts.status.as_u16(), clock::at(now));
+    ctx.responded(parts.status.as_u16(), clock::at(now));
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
         return reject(ctx, Rejection::Refused(refusal));
@@ -71,11 +71,11 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
 
 /// Passes on a response whose head the codec has already rewritten.
 #[inline]
-pub(super) fn relay(ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
-    let RequestContext { slot, mut deadlines, mut telemetry, .. } = ctx;
+pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
     let status = response.status().as_u16();
     let now = response.came_at();
-    telemetry.answered_at(status, clock::at(now));
+    ctx.responded(status, clock::at(now));
+    let RequestContext { slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))
 }

@@ -10,6 +10,10 @@ pub(crate) struct ProxySettings {
     pub(super) fast_path: bool,
     /// Take offers from activators, and advertise that in probe responses.
     pub(super) offers: bool,
+    /// The queue is fair among clients, and serves the newest first while clients give up.
+    pub(super) reorder_queue: bool,
+    /// An abandoned request keeps its slot while the app works on it.
+    pub(super) hold_abandoned: bool,
     /// Read the busy lease from response headers.
     pub(super) leases: bool,
     /// Report our own errors to gRPC clients as a gRPC status.
@@ -44,6 +48,8 @@ impl ProxySettings {
         ProxySettings {
             fast_path: !strict && !options.hold_slot && observer.supports_fast_path(),
             offers: !strict,
+            reorder_queue: !strict,
+            hold_abandoned: !strict,
             leases: !strict,
             grpc_errors: !strict,
             websocket_close_frame: !strict,

@@ -1,5 +1,6 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
+use super::abandon::AtApp;
 use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
@@ -10,7 +11,7 @@ use hyper::body::Body as _;
 use plumbing::body::Body;
 use plumbing::body::deadline::Deadlines;
 use plumbing::client::{Received, SendOptions};
-use plumbing::internal::Delivery;
+use plumbing::internal::{Awaited, Delivery};
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
@@ -36,8 +37,7 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
             let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
             return Box::pin(send_detached(ctx, request, delivery, deadlines)).await;
         }
-        let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, &mut delivery));
-        ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
+        deliver(ctx, request, &mut delivery).await
     }
 }
 
@@ -50,8 +50,25 @@ pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastReq
     let mut delivery =
         Delivery { attempts, ..delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
     let request = Request::from_parts(parts, body);
-    let sending = pin!(app_exit::send(ctx.sidecar, ctx.downstream.worker.pool(), request, &mut delivery));
-    ctx.within_deadlines(sending).await?.map_err(Rejection::Upstream)
+    deliver(ctx, request, &mut delivery).await
+}
+
+#[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
+fn deliver(
+    ctx: &mut RequestContext<'_>,
+    request: Request<Body>,
+    delivery: &mut Delivery,
+) -> impl Future<Output = Outcome> {
+    async move {
+        let RequestContext { sidecar, downstream, .. } = *ctx;
+        let at_app = AtApp { ctx, call: delivery };
+        let result = {
+            let sending = pin!(app_exit::send(sidecar, downstream.worker.pool(), request, at_app.call));
+            at_app.ctx.within_deadlines(sending).await
+        };
+        at_app.finish(&result);
+        result?.map_err(Rejection::Upstream)
+    }
 }
 
 fn delivery(
@@ -74,11 +91,12 @@ fn delivery(
         ..SendOptions::default()
     };
     let waits_for_backlog = waits && sidecar.settings.wait_for_backlog;
-    Delivery { options, repeat, attempts: Attempts::default(), is_to_app: true, waits_for_backlog }
+    let awaited = Awaited::default();
+    Delivery { options, repeat, attempts: Attempts::default(), is_to_app: true, waits_for_backlog, awaited }
 }
 
-/// Sends the request in a task of its own, which keeps the slot until the app
-/// responds or a deadline passes, even if the client disconnects.
+/// Sends the request in a task of its own, which hides a disconnect from the app, and keeps
+/// the slot until the app responds or a deadline passes.
 async fn send_detached(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
@@ -88,13 +106,23 @@ async fn send_detached(
     let sidecar = ctx.sidecar.clone();
     let worker = &ctx.downstream.worker;
     let pool = worker.pool().clone();
-    let slot = std::mem::take(&mut ctx.slot);
-    let (done, finished) = oneshot::channel();
+    let mut slot = std::mem::take(&mut ctx.slot);
+    let (mut done, finished) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
+        let mut sending = pin!(async {
+            tokio::select! {
+                sent = app_exit::send(&sidecar, &pool, request, &mut delivery) => sent.map_err(Rejection::Upstream),
+                reason = deadlines.expired() => Err(reason.into()),
+                () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
+            }
+        });
         let outcome = tokio::select! {
-            sent = app_exit::send(&sidecar, &pool, request, &mut delivery) => sent.map_err(Rejection::Upstream),
-            reason = deadlines.expired() => Err(reason.into()),
-            () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
+            outcome = &mut sending => outcome,
+            () = done.closed() => {
+                sidecar.responses.iter().for_each(|responses| responses.abandoned());
+                slot.take_over();
+                sending.await
+            }
         };
         let _ = done.send((outcome, slot));
     }));

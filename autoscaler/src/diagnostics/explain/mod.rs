@@ -178,6 +178,7 @@ impl Replay {
                 let stat = pushed.stat.stat();
                 decider.apply(&Input::Stat { at, stat: &stat, urgent }, now)
             }
+            RecordedInput::Responses(responses) => decider.apply(&Input::Responses(responses.into()), now),
             RecordedInput::Scraped(round) => {
                 decider.apply(&Input::Scraped { outcome: &round.outcome(), took: Duration::ZERO }, now)
             }

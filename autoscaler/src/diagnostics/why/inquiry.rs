@@ -3,6 +3,7 @@
 use super::backlog::BacklogReport;
 use super::settings::{self, what};
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Refused, Why, Window};
+use crate::diagnostics::capacity::CapacityReport;
 use crate::diagnostics::doze::DozeReport;
 use crate::diagnostics::needs::NeedsReport;
 use crate::diagnostics::sleep::WakeReport;
@@ -22,8 +23,9 @@ use policy::compat::Compat;
 use policy::decider::Status;
 use policy::internal::ServiceView;
 use policy::internal::backlog::{Backlog, has_queue};
+use policy::internal::capacity;
 use policy::internal::forecast::{self, Beat, Course, Edge, When, forecast};
-use policy::internal::settings::DOZE;
+use policy::internal::settings::{CONCURRENCY, DOZE};
 use policy::limit::LimitKind;
 use policy::moment::Moment;
 use policy::revision::RevisionId;
@@ -56,12 +58,13 @@ pub(crate) struct Inquiry {
     pub(crate) early: EarlyReports,
     pub(crate) signals: Option<Arc<SignalSpec>>,
     pub(crate) needs: Option<NeedsReport>,
+    pub(crate) capacity: Option<CapacityReport>,
     pub(crate) wake: Option<Box<Wake>>,
 }
 
 impl Inquiry {
     /// Copies the decider's state, so that the forecast runs without its lock.
-    pub(crate) fn new(decider: &Decider, deciders: &Deciders) -> Inquiry {
+    pub(crate) fn new(decider: &Decider, deciders: &Deciders, now: Moment) -> Inquiry {
         let mut collection = decider.collection.clone();
         collection.settle();
         Inquiry {
@@ -79,6 +82,7 @@ impl Inquiry {
             early: decider.early.clone(),
             signals: decider.signals.as_ref().map(|signals| signals.spec.clone()),
             needs: NeedsReport::of(decider, deciders),
+            capacity: CapacityReport::of(decider, now),
             wake: decider.wakes.last.clone(),
         }
     }
@@ -95,12 +99,14 @@ impl Inquiry {
         let is_at_max = max_scale > 0 && self.ordered == Some(max_scale.unsigned_abs());
         let has_queue = has_queue(&self.view.spec, ready(&self.view), &self.collection, now);
         let is_needed = self.needs.as_ref().is_some_and(|needs| needs.needed_by.is_some());
-        let is_predictable = self.signals.is_none() && !is_needed && (is_at_max || !has_queue);
+        let has_other_demand = self.signals.is_some() || is_needed || newest.is_some_and(Record::is_by_capacity);
+        let is_predictable = !has_other_demand && (is_at_max || !has_queue);
         let changes = if is_predictable { self.changes(beat, now) } else { None };
         let why = Why { inputs: Some(self.inputs(now)), undecided: gone, changes, ..self.head(now, now) };
         let backlog = self.backlog.sizing.map(BacklogReport::new);
         Explanation {
             backlog,
+            capacity: self.capacity.clone(),
             doze: DozeReport::of(&self.view, now),
             needs: self.needs.clone(),
             woken: self.woken(now, now),
@@ -260,6 +266,10 @@ impl Inquiry {
             ),
             (None, None) if limit == DOZE.name => {
                 ("the last pod dozes before it is removed", Some(settings::spelled(&DOZE, &DOZE, &self.view.spec)))
+            }
+            (None, None) if limit == capacity::RULE => {
+                let setting = settings::spelled(&CONCURRENCY, &CONCURRENCY, &self.view.spec);
+                ("the pods that serve the arrivals, at the rate at which they once fell behind", Some(setting))
             }
             (None, None) => ("unknown to this version", None),
         };

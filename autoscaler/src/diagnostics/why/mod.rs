@@ -24,6 +24,7 @@ pub mod words;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use super::capacity::CapacityReport;
 use super::doze::DozeReport;
 use super::needs::NeedsReport;
 use super::signals::SignalsReport;
@@ -59,6 +60,9 @@ pub struct Explanation {
     /// Set while the windows hold a backlog; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backlog: Option<BacklogReport>,
+    /// Set if it needs a limit or a target, and has neither; `None` for a past time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) capacity: Option<CapacityReport>,
     /// Set while a pod dozes; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeReport>,
@@ -79,6 +83,7 @@ impl From<Why> for Explanation {
             signals_after: None,
             profile: None,
             backlog: None,
+            capacity: None,
             doze: None,
             needs: None,
             woken: None,

@@ -101,6 +101,9 @@ impl Block<'_> {
         if let Some(backlog) = &self.whole.backlog {
             self.rows.add("backlog", &backlog.lines().join("\n"));
         }
+        if let Some(capacity) = &self.whole.capacity {
+            self.rows.add("capacity", &capacity.text());
+        }
         let limits: String = decision.limits.iter().map(limit).collect();
         self.rows.add("limits", if limits.is_empty() { "none applied" } else { &limits });
         let excess = decision.excess_burst_capacity.map(|excess| format!(" (excess burst capacity {excess})"));

@@ -9,7 +9,7 @@ use policy::revision::RevisionId;
 use policy::scale::Undecided;
 use policy::world::Path;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
@@ -33,6 +33,9 @@ struct Line {
     /// Keyed the same way.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     needs: BTreeMap<usize, KeptReport>,
+    /// The indexes of the records that a learned capacity has raised.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    capacity: BTreeSet<usize>,
 }
 
 /// A [`Record`] as an array. Times are Unix milliseconds, and the `bool` marks the direct path.
@@ -70,10 +73,15 @@ impl Row {
     }
 
     /// Returns `None` for an invalid row.
-    fn record(self, signals: Option<Arc<SignalsReport>>, kept: Option<KeptReport>) -> Option<Record> {
+    fn record(
+        self,
+        signals: Option<Arc<SignalsReport>>,
+        kept: Option<KeptReport>,
+        by_capacity: bool,
+    ) -> Option<Record> {
         let Row(at, last, times, ordered, direct, want, summary, steps) = self;
         let summary = match summary {
-            Ok(row) => Ok(row.summary()?),
+            Ok(row) => Ok(row.summary(by_capacity)?),
             Err(why) => Err(Undecided::parse(&why)?),
         };
         let step = |(limit, from, to): (String, i32, i32)| Some(Step { limit: LimitKind::parse(&limit)?, from, to });
@@ -92,7 +100,7 @@ impl Row {
 }
 
 impl SummaryRow {
-    fn summary(self) -> Option<Summary> {
+    fn summary(self, by_capacity: bool) -> Option<Summary> {
         let SummaryRow(desired, spare, ready, starting, target, stable, panic, ratio, low, high, in_panic, by_panic) =
             self;
         let summary = Summary {
@@ -108,6 +116,7 @@ impl SummaryRow {
             panic_range: high,
             in_panic,
             by_panic_window: by_panic,
+            by_capacity,
         };
         summary.is_finite().then_some(summary)
     }
@@ -125,7 +134,8 @@ pub(crate) fn write_line(to: &mut impl Write, revision: &RevisionId, history: &H
     let records = valid().map(Row::of).collect();
     let signals = valid().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
     let needs = valid().enumerate().filter_map(|(index, record)| Some((index, record.kept()?.clone()))).collect();
-    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals, needs })?;
+    let capacity = valid().enumerate().filter(|(_, record)| record.is_by_capacity()).map(|(index, _)| index).collect();
+    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals, needs, capacity })?;
     to.write_all(b"\n")
 }
 
@@ -151,11 +161,15 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io:
     let mut all = BTreeMap::new();
     let mut used = 0;
     while used <= bytes_max && next(&mut line)? {
-        let Ok(Line { revision, records, mut signals, mut needs }) = serde_json::from_slice(&line) else { continue };
+        let Ok(Line { revision, records, mut signals, mut needs, capacity }) = serde_json::from_slice(&line) else {
+            continue;
+        };
         let Some((namespace, name)) = revision.split_once('/') else { continue };
         let mut history = History::default();
         let mut newest = Moment::MIN;
-        let record = |(index, row): (usize, Row)| row.record(signals.remove(&index), needs.remove(&index));
+        let record = |(index, row): (usize, Row)| {
+            row.record(signals.remove(&index), needs.remove(&index), capacity.contains(&index))
+        };
         for record in records.into_iter().enumerate().filter_map(record) {
             let is_valid = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
             if is_valid && now.since(record.last) <= AGE_MAX {

@@ -6,6 +6,7 @@ pub(crate) mod file;
 
 use crate::scaler::demand::SignalsReport;
 use crate::scaler::kept::KeptReport;
+use policy::internal::capacity;
 use policy::limit::{LimitKind, Step};
 use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};
@@ -63,6 +64,11 @@ impl Reasons {
     }
 }
 
+/// The name of a limit. [`LimitKind`] is released and cannot grow, so a learned capacity applies as an override.
+pub(crate) fn limit_name(limit: LimitKind, by_capacity: bool) -> &'static str {
+    if limit == LimitKind::Override && by_capacity { capacity::RULE } else { limit.as_str() }
+}
+
 /// Inputs and outcome of a decision.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Summary {
@@ -79,10 +85,12 @@ pub(crate) struct Summary {
     pub(crate) panic_range: (f32, f32),
     pub(crate) in_panic: bool,
     pub(crate) by_panic_window: bool,
+    /// [`LimitKind::Override`] stands for a learned capacity.
+    pub(crate) by_capacity: bool,
 }
 
 impl Summary {
-    fn of(decision: &Decision) -> Summary {
+    fn of(decision: &Decision, by_capacity: bool) -> Summary {
         let why = &decision.why;
         let stable = why.stable as f32;
         let panic = why.panic as f32;
@@ -99,12 +107,14 @@ impl Summary {
             panic_range: (panic, panic),
             in_panic: decision.panic,
             by_panic_window: why.by_panic_window,
+            by_capacity,
         }
     }
 
     /// The fields that must match for two decisions to merge.
-    fn reasons(&self) -> (i32, u32, u32, u64, bool, bool) {
-        (self.desired, self.ready, self.starting, self.target.to_bits(), self.in_panic, self.by_panic_window)
+    fn reasons(&self) -> (i32, u32, u32, u64, [bool; 3]) {
+        let flags = [self.in_panic, self.by_panic_window, self.by_capacity];
+        (self.desired, self.ready, self.starting, self.target.to_bits(), flags)
     }
 
     fn spread(&mut self, before: &Summary) {
@@ -134,6 +144,7 @@ pub(crate) struct NewDecision<'a> {
     pub(crate) ordered: Option<u32>,
     pub(crate) signals: Option<&'a Arc<SignalsReport>>,
     pub(crate) kept: Option<&'a KeptReport>,
+    pub(crate) by_capacity: bool,
 }
 
 impl NewDecision<'_> {
@@ -143,7 +154,7 @@ impl NewDecision<'_> {
     }
 
     fn summary(&self) -> Result<Summary, Undecided> {
-        self.decision.as_ref().map(Summary::of).map_err(|why| *why)
+        self.decision.as_ref().map(|decision| Summary::of(decision, self.by_capacity)).map_err(|why| *why)
     }
 
     fn record(&self) -> Record {
@@ -165,6 +176,10 @@ impl NewDecision<'_> {
 }
 
 impl Record {
+    pub(crate) fn is_by_capacity(&self) -> bool {
+        self.summary.is_ok_and(|summary| summary.by_capacity)
+    }
+
     pub(crate) fn steps(&self) -> &[Step] {
         match &self.reasons {
             Reasons::Load(steps) => steps,

@@ -59,6 +59,7 @@ fn verdict(want: i32) -> ZeroVerdict {
 fn add(history: &mut History, at: i64, made: &Result<Decision, Undecided>, ordered: u32) -> bool {
     let verdict = verdict(i32::try_from(ordered).unwrap());
     history.add(&NewDecision {
+        by_capacity: false,
         kept: None,
         at: second(at),
         decision: made,

@@ -2,6 +2,7 @@
 //!
 //! Restarts use `policy::saved` instead, which is smaller and shifts samples to the present.
 
+use super::capacity::RecordedCapacity;
 use super::need::RecordedNeed;
 use super::number::Number;
 use super::signal::RecordedSignals;
@@ -65,6 +66,8 @@ pub(crate) struct Checkpoint {
     need: RecordedNeed,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kept: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    capacity: Option<RecordedCapacity>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -153,6 +156,7 @@ impl Decider {
             path,
             signals,
             needs,
+            capacity,
             // Derived from the view and the settings.
             view: _,
             id: _,
@@ -196,6 +200,7 @@ impl Decider {
             signals: signals.as_deref().map(RecordedSignals::of),
             need: RecordedNeed::of(&needs.need),
             kept: needs.kept,
+            capacity: capacity.as_deref().map(RecordedCapacity::of),
         }
     }
 
@@ -234,17 +239,18 @@ impl Decider {
         self.signals = if self.compat == Compat::Better { signals.map(Box::new) } else { None };
         let needs = NeedState { need: checkpoint.need.need()?, kept: checkpoint.kept };
         self.needs = if self.compat == Compat::Better { needs } else { NeedState::default() };
+        self.capacity = checkpoint.capacity.map(|capacity| capacity.capacity(spec)).transpose()?.map(Box::new);
         Ok(())
     }
 }
 
 /// Rejects a second that could overflow time arithmetic.
-fn second(name: &str, second: i64) -> Result<i64, String> {
+pub(super) fn second(name: &str, second: i64) -> Result<i64, String> {
     let valid = (-SECONDS_MAX..=SECONDS_MAX).contains(&second);
     valid.then_some(second).ok_or_else(|| format!("`{name}`: {second} is not a valid second"))
 }
 
-fn candidates(name: &str, all: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
+pub(super) fn candidates(name: &str, all: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
     if all.len() > BUCKETS_MAX {
         return Err(format!("`{name}`: too many candidates ({})", all.len()));
     }

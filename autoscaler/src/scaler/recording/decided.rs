@@ -3,6 +3,7 @@
 use super::number::Number;
 use crate::scaler::decider::Evaluated;
 use crate::scaler::demand::SignalsReport;
+use crate::scaler::history::limit_name;
 use crate::scaler::kept::KeptReport;
 use policy::internal::evaluate::Evaluation;
 use policy::limit::Steps;
@@ -102,10 +103,10 @@ impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
         let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, kept, .. } = evaluated;
         Decided {
-            wish: decision.as_ref().ok().map(LoadDecision::of),
+            wish: decision.as_ref().ok().map(|decision| LoadDecision::of(decision, evaluated.by_capacity)),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
             signals: signals.clone(),
-            bounds: limits(&verdict.steps),
+            bounds: limits(&verdict.steps, false),
             want: verdict.want,
             needs: kept.clone(),
             ordered: *ordered,
@@ -202,7 +203,7 @@ impl Decided {
 type Fact = (&'static str, String);
 
 impl LoadDecision {
-    fn of(decision: &Decision) -> LoadDecision {
+    fn of(decision: &Decision, by_capacity: bool) -> LoadDecision {
         let why = &decision.why;
         LoadDecision {
             stable: Number(why.stable),
@@ -216,13 +217,13 @@ impl LoadDecision {
             in_panic: decision.panic,
             max_panic_pods: decision.max_panic_pods,
             by_panic_window: why.by_panic_window,
-            limits: limits(&why.steps),
+            limits: limits(&why.steps, by_capacity),
             desired: decision.desired,
             excess_burst_capacity: decision.excess_burst_capacity,
         }
     }
 }
 
-fn limits(steps: &Steps) -> Vec<Limit> {
-    steps.iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect()
+fn limits(steps: &Steps, by_capacity: bool) -> Vec<Limit> {
+    steps.iter().map(|step| (limit_name(step.limit, by_capacity).to_owned(), step.from, step.to)).collect()
 }

@@ -1,5 +1,6 @@
 //! The lines of a recording: one JSON object each.
 
+use super::capacity::RecordedResponses;
 use super::checkpoint::Checkpoint;
 use super::decided::Decided;
 use super::need::RecordedNeed;
@@ -100,6 +101,7 @@ pub(crate) struct InputLine {
 pub(crate) enum RecordedInput {
     View(View),
     Stat(RecordedStat),
+    Responses(RecordedResponses),
     Scraped(Round),
     Signals(Option<RecordedSpec>),
     Reading(RecordedReading),
@@ -214,6 +216,7 @@ impl RecordedInput {
             Input::Stat { at, stat, urgent } => {
                 RecordedInput::Stat(RecordedStat { at: at.unix_nanos(), urgent: *urgent, stat: Numbers::of(stat) })
             }
+            Input::Responses(responses) => RecordedInput::Responses((*responses).into()),
             Input::Scraped { outcome, .. } => RecordedInput::Scraped(Round {
                 stat: outcome.stat.as_ref().ok().and_then(Option::as_ref).map(Numbers::of),
                 error: outcome.stat.as_ref().err().map(|error| error.as_str().to_owned()),

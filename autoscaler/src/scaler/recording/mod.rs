@@ -6,6 +6,7 @@
 //! and marked as a gap. Each affected revision then restarts with a checkpoint of its full state,
 //! as it does at the start of a file.
 
+mod capacity;
 mod checkpoint;
 pub(crate) mod decided;
 pub(crate) mod line;

@@ -1,6 +1,7 @@
 //! The recorded form of a revision's platform state: the fields that decisions read, as deltas.
 
 use super::number::Number;
+use policy::internal::capacity;
 use policy::internal::doze::Doze;
 use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::moment::Moment;
@@ -60,6 +61,9 @@ struct Spec {
     doze: Option<Nanos>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     wait_limit: Option<Nanos>,
+    /// It has neither a limit nor a target.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    learns_capacity: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -206,6 +210,7 @@ impl Spec {
             progress_deadline: bounds.progress_deadline.into(),
             doze: (!spec.doze.is_zero()).then(|| spec.doze.into()),
             wait_limit: spec.wait_limit.map(Nanos::from),
+            learns_capacity: capacity::is_unknown(spec),
         }
     }
 
@@ -247,6 +252,7 @@ impl Spec {
             },
             doze: self.doze.map(Duration::from).unwrap_or_default(),
             wait_limit: self.wait_limit.map(Duration::from),
+            has_target: !self.learns_capacity,
             // No decision reads the other settings.
             ..ServiceSpec::named("")
         }
@@ -355,6 +361,7 @@ mod tests {
             progress_deadline: second,
             doze: Some(second),
             wait_limit: Some(second),
+            learns_capacity: false,
         };
         let path = Some(RecordedPath { direct: true, since: 7 });
         let mut view = View { spec: Some(spec), path, ..View::default() }.view().unwrap();

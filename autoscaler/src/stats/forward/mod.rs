@@ -12,9 +12,8 @@ pub use owners::{Owner, Owners};
 
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{StatSink, StatSource};
+use plumbing::telemetry::stats::{Report, StatSink, StatSource};
 use policy::forward::AGE_MAX;
-use policy::stat::StatBatch;
 use queue::{BucketQueue, Item, count_drops};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,15 +53,15 @@ pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: S
         while !local.has_room() && !shutdown.is_draining() {
             tokio::time::sleep(FULL_PAUSE).await;
         }
-        let (batch, at_once) = tokio::select! {
+        let (report, at_once) = tokio::select! {
             biased;
-            batch = direct.next() => (batch, true),
-            batch = forwarded.next() => (batch, false),
+            report = direct.next_report() => (report, true),
+            report = forwarded.next_report() => (report, false),
             () = shutdown.draining() => return,
         };
-        let Some(batch) = batch else { return };
+        let Some(report) = report else { return };
         let table = owners.borrow().clone();
-        let elsewhere = keep_own(batch, &table, &local);
+        let elsewhere = keep_own(report, &table, &local);
         for (bucket, mut items) in elsewhere {
             if !at_once {
                 let all = items.len();
@@ -84,7 +83,8 @@ pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: S
 }
 
 /// Sends this replica's stats to the scaler, and returns the rest by bucket.
-fn keep_own(mut batch: StatBatch, owners: &Owners, local: &StatSink) -> BTreeMap<Arc<str>, Vec<Item>> {
+fn keep_own(report: Report, owners: &Owners, local: &StatSink) -> BTreeMap<Arc<str>, Vec<Item>> {
+    let Report { mut batch, responses } = report;
     let mut elsewhere: BTreeMap<Arc<str>, Vec<Item>> = BTreeMap::new();
     let at = batch.at;
     let all = std::mem::take(&mut batch.stats);
@@ -97,7 +97,7 @@ fn keep_own(mut batch: StatBatch, owners: &Owners, local: &StatSink) -> BTreeMap
         }
     }
     if !batch.stats.is_empty() {
-        local.send(batch);
+        local.send_report(Report { batch, responses });
     }
     elsewhere
 }

@@ -6,6 +6,7 @@ use super::connection::Peer;
 use super::{Slot, refused};
 use http::Request;
 use plumbing::runtime::clock;
+use plumbing::telemetry::stats;
 use policy::stat::StatBatch;
 use policy::timeline::report_time;
 use proto::push::{PUSH, PushReply};
@@ -82,7 +83,10 @@ impl Caller {
         let made = clock::now() - Duration::from_millis(decoded.head.age_millis).min(AGE_MAX);
         let at = if decoded.head.poke { made } else { report_time(made) };
         let taken = match decoded.stats {
-            Stats::Each(stats) => self.peer.shared.intake.take(StatBatch { at, stats, poke: decoded.head.poke }),
+            Stats::Each(stats) => {
+                let batch = StatBatch { at, stats, poke: decoded.head.poke };
+                self.peer.shared.intake.take(stats::Report { batch, responses: decoded.responses })
+            }
             Stats::Rows(mut rows) => {
                 let taken = self.peer.shared.intake.take_rows(at, rows.all());
                 if let Some(cache) = cache {

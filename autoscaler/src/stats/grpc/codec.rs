@@ -3,6 +3,7 @@
 use super::names::Names;
 use super::rows::{BatchReader, Rows};
 use parking_lot::Mutex;
+use policy::internal::capacity::Responses;
 use policy::revision::RevisionId;
 use policy::stat::Stat;
 use proto::borrowed::{self, Head};
@@ -15,6 +16,7 @@ use tonic_prost::ProstEncoder;
 pub(super) struct Decoded {
     pub(super) head: Head,
     pub(super) stats: Stats,
+    pub(super) responses: Option<Responses>,
 }
 
 pub(super) enum Stats {
@@ -92,7 +94,11 @@ impl Reader {
                 Ok(Stats::Each(stats))
             }
         })?;
-        Ok(Decoded { head, stats })
+        let responses = match self.form {
+            Form::Batch => None,
+            Form::Messages => proto::responses::find(bytes),
+        };
+        Ok(Decoded { head, stats, responses })
     }
 }
 

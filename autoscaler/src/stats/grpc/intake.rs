@@ -3,7 +3,7 @@
 use super::rows::Row;
 use crate::Autoscaler;
 use plumbing::runtime::clock;
-use plumbing::telemetry::stats::StatSink;
+use plumbing::telemetry::stats::{Report, StatSink};
 use policy::internal::Order;
 use policy::moment::Moment;
 use policy::stat::StatBatch;
@@ -27,11 +27,11 @@ impl Intake {
     }
 
     /// Returns false if the queue is full.
-    pub(super) fn take(&self, batch: StatBatch) -> bool {
+    pub(super) fn take(&self, report: Report) -> bool {
         match self {
-            Intake::Link(sink) => sink.send(batch),
+            Intake::Link(sink) => sink.send_report(report),
             Intake::Decisions(autoscaler, orders) => {
-                autoscaler.give(autoscaler.record_stats(&batch, clock::now()), orders);
+                autoscaler.give(autoscaler.record_report(&report, clock::now()), orders);
                 true
             }
         }

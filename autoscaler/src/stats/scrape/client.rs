@@ -10,6 +10,7 @@ use plumbing::client::{Received, SendError, SendOptions};
 use plumbing::net::fds::Room;
 use plumbing::server::worker::Worker;
 use policy::compat::Compat;
+use policy::internal::capacity::Responses;
 use proto::stats::Stat;
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -31,6 +32,9 @@ const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
 /// Knative's name for that header when scraping.
 const PASSTHROUGH_STRICT: HeaderName = HeaderName::from_static("knative-direct-lb");
 
+/// A stat, and the count of responses that our sidecars add.
+pub(super) type Scraped = (Stat, Option<Responses>);
+
 pub(super) enum Destination {
     /// A pod, over a pooled connection, with the `Host` to use in a mesh.
     Pod(SocketAddr, Option<String>),
@@ -51,7 +55,7 @@ impl Client {
         Client { worker, compat, lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)) }
     }
 
-    pub(super) async fn scrape(self, destination: Destination) -> Result<Stat, Fault> {
+    pub(super) async fn scrape(self, destination: Destination) -> Result<Scraped, Fault> {
         tokio::select! {
             result = exchange(&self, destination) => result,
             () = self.worker.wheel().sleep(REQUEST_TIMEOUT) => Err(Fault::Timeout),
@@ -69,7 +73,7 @@ impl Client {
     }
 }
 
-async fn exchange(client: &Client, destination: Destination) -> Result<Stat, Fault> {
+async fn exchange(client: &Client, destination: Destination) -> Result<Scraped, Fault> {
     let Client { worker, compat, .. } = client;
     let (address, request) = match destination {
         Destination::Pod(address, host) => (address, to_pod(address, host, *compat)?),
@@ -90,7 +94,7 @@ async fn exchange(client: &Client, destination: Destination) -> Result<Stat, Fau
         received.put_back();
     }
     checked?;
-    read_body(&body, *compat)
+    Ok((read_body(&body, *compat)?, proto::responses::find(&body)))
 }
 
 fn to_pod(address: SocketAddr, host: Option<String>, compat: Compat) -> Result<Request<Body>, Fault> {

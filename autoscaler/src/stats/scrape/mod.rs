@@ -13,7 +13,7 @@ use crate::scaler::decider::Target;
 use answer::Fault;
 pub use client::question;
 
-use client::{Client, Destination};
+use client::{Client, Destination, Scraped};
 use metrics::{Counter, Gauge, counter, gauge};
 use plumbing::net::fds::Budget;
 use plumbing::runtime::clock;
@@ -29,7 +29,6 @@ use policy::scrape::way::Way;
 use policy::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
 use policy::stat::Stat as Observed;
 use policy::world::PodName;
-use proto::stats::Stat;
 use queues::{Kind, Queues, Waiting};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -98,7 +97,7 @@ struct Round {
 struct Completed {
     waiting: Waiting,
     kind: Kind,
-    result: Result<Stat, Fault>,
+    result: Result<Scraped, Fault>,
 }
 
 struct Scraper {
@@ -272,7 +271,11 @@ impl Scraper {
             Ask::Pod(index) => round.target.pod(index).map(|pod| pod.name.clone()),
             Ask::Service(_) => None,
         });
-        let report = result.and_then(|stat| answer::judge(&stat, name.as_deref(), self.settings.compat));
+        let responses = result.as_ref().ok().and_then(|(_, responses)| *responses);
+        let report = result.and_then(|(stat, _)| answer::judge(&stat, name.as_deref(), self.settings.compat));
+        if let Some(responses) = responses.filter(|_| report.is_ok()) {
+            self.autoscaler.record_responses(&waiting.revision, responses, clock::now());
+        }
         let fault = report.as_ref().err().copied();
         self.queues.done(kind, &waiting, fault);
         if let Some(fault) = fault {

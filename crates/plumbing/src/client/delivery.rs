@@ -1,6 +1,7 @@
 //! One request's way to its upstream, across the attempts that [`policy::internal::retry`] allows.
 
 use super::SendOptions;
+use super::abandoned::Awaited;
 use super::connect::Patience;
 use crate::body::replay::ReplayBody;
 use crate::runtime::wheel::Wheel;
@@ -24,6 +25,14 @@ pub struct Delivery {
     pub is_to_app: bool,
     /// Connecting has no timeout of its own, so that a full listen backlog holds the request.
     pub waits_for_backlog: bool,
+    /// Where the connection stays if the call is dropped.
+    pub awaited: Awaited,
+}
+
+impl AsMut<Awaited> for Delivery {
+    fn as_mut(&mut self) -> &mut Awaited {
+        &mut self.awaited
+    }
 }
 
 impl Delivery {
@@ -34,7 +43,8 @@ impl Delivery {
             (true, true) => Repeat::AfterReuse,
             (true, false) => Repeat::Once,
         };
-        Delivery { options, repeat, attempts: Attempts::default(), is_to_app, waits_for_backlog: false }
+        let awaited = Awaited::default();
+        Delivery { options, repeat, attempts: Attempts::default(), is_to_app, waits_for_backlog: false, awaited }
     }
 
     pub(super) fn patience(&self) -> Patience {

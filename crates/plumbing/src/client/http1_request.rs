@@ -1,5 +1,6 @@
 //! One request to an HTTP/1 server, and its retries.
 
+use super::abandoned::Awaited;
 use super::delivery::{self, Delivery, RETRY_BYTES_MAX, is_buffered};
 use super::http1::{Home, Http1, Idle};
 use super::{FastOutcome, Pool, Received, SendError, pass_on};
@@ -78,11 +79,12 @@ impl Http1 {
                 hold_body: Some(&mut delivery.options.hold),
                 head_bytes_max: delivery.options.head_bytes_max,
             };
+            let place = &mut delivery.awaited.0;
             let sent = if delivery.is_to_app && age.is_none() {
-                let exchange = Box::pin(connection.try_send(outgoing, options));
+                let exchange = Box::pin(connection.try_send(outgoing, options, place));
                 Box::pin(pool.unblocking(address, exchange, Result::is_ok)).await
             } else {
-                connection.try_send(outgoing, options).await
+                connection.try_send(outgoing, options, place).await
             };
             let failed = match sent {
                 Ok(response) => {
@@ -109,7 +111,7 @@ impl Http1 {
     async fn connect(
         &self,
         address: SocketAddr,
-        delivery: &Delivery,
+        delivery: &mut Delivery,
         tls: Option<&UpstreamTls>,
         pool: &Pool,
     ) -> Result<(Connection<Body>, Taken), SendError> {
@@ -165,13 +167,14 @@ impl Http1 {
         mut request: FastRequest,
         repeat: Repeat,
         attempts: &mut Attempts,
+        awaited: &mut Awaited,
         now: Instant,
     ) -> impl Future<Output = FastOutcome> {
         let is_repeatable = repeat != Repeat::Never && request.body_bytes() == 0;
         let stake = if is_repeatable { Stake::Nothing } else { Stake::Request };
         async move {
             while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
-                let error = match connection.call(&mut request).await {
+                let error = match connection.call_in(&mut request, &mut awaited.0).await {
                     Called::Answered(source) => {
                         if let Some(timeout) = source.kept_for().and_then(headers::timeout_in) {
                             self.note_idle_timeout(address, timeout);
@@ -180,7 +183,7 @@ impl Http1 {
                     }
                     Called::Whole(connection) => {
                         let home = Home { pool: self.clone(), address, fd, may_fill_window: false };
-                        let sent = Box::pin(self.read_general(connection, home, &request)).await;
+                        let sent = Box::pin(self.read_general(connection, home, &request, awaited)).await;
                         return FastOutcome::General(Box::new(sent), request);
                     }
                     Called::NotSent => {
@@ -207,11 +210,12 @@ impl Http1 {
         connection: Connection<Body>,
         home: Home,
         request: &FastRequest,
+        awaited: &mut Awaited,
     ) -> Result<Response<Received>, SendError> {
         let interim = request.interim();
         let mut on_interim = |status, fields| pass_on(&interim, false, status, fields);
         let options = Options { on_interim: Some(&mut on_interim), ..Options::default() };
-        match connection.answer(request.method().clone(), options).await {
+        match connection.answer_in(request.method().clone(), options, &mut awaited.0).await {
             Ok(response) => Ok(self.received(response, home)),
             Err(h1::SendError::NotSent { error, .. }) => Err(SendError::Broken { error, at: Break::BeforeAnswer }),
             Err(h1::SendError::Broken { error, at, .. }) => Err(SendError::Broken { error, at }),

@@ -1,6 +1,7 @@
 //! The upstream client. Each worker has its own connection pool, so a request never changes threads
 //! or contends for a lock.
 
+pub(crate) mod abandoned;
 mod backlog;
 #[cfg(feature = "hyper-http1")]
 mod by_hyper;
@@ -35,6 +36,7 @@ use crate::protocol::h1::limits::{HEAD_TOO_LARGE, TOO_MANY_FIELDS};
 use crate::protocol::h1::{Break, FastRequest, Hold, Interim, Source};
 use crate::runtime::wheel::Wheel;
 use crate::server::refusal::{Refusal, UNPROCESSED};
+use abandoned::Awaited;
 use connect::{Connector, TIMED_OUT};
 use delivery::Delivery;
 use http::{HeaderMap, Request, Response, StatusCode, Version, request};
@@ -259,10 +261,11 @@ impl Pool {
         address: SocketAddr,
         request: FastRequest,
         attempts: &'a mut Attempts,
+        awaited: &'a mut Awaited,
         now: Instant,
     ) -> impl Future<Output = FastOutcome> + use<'a> {
         let repeat = request.repeat();
-        self.send_fast_with(address, request, repeat, attempts, now)
+        self.send_fast_with(address, request, repeat, attempts, awaited, now)
     }
 
     #[inline]
@@ -272,9 +275,10 @@ impl Pool {
         request: FastRequest,
         repeat: Repeat,
         attempts: &'a mut Attempts,
+        awaited: &'a mut Awaited,
         now: Instant,
     ) -> impl Future<Output = FastOutcome> + use<'a> {
-        self.shared.http1.clone().call(address, request, repeat, attempts, now)
+        self.shared.http1.clone().call(address, request, repeat, attempts, awaited, now)
     }
 }
 

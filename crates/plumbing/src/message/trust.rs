@@ -1,7 +1,8 @@
 //! The peers that may set internal headers, and those that may set forwarding headers.
 //! [`super::headers::receive`] removes them from everyone else's requests.
 
-use std::net::{IpAddr, Ipv6Addr};
+use super::view::RequestHead;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,6 +126,34 @@ impl Trust {
     pub fn everybody() -> Trust {
         Trust { peers: Ranges::everybody(), proxies: Ranges::everybody() }
     }
+
+    /// True for a peer that the settings name as a proxy. A list of everybody, as by Knative's default, names none.
+    #[doc(hidden)]
+    #[inline]
+    pub fn is_listed_proxy(&self, peer: IpAddr) -> bool {
+        self.proxies.contains(peer) && !self.proxies.covers_everybody()
+    }
+
+    /// The client's address: the last in `X-Forwarded-For` that is not a trusted proxy's. If everybody
+    /// is trusted, any entry may be forged, and the peer counts.
+    #[doc(hidden)]
+    pub fn client(&self, peer: IpAddr, head: &impl RequestHead) -> IpAddr {
+        if !self.is_listed_proxy(peer) {
+            return peer;
+        }
+        last_untrusted(head.header("x-forwarded-for").unwrap_or_default(), &self.proxies).unwrap_or(peer)
+    }
+}
+
+/// Stops at an entry that is no address, because what precedes it cannot be attributed.
+fn last_untrusted(list: &[u8], proxies: &Ranges) -> Option<IpAddr> {
+    let parse = |entry: &[u8]| {
+        let entry = str::from_utf8(entry).ok()?.trim();
+        let address = entry.parse().or_else(|_| entry.parse().map(|with_port: SocketAddr| with_port.ip())).ok()?;
+        Some(IpAddr::to_canonical(&address))
+    };
+    let entries = list.rsplit(|byte| *byte == b',').map_while(parse);
+    entries.reduce(|nearer, farther| if proxies.contains(nearer) { farther } else { nearer })
 }
 
 /// The unspecified address, used if a peer's address is unavailable.
@@ -170,6 +199,21 @@ mod tests {
     fn a_bad_range_is_named() {
         for bad in ["10.0.0.0/33", "x", "10.0.0/8", "::1/129", "1.2.3.4/"] {
             assert!(bad.parse::<Ranges>().unwrap_err().contains(bad));
+        }
+    }
+
+    #[test]
+    fn the_client_is_the_last_untrusted_address() {
+        let proxies = "10.0.0.0/8".parse().unwrap();
+        for (list, client) in [
+            ("192.0.2.1, 10.0.0.1", "192.0.2.1"),
+            ("198.51.100.9, 192.0.2.1,10.0.0.2, 10.0.0.1", "192.0.2.1"),
+            ("192.0.2.1:4711, 10.0.0.1", "192.0.2.1"),
+            ("[2001:db8::1]:80, 10.0.0.1", "2001:db8::1"),
+            ("10.0.0.7, 10.0.0.1", "10.0.0.7"),
+            ("192.0.2.1, unknown, 10.0.0.1", "10.0.0.1"),
+        ] {
+            assert_eq!(last_untrusted(list.as_bytes(), &proxies), client.parse().ok(), "{list}");
         }
     }
 }

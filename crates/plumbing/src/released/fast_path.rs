@@ -1,5 +1,6 @@
 //! The released names for sending a fast request, and for moving it to the general path.
 
+use crate::client::abandoned::Awaited;
 use crate::client::{FastOutcome, Home, Pool, Received, SendError};
 use crate::protocol::h1::{FastRequest, Source};
 use bytes::Bytes;
@@ -31,7 +32,10 @@ impl Pool {
         let pool = self.clone();
         let repeat = if repeatable { Repeat::AfterReuse } else { Repeat::Never };
         async move {
-            match pool.send_fast_with(address, request, repeat, &mut Attempts::default(), now).await {
+            match pool
+                .send_fast_with(address, request, repeat, &mut Attempts::default(), &mut Awaited::default(), now)
+                .await
+            {
                 FastOutcome::Fast(source, home) => Answer::Plain(source, home),
                 FastOutcome::General(result, request) => Answer::Whole(result, request),
                 FastOutcome::NotSent(request) => Answer::NotSent(request),

@@ -1,6 +1,7 @@
 //! The bounded channel for stat batches. Between processes, a transport task connects each half to
 //! the network.
 
+use policy::internal::capacity::Responses;
 use policy::stat::StatBatch;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -9,15 +10,23 @@ use tokio::sync::mpsc;
 /// The channel's capacity: about a minute of reports from 16 senders.
 const BATCHES_MAX: usize = 1024;
 
+/// A batch, with the count of responses if it is a sidecar's and has one.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Report {
+    pub batch: StatBatch,
+    pub responses: Option<Responses>,
+}
+
 /// The sending half. Clones share it.
 #[derive(Clone)]
 pub struct StatSink {
-    batches: mpsc::UnboundedSender<StatBatch>,
+    batches: mpsc::UnboundedSender<Report>,
     shared: Arc<Shared>,
 }
 
 pub struct StatSource {
-    batches: mpsc::UnboundedReceiver<StatBatch>,
+    batches: mpsc::UnboundedReceiver<Report>,
     shared: Arc<Shared>,
 }
 
@@ -40,13 +49,19 @@ impl StatSink {
     /// it would be stale when read. Pokes are never dropped, because a request is waiting and there is at most one per
     /// revision and second.
     pub fn send(&self, batch: StatBatch) -> bool {
-        if !batch.poke && self.shared.reports.fetch_add(1, Ordering::Relaxed) >= BATCHES_MAX {
+        self.send_report(Report { batch, responses: None })
+    }
+
+    /// See [`StatSink::send`].
+    #[doc(hidden)]
+    pub fn send_report(&self, report: Report) -> bool {
+        if !report.batch.poke && self.shared.reports.fetch_add(1, Ordering::Relaxed) >= BATCHES_MAX {
             self.shared.reports.fetch_sub(1, Ordering::Relaxed);
             self.shared.dropped.fetch_add(1, Ordering::Relaxed);
             return false;
         }
         // Sending fails only if the receiver is gone.
-        self.batches.send(batch).is_ok()
+        self.batches.send(report).is_ok()
     }
 
     /// True while a report would be accepted. A caller that can apply backpressure checks this first.
@@ -58,20 +73,26 @@ impl StatSink {
 impl StatSource {
     /// The next batch; `None` once all senders are gone.
     pub async fn next(&mut self) -> Option<StatBatch> {
-        let batch = self.batches.recv().await;
-        self.taken(batch.as_ref());
-        batch
+        Some(self.next_report().await?.batch)
+    }
+
+    /// See [`StatSource::next`].
+    #[doc(hidden)]
+    pub async fn next_report(&mut self) -> Option<Report> {
+        let report = self.batches.recv().await?;
+        self.taken(&report.batch);
+        Some(report)
     }
 
     /// The next batch, if one is there.
     pub fn try_next(&mut self) -> Option<StatBatch> {
-        let batch = self.batches.try_recv().ok();
-        self.taken(batch.as_ref());
-        batch
+        let batch = self.batches.try_recv().ok()?.batch;
+        self.taken(&batch);
+        Some(batch)
     }
 
-    fn taken(&self, batch: Option<&StatBatch>) {
-        if batch.is_some_and(|batch| !batch.poke) {
+    fn taken(&self, batch: &StatBatch) {
+        if !batch.poke {
             self.shared.reports.fetch_sub(1, Ordering::Relaxed);
         }
     }

@@ -149,6 +149,14 @@ impl List {
         arena.nodes.get(key.index as usize).and_then(|node| arena.key_at(node.next))
     }
 
+    pub(crate) fn back<T>(&self, arena: &Arena<T>) -> Option<Key> {
+        arena.key_at(self.tail)
+    }
+
+    pub(crate) fn before<T>(&self, arena: &Arena<T>, key: Key) -> Option<Key> {
+        arena.nodes.get(key.index as usize).and_then(|node| arena.key_at(node.prev))
+    }
+
     /// Puts an entry at the end.
     pub fn push_back<T>(&mut self, arena: &mut Arena<T>, key: Key) {
         self.link(arena, key, self.tail, NONE);

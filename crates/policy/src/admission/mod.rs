@@ -1,8 +1,11 @@
 //! Queues requests and balances them over pods.
 
+pub mod abandoned;
 pub mod admit;
 pub mod eject;
 pub mod list;
 pub mod pick;
+mod queue;
 pub mod retry;
+pub(crate) mod server_errors;
 pub mod wake;

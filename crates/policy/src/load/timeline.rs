@@ -123,6 +123,13 @@ impl Timeline {
         }
     }
 
+    /// Turns a [`Kind::Proxied`] request into a direct one, because its activator no longer counts it.
+    #[doc(hidden)]
+    pub fn take_over(&mut self, now: Moment) {
+        self.advance(now);
+        self.proxied.leave();
+    }
+
     /// Requests in progress, waiting ones included.
     pub fn in_progress(&self) -> u32 {
         self.all.current

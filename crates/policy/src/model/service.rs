@@ -31,6 +31,8 @@ pub struct ServiceSpec {
     /// Unlike the idle timeout, it spares upgraded connections and clients that read slowly.
     pub progress_timeout: Option<Duration>,
     pub scale: ScaleSpec,
+    /// Whether the owner has chosen the target, even if it equals the default.
+    pub has_target: bool,
     pub windows: WindowSpec,
     pub bounds: Bounds,
     /// How long a request may wait for a pod; `None` = the activator's own limit.
@@ -60,6 +62,7 @@ impl ServiceSpec {
             timeouts: Timeouts { total: zero, response_start: None, idle: None, upgrade: None },
             progress_timeout: None,
             scale: ScaleSpec::KNATIVE,
+            has_target: false,
             windows: WindowSpec { stable: zero, panic: zero, aggregation: Aggregation::Linear },
             bounds: Bounds {
                 min_scale: 0,

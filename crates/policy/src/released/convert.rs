@@ -10,7 +10,8 @@ impl From<&RevisionSpec> for ServiceSpec {
     fn from(spec: &RevisionSpec) -> ServiceSpec {
         let RevisionSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds } =
             spec.clone();
-        let rest = ServiceSpec::named("");
+        // The released type always states its target.
+        let rest = ServiceSpec { has_target: true, ..ServiceSpec::named("") };
         ServiceSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds, ..rest }
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod active;
 pub mod backlog;
+pub mod capacity;
 pub mod decider;
 pub mod doze;
 pub mod evaluate;

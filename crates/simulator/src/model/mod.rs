@@ -7,10 +7,12 @@ mod cluster;
 pub(crate) mod events;
 #[cfg(test)]
 mod fallback_tests;
+mod flow;
 mod hpa;
 mod nodes;
 mod outcome;
 mod queue;
+pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -27,13 +29,13 @@ pub use zeroscale::DOWNTIME;
 
 use crate::scenario::{Policy, Setup};
 use cluster::Cluster;
+use flow::Flow;
 use hpa::{Hpa, Meter};
 use outcome::Totals;
 use policy::moment::Moment;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
-use traffic::Traffic;
 use zeroscale::Zeroscale;
 
 /// Steps in a second.
@@ -48,7 +50,7 @@ pub struct Simulation<'a> {
     step: u64,
     scaler: Scaler,
     cluster: Cluster,
-    traffic: Traffic,
+    traffic: Flow,
     meter: Meter,
     totals: Totals,
     dozing_steps: u64,
@@ -77,7 +79,7 @@ impl<'a> Simulation<'a> {
             step: 0,
             scaler,
             cluster: Cluster::new(&scenario),
-            traffic: Traffic::new(&scenario),
+            traffic: Flow::new(&scenario),
             meter: Meter::new(scenario.clone()),
             totals: Totals::default(),
             dozing_steps: 0,
@@ -101,7 +103,7 @@ impl<'a> Simulation<'a> {
         cluster.step = *step;
         if second_begins {
             cluster.starts.usual = steps(second.start);
-            let ended = traffic.take_second();
+            let ended = std::mem::take(traffic.sums());
             meter.add(&ended, second.offered, cluster.counts.ready);
             if let Scaler::Zeroscale(zeroscale) = scaler {
                 zeroscale.begin_second(&ended, traffic.inside(), cluster);
@@ -118,18 +120,14 @@ impl<'a> Simulation<'a> {
         if second_begins {
             cluster.autoscale_nodes();
         }
-        let slots = match (cluster.counts.ready, scenario.service.container_concurrency) {
-            (1.., 0) => f64::INFINITY,
-            (ready, limit) => f64::from(ready) * f64::from(limit),
-        };
-        let arrived = traffic.step(*step, second.offered, slots);
+        let arrived = traffic.step(second.offered, scenario.service.container_concurrency, cluster);
         if let Scaler::Zeroscale(zeroscale) = scaler
             && arrived > 0.0
         {
             zeroscale.announce(traffic, cluster);
         }
         *step += 1;
-        totals.add(cluster.state(traffic.queue.len()), step.is_multiple_of(STEPS));
+        totals.add(cluster.state(traffic.waiting()), step.is_multiple_of(STEPS));
         self.dozing_steps += u64::from(cluster.dozes && cluster.counts.ready > 0);
         true
     }
@@ -137,6 +135,11 @@ impl<'a> Simulation<'a> {
     /// The time so far in which a pod has dozed.
     pub(crate) fn dozing_seconds(&self) -> f64 {
         self.dozing_steps as f64 / STEPS as f64
+    }
+
+    /// The calls that have ended so far, if the scenario follows single requests.
+    pub(crate) fn calls(&self) -> Option<&[requests::Call]> {
+        self.traffic.calls()
     }
 
     /// The changes so far, including those that [`Outcome::events`] has no kind for.
@@ -147,7 +150,7 @@ impl<'a> Simulation<'a> {
 
     /// The pods, nodes and waiting requests after the last step.
     pub fn state(&self) -> State {
-        self.cluster.state(self.traffic.queue.len())
+        self.cluster.state(self.traffic.waiting())
     }
 
     /// The latest sync of [`Policy::Hpa`].
@@ -165,7 +168,7 @@ impl<'a> Simulation<'a> {
             Scaler::Zeroscale(zeroscale) => zeroscale.into_recording(),
             _ => Vec::new(),
         };
-        let summary = self.totals.summary(&self.cluster, &self.traffic.queue.finish(self.step));
+        let summary = self.totals.summary(&self.cluster, &self.traffic.finish(self.step));
         Outcome { summary, timeline: self.totals.timeline, events: self.cluster.events.into_list(), recording }
     }
 }

@@ -32,6 +32,16 @@ pub(super) struct Waits {
     pub(super) histogram: Vec<f64>,
 }
 
+impl Waits {
+    pub(super) fn note(&mut self, steps: u64, requests: f64) {
+        let waited = steps as usize;
+        if self.histogram.len() <= waited {
+            self.histogram.resize(waited + 1, 0.0);
+        }
+        self.histogram[waited] += requests;
+    }
+}
+
 impl Queue {
     pub(super) fn len(&self) -> f64 {
         self.len
@@ -60,11 +70,7 @@ impl Queue {
         while let Some(batch) = self.batches.front_mut() {
             let taken = batch.amount.min(amount);
             if taken > EPSILON {
-                let waited = (step - batch.arrived) as usize;
-                if self.waits.histogram.len() <= waited {
-                    self.waits.histogram.resize(waited + 1, 0.0);
-                }
-                self.waits.histogram[waited] += taken;
+                self.waits.note(step - batch.arrived, taken);
             }
             batch.amount -= taken;
             self.len -= taken;

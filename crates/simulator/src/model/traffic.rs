@@ -6,6 +6,7 @@ use super::times::RequestTimes;
 use super::{STEP_SECONDS, STEPS, steps};
 use crate::random::Random;
 use crate::scenario::{Arrivals, Clients, Requests, Setup};
+use policy::internal::capacity::Responses;
 use std::collections::BTreeMap;
 
 /// A fluid below this many requests has drained.
@@ -23,6 +24,9 @@ pub(super) struct Sums {
     pub(super) arrived: f64,
     /// Requests that reached a pod.
     pub(super) started: f64,
+    /// Request-seconds at pods after the client had left. Only single requests have these two.
+    pub(super) abandoned: f64,
+    pub(super) responses: Responses,
 }
 
 #[derive(Debug)]
@@ -64,10 +68,6 @@ impl Traffic {
     /// The requests in progress, including waiting ones.
     pub(super) fn inside(&self) -> f64 {
         self.served + self.queue.len()
-    }
-
-    pub(super) fn take_second(&mut self) -> Sums {
-        std::mem::take(&mut self.sums)
     }
 
     /// Advances by one step and returns the requests that arrived.

@@ -3,12 +3,14 @@
 
 use super::STEPS;
 use super::cluster::{self, Cluster, Phase};
+use super::flow::Flow;
 use super::hpa::Meter;
-use super::traffic::{Sums, Traffic};
+use super::traffic::Sums;
 use crate::scenario::Setup;
 use autoscaler::diagnostics::record::{Ask, Recording};
 use autoscaler::{Autoscaler, Config};
 use policy::hpa::Resource;
+use policy::internal::capacity::Responses;
 use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
 use policy::revision::{Metric, RevisionId};
@@ -155,7 +157,17 @@ impl Zeroscale {
         let load = load * share;
         let arrived = arrived * share;
         let ready = cluster.pods.iter().filter(|pod| pod.phase == Phase::Ready);
-        stats.extend(ready.map(|pod| (self.id.clone(), stat(&pod.name, load, arrived, proxied))));
+        // No activator counts an abandoned request.
+        let average_concurrency = load + ended.abandoned * share;
+        let of_pod = |pod: &cluster::Pod| Stat { average_concurrency, ..stat(&pod.name, load, arrived, proxied) };
+        stats.extend(ready.map(|pod| (self.id.clone(), of_pod(pod))));
+        if let Some(autoscaler) = self.autoscaler.as_ref().filter(|_| self.scenario.overload.is_some()) {
+            // Only the sum matters, and the number of reports.
+            let reports = std::iter::once(ended.responses).chain(std::iter::repeat(Responses::default()));
+            for responses in reports.take(cluster.counts.ready as usize) {
+                autoscaler.record_responses(&self.id, responses, cluster.now());
+            }
+        }
         self.send(stats, false, cluster);
     }
 
@@ -177,7 +189,7 @@ impl Zeroscale {
 
     /// Requests have arrived. The activator reports the first one at once, and also a burst that is
     /// too much for the pods.
-    pub(super) fn announce(&mut self, traffic: &Traffic, cluster: &mut Cluster) {
+    pub(super) fn announce(&mut self, traffic: &mut Flow, cluster: &mut Cluster) {
         if self.path != Path::Activator {
             return;
         }
@@ -197,7 +209,7 @@ impl Zeroscale {
             self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
             let beyond = inside - reported.round();
             if beyond > announced.0 {
-                self.poke((beyond, traffic.sums.arrived.max(announced.1)), cluster);
+                self.poke((beyond, traffic.sums().arrived.max(announced.1)), cluster);
             }
         }
     }

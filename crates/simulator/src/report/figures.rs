@@ -1,6 +1,6 @@
 //! The figures that people see, with their names and formats.
 
-use super::Run;
+use super::{Calls, Run};
 
 pub(super) struct Figure {
     pub(super) name: &'static str,
@@ -9,19 +9,23 @@ pub(super) struct Figure {
     pub(super) is_compared: bool,
     pub(super) needs_nodes: bool,
     pub(super) needs_doze: bool,
+    pub(super) needs_calls: bool,
 }
 
 const fn main(name: &'static str, text: fn(&Run) -> String) -> Figure {
-    Figure { name, text, is_compared: true, needs_nodes: false, needs_doze: false }
+    Figure { name, text, is_compared: true, needs_nodes: false, needs_doze: false, needs_calls: false }
 }
 
 const fn detail(name: &'static str, text: fn(&Run) -> String) -> Figure {
     Figure { is_compared: false, ..main(name, text) }
 }
 
-pub(super) static ALL: [Figure; 19] = [
+pub(super) static ALL: [Figure; 22] = [
     main("saved", |of| percent(of.saved())),
     main("waited", |of| percent(of.waited())),
+    Figure { needs_calls: true, ..main("served", |of| of_calls(of, |calls| calls.served)) },
+    Figure { needs_calls: true, ..detail("gave up", |of| of_calls(of, |calls| calls.gave_up)) },
+    Figure { needs_calls: true, ..detail("failed", |of| of_calls(of, |calls| calls.failed)) },
     main("pod-seconds", |of| whole(of.summary.pod_seconds)),
     Figure { needs_doze: true, ..main("dozing", |of| whole(of.dozing())) },
     Figure { needs_doze: true, ..main("priced pod-seconds", |of| whole(of.priced())) },
@@ -40,6 +44,10 @@ pub(super) static ALL: [Figure; 19] = [
     Figure { needs_nodes: true, ..detail("peak nodes", |of| of.summary.peak_nodes.map_or("-".to_owned(), whole)) },
     Figure { needs_nodes: true, ..detail("pending pod-seconds", |of| whole(of.summary.pending_pod_seconds)) },
 ];
+
+fn of_calls(run: &Run, share: fn(Calls) -> f64) -> String {
+    run.calls.map_or("-".to_owned(), |calls| percent(share(calls)))
+}
 
 fn whole(value: impl Into<f64>) -> String {
     let mut digits = format!("{:.0}", value.into());

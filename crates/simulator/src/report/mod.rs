@@ -6,6 +6,7 @@ mod figures;
 mod html;
 
 use crate::model::events::Change;
+use crate::model::requests::{Call, End};
 use crate::model::{Simulation, Summary};
 use crate::scenario::{PODS_MAX, Policy, Setup};
 use crate::text;
@@ -34,6 +35,8 @@ struct Run {
     summary: Summary,
     /// The part of the pod-seconds in which a pod dozed, and the pod-seconds with that part at its lower price.
     doze: Option<(f64, f64)>,
+    /// Set if the scenario follows single requests.
+    calls: Option<Calls>,
     /// The pods and the pod-seconds of the service if it were always on.
     always_on: (u32, f64),
     events: Vec<(Duration, Change)>,
@@ -59,6 +62,21 @@ impl Run {
     }
 }
 
+/// The shares of the clients' calls by how their last try ended.
+#[derive(Clone, Copy, Debug)]
+struct Calls {
+    served: f64,
+    gave_up: f64,
+    failed: f64,
+}
+
+impl Calls {
+    fn of(calls: &[Call]) -> Calls {
+        let of = |end| share(calls.iter().filter(|call| call.end == end).count() as f64, calls.len() as f64);
+        Calls { served: of(End::Served), gave_up: of(End::GaveUp), failed: of(End::Failed) }
+    }
+}
+
 fn share(part: f64, whole: f64) -> f64 {
     if whole > 0.0 { (part / whole * 1e6).round() / 1e6 + 0.0 } else { 0.0 }
 }
@@ -70,6 +88,7 @@ impl Report {
 
     pub(crate) fn add(&mut self, label: &str, settings: Vec<(String, String)>, scenario: &Setup, run: Simulation<'_>) {
         let dozing_seconds = run.dozing_seconds();
+        let calls = run.calls().map(Calls::of);
         let events = run.changes().to_vec();
         let outcome = run.finish();
         let policy = match scenario.policy {
@@ -96,7 +115,17 @@ impl Report {
         let doze = (!scenario.service.doze.is_zero()).then_some((dozing_seconds, priced));
         let pods = baseline::pods(scenario);
         let always_on = (pods, f64::from(pods) * scenario.load.seconds.len() as f64);
-        self.runs.push(Run { label, policy, settings, summary: outcome.summary, doze, always_on, events, curves });
+        self.runs.push(Run {
+            label,
+            policy,
+            settings,
+            summary: outcome.summary,
+            doze,
+            calls,
+            always_on,
+            events,
+            curves,
+        });
     }
 
     /// How the input was interpreted, and what may distort the results.
@@ -144,6 +173,11 @@ impl Report {
                 object["dozing_pod_seconds"] = json!(run.dozing());
                 object["priced_pod_seconds"] = json!(run.priced());
             }
+            if let Some(calls) = run.calls {
+                object["served_share"] = json!(calls.served);
+                object["gave_up_share"] = json!(calls.gave_up);
+                object["failed_share"] = json!(calls.failed);
+            }
             if with_events {
                 let event = |(at, change): &(Duration, Change)| json!({"at_seconds": at.as_secs_f64(), "what": change.to_string()});
                 object["events"] = run.events.iter().map(event).collect();
@@ -181,7 +215,10 @@ impl Report {
     fn figures(&self) -> impl Iterator<Item = &'static Figure> {
         let has_nodes = self.runs.iter().any(|run| run.summary.node_seconds.is_some());
         let has_doze = self.has_doze();
-        figures::ALL.iter().filter(move |figure| (has_nodes || !figure.needs_nodes) && (has_doze || !figure.needs_doze))
+        let has_calls = self.runs.iter().any(|run| run.calls.is_some());
+        figures::ALL.iter().filter(move |figure| {
+            (has_nodes || !figure.needs_nodes) && (has_doze || !figure.needs_doze) && (has_calls || !figure.needs_calls)
+        })
     }
 
     fn has_doze(&self) -> bool {

@@ -15,7 +15,7 @@ const SHARES_TOLERANCE: f64 = 0.0051;
 
 /// A mix of parts, each with its share. The shares add up to 1.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Distribution(Vec<(f64, Part)>);
+pub struct Distribution(Vec<(f64, Part)>);
 
 /// Times are seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,7 +39,7 @@ impl Distribution {
     }
 
     /// Reads `100ms`, `1s..5s`, `p50=100ms p99=5s`, `open`, or a mix such as `95% 50ms + 5% 20s`.
-    pub(crate) fn parser(least: Duration, most: Duration) -> impl Fn(&str) -> Result<Distribution, String> {
+    pub fn parser(least: Duration, most: Duration) -> impl Fn(&str) -> Result<Distribution, String> {
         move |text| {
             let time = |text: &str| duration(least, most)(text.trim()).map(|time| time.as_secs_f64());
             let lowercase = text.to_lowercase();

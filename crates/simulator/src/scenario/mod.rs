@@ -1,9 +1,10 @@
 //! The settings of one run, and how they are read from a scenario file.
 
-mod distribution;
+pub(crate) mod distribution;
 pub(crate) mod document;
 mod keys;
 pub(crate) mod manifest;
+pub(crate) mod overload;
 mod read;
 pub(crate) mod scaling;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub(crate) struct Setup {
     pub(crate) variation: Variation,
     /// What the autoscaler has learned before the run.
     pub(crate) learned: Profile,
+    pub(crate) overload: Option<overload::Overload>,
 }
 
 /// How requests and starts differ from their means.

@@ -1,6 +1,7 @@
 //! Validates a scenario's keys and applies their defaults.
 
 use super::document::Document;
+use super::overload::Overload;
 use super::values::{self, choice, count, cpu, duration, whole_seconds};
 use super::{
     Arrivals, Clients, Distribution, Durations, NodeGroup, PODS_MAX, Pods, Policy, Requests, Setup, Variation, scaling,
@@ -79,7 +80,7 @@ impl Setup {
             ..backlog::Profile::default()
         };
         let service = revision.into();
-        Ok(Setup {
+        let setup = Setup {
             load,
             demand,
             requests,
@@ -92,7 +93,9 @@ impl Setup {
             doze_cost,
             variation,
             learned,
-        })
+            overload: None,
+        };
+        Ok(Setup { overload: Overload::read(document, &setup)?, ..setup })
     }
 }
 

@@ -11,9 +11,11 @@ use crate::view::{self, NO_ADDRESS, Stall};
 use k8s_openapi::jiff::Timestamp;
 use knative::annotations::Resolved;
 use plumbing::runtime::clock;
+use policy::internal::settings::TARGET;
 use policy::internal::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use policy::moment::Moment;
 use policy::own;
+use policy::revision::ScaleSpec;
 use policy::revision::{NO_LIMIT, Timeouts};
 use policy::world::{Path, Trouble, TroubleKind};
 use std::collections::HashMap;
@@ -119,6 +121,9 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
         container_concurrency: pa.spec.container_concurrency,
         timeouts: NO_TIMEOUTS,
         scale: resolved.scale,
+        // An operator may have chosen one for the whole cluster.
+        has_target: pa.meta.annotations.contains_key(TARGET.annotation)
+            || resolved.scale.total != ScaleSpec::KNATIVE.total,
         windows: resolved.windows,
         bounds: resolved.bounds,
         ..ServiceSpec::named(&label(SERVICE_LABEL))

@@ -1,16 +1,20 @@
 //! The concurrency limiter: [`policy::admit`] behind one short lock. Slots and queue positions are
 //! released on drop, so a disconnected client leaks neither.
 
+pub(crate) mod departure;
+
 use crate::runtime::clock;
 use parking_lot::Mutex;
 use policy::admit::{Admission, Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
 use policy::moment::Moment;
 use policy::pick::Rule;
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 #[doc(hidden)]
@@ -32,6 +36,8 @@ pub struct Limiter {
 struct Shared {
     /// Tasks in [`Limiter::some_free`].
     watchers: AtomicUsize,
+    /// A copy of [`Admission::has_errors`], which spares most responses the lock.
+    has_errors: AtomicBool,
     state: Mutex<State>,
     let_go: Option<LetGo>,
     freed: Notify,
@@ -88,7 +94,8 @@ impl Limiter {
     /// Creates a limiter without pods.
     pub fn new(bounds: Bounds, rule: Rule, let_go: Option<LetGo>) -> Limiter {
         let state = State { admission: Admission::new(bounds, rule), wakers: Wakers::default(), woken: Vec::new() };
-        let shared = Shared { state: Mutex::new(state), let_go, watchers: AtomicUsize::new(0), freed: Notify::new() };
+        let state = Mutex::new(state);
+        let shared = Shared { state, let_go, watchers: 0.into(), has_errors: false.into(), freed: Notify::new() };
         Limiter { shared: Arc::new(shared) }
     }
 
@@ -96,7 +103,13 @@ impl Limiter {
     pub fn update<R>(&self, change: impl FnOnce(&mut Admission, &mut Vec<Ticket>) -> R) -> R {
         let mut state = self.shared.state.lock();
         let state_ref = &mut *state;
+        if state_ref.admission.depends_on_time() {
+            self.advance(state_ref);
+        }
         let result = change(&mut state_ref.admission, &mut state_ref.woken);
+        if state_ref.admission.depends_on_time() {
+            self.advance(state_ref);
+        }
         if self.shared.watchers.load(Ordering::SeqCst) > 0 {
             self.shared.freed.notify_waiters();
         }
@@ -108,6 +121,12 @@ impl Limiter {
         drop(state);
         wake.into_iter().for_each(Waker::wake);
         result
+    }
+
+    #[cold]
+    fn advance(&self, state: &mut State) {
+        state.admission.advance(clock::now(), &mut state.woken);
+        self.shared.has_errors.store(state.admission.has_errors(), Ordering::Relaxed);
     }
 
     pub fn read<R>(&self, look: impl FnOnce(&Admission) -> R) -> R {
@@ -136,6 +155,27 @@ impl Limiter {
     pub fn ask_at(&self, at: Moment) -> Acquisition {
         let draw = fastrand::u64(..);
         let verdict = self.shared.state.lock().admission.ask(at, draw);
+        self.acquisition(verdict)
+    }
+
+    /// [`Limiter::ask_at`] with fairness among clients. `client` is called only if no slot is free.
+    #[doc(hidden)]
+    #[inline]
+    pub fn ask_for(&self, at: Moment, client: impl FnOnce() -> IpAddr) -> Acquisition {
+        let draw = fastrand::u64(..);
+        let slot = self.shared.state.lock().admission.try_take(at, draw);
+        match slot {
+            Some(slot) => Acquisition::Go(self.permit(slot)),
+            None => self.queue_for(client(), at, draw),
+        }
+    }
+
+    #[inline(never)]
+    fn queue_for(&self, client: IpAddr, at: Moment, draw: u64) -> Acquisition {
+        self.acquisition(self.update(|admission, woken| admission.ask_for(client, at, draw, woken)))
+    }
+
+    fn acquisition(&self, verdict: Verdict) -> Acquisition {
         match verdict {
             Verdict::Go(slot) => Acquisition::Go(self.permit(slot)),
             Verdict::Wait(ticket) => Acquisition::Wait(Waiting { limiter: self.clone(), ticket: Some(ticket) }),
@@ -212,6 +252,27 @@ impl Permit {
         self.pod
     }
 
+    /// Moves the slot into a new permit.
+    #[doc(hidden)]
+    pub fn take(&mut self) -> Permit {
+        Permit { limiter: self.limiter.clone(), slot: self.slot.take(), pod: self.pod }
+    }
+
+    /// See [`Admission::note_success`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_success(&self) {
+        if self.limiter.shared.has_errors.load(Ordering::Relaxed) {
+            self.limiter.update(|admission, woken| admission.note_success(self.pod, woken));
+        }
+    }
+
+    /// See [`Admission::note_error`]. Any [`Limiter::update`] after the returned time ends the ejection.
+    #[doc(hidden)]
+    pub fn note_error(&self) -> Option<Duration> {
+        self.limiter.update(|admission, _| admission.note_error(self.pod, clock::now()))
+    }
+
     /// Exchanges the slot for one at `pod`, if that has a free one.
     pub fn prefer(&mut self, pod: PodKey) {
         if pod == self.pod {
@@ -257,6 +318,16 @@ impl Drop for Permit {
 pub struct Waiting {
     limiter: Limiter,
     ticket: Option<Ticket>,
+}
+
+impl Waiting {
+    /// See [`Admission::identify`].
+    #[doc(hidden)]
+    pub fn identify(&self, client: IpAddr) {
+        if let Some(ticket) = self.ticket {
+            self.limiter.shared.state.lock().admission.identify(ticket, client);
+        }
+    }
 }
 
 impl Future for Waiting {

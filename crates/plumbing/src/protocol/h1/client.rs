@@ -98,14 +98,16 @@ where
         request: impl Into<Outgoing<B>>,
         options: Options<'_>,
     ) -> Result<Response<Received<B>>, SendError<B>> {
-        self.try_send(request.into(), options).await.map_err(|failed| failed.error)
+        self.try_send(request.into(), options, &mut None).await.map_err(|failed| failed.error)
     }
 
     /// [`Connection::send`], which after a failure returns the connection for [`Connection::proves_unread`].
+    /// Dropping the future leaves the connection in `place`.
     pub(crate) async fn try_send(
         mut self,
         outgoing: Outgoing<B>,
         mut options: Options<'_>,
+        place: &mut Option<Connection<B>>,
     ) -> Result<Response<Received<B>>, Failed<B>> {
         // On a new TLS connection, waiting input is a session ticket.
         if self.0.socket.is_plain() && self.is_stale() {
@@ -121,8 +123,8 @@ where
         };
         let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
         let mut sent = None;
+        let wire = self.leave_in(place);
         let head = poll_fn(|cx| {
-            let wire = &mut *self.0;
             match start.as_mut().map(|start| start.poll(wire, cx)) {
                 Some(Started::Sent) => sent = start.take(),
                 Some(Started::Waits) | None => {}
@@ -138,6 +140,7 @@ where
             reader.poll(wire, &mut options, cx)
         })
         .await;
+        self = Connection::take_from(place);
         let error = match head {
             Ok(head) => return Ok(self.respond(head)),
             Err(SendError::Broken { error, at, head: None }) => {
@@ -157,18 +160,44 @@ where
     }
 
     /// Waits for the head of the response to a fast request that has been sent.
-    pub async fn answer(
-        mut self,
+    pub async fn answer(self, method: Method, options: Options<'_>) -> Result<Response<Received<B>>, SendError<B>> {
+        self.answer_in(method, options, &mut None).await
+    }
+
+    /// [`Connection::answer`]. Dropping the future leaves the connection in `place`.
+    pub(crate) async fn answer_in(
+        self,
         method: Method,
         mut options: Options<'_>,
+        place: &mut Option<Connection<B>>,
     ) -> Result<Response<Received<B>>, SendError<B>> {
         let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
+        let wire = self.leave_in(place);
         let head = poll_fn(|cx| {
-            self.0.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
-            reader.poll(&mut self.0, &mut options, cx)
+            wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+            reader.poll(wire, &mut options, cx)
         });
-        let head = head.await?;
-        Ok(self.respond(head))
+        let head = head.await;
+        let connection = Connection::take_from(place);
+        Ok(connection.respond(head?))
+    }
+
+    #[inline]
+    pub(super) fn leave_in(self, place: &mut Option<Connection<B>>) -> &mut Wire<B> {
+        &mut place.insert(self).0
+    }
+
+    /// Ends [`Connection::leave_in`].
+    #[inline]
+    pub(super) fn take_from(place: &mut Option<Connection<B>>) -> Connection<B> {
+        place.take().unwrap_or_else(|| unreachable!("the place has been borrowed since it was filled"))
+    }
+
+    /// Ends our side of the connection. `None` if the response has begun, or under TLS.
+    pub(crate) fn half_close(self) -> Option<TcpStream> {
+        let Wire { socket: Socket::Plain(socket), inbox, .. } = *self.0 else { return None };
+        (inbox.bytes.is_empty() && rustix::net::shutdown(&socket, rustix::net::Shutdown::Write).is_ok())
+            .then_some(socket)
     }
 
     fn respond(mut self, head: Head) -> Response<Received<B>> {

@@ -1,22 +1,28 @@
-//! Admission control: a FIFO queue in front of pods with concurrency limits.
+//! Admission control: a queue in front of pods with concurrency limits.
 //!
 //! The sidecar uses it with a single pod (its app), the activator with all pods of a revision. A freed slot goes
-//! straight to the oldest waiter, so new requests cannot overtake and there are no spurious wake-ups. The caller keeps
-//! one waker per ticket.
+//! straight to a waiter, so there are no spurious wake-ups. The caller keeps one waker per ticket. The order is first
+//! in, first out, unless the caller names clients or reports that they leave.
 //!
 //! Invariants (see [`Admission::check`]):
 //! - a pod has at most its capacity in flight, except just after the capacity is lowered;
 //! - no request waits while an available pod has a free slot;
 //! - each slot is returned exactly once: by [`Admission::release`], or by [`Admission::abandon`] if unclaimed.
 
+mod balance;
+#[cfg(test)]
+mod overload_tests;
 #[cfg(test)]
 mod tests;
 
+use super::queue::{Lane, Outcome, Queue, Waiter};
+use super::server_errors::Streak;
 use crate::eject::{FailureKind, may_eject};
-use crate::list::{Arena, Key, List};
+use crate::list::{Arena, Key};
 use crate::moment::Moment;
-use crate::pick::{Candidate, Rule, pick};
+use crate::pick::{Candidate, Rule};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// Limits on the number of admitted requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +44,8 @@ pub struct Slot {
     /// Arrival order and time, which restore the queue position after a handback.
     seq: u64,
     since: Moment,
+    /// The lane that was granted the slot, if the request had to wait.
+    lane: Option<Lane>,
 }
 
 /// A queued request's handle.
@@ -84,6 +92,16 @@ pub enum Claim {
     Refused(Refused),
 }
 
+impl Claim {
+    fn of(&Waiter { seq, since, ref outcome, lane, .. }: &Waiter) -> Claim {
+        match *outcome {
+            Outcome::Waiting => Claim::Pending,
+            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, since, lane: Some(lane) }),
+            Outcome::Refused(why) => Claim::Refused(why),
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Pod {
     /// Concurrency limit; `None` is unlimited.
@@ -95,35 +113,28 @@ struct Pod {
     suspended: bool,
     /// The pod was removed, and is kept until its last request ends.
     removed: bool,
+    /// Its server errors since its last good response.
+    streak: Option<Box<Streak>>,
 }
 
 impl Pod {
-    fn candidate(&self) -> Candidate {
-        let has_slot = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_full_by_others();
-        Candidate { in_flight: self.in_flight, free: has_slot && !self.suspended && !self.removed }
+    fn new(capacity: Option<u32>, in_flight: u32) -> Pod {
+        Pod { capacity, in_flight, share: None, suspended: false, removed: false, streak: None }
     }
-}
 
-impl Pod {
+    fn is_free(&self) -> bool {
+        let has_slot = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_full_by_others();
+        has_slot && !self.suspended && !self.removed
+    }
+
     fn is_full_by_others(&self) -> bool {
         self.share.is_some_and(|share| self.in_flight >= share)
     }
-}
 
-#[derive(Debug)]
-struct Waiter {
-    seq: u64,
-    since: Moment,
-    /// A pod returned the request unserved, so it may exceed the queue's bounds.
-    handed_back: bool,
-    outcome: Outcome,
-}
-
-#[derive(Debug)]
-enum Outcome {
-    Waiting,
-    Granted(PodKey),
-    Refused(Refused),
+    /// Whether it is ejected for server errors.
+    fn is_ejected(&self) -> bool {
+        self.streak.as_ref().is_some_and(|streak| streak.is_ejected())
+    }
 }
 
 /// The state of one limiter.
@@ -132,7 +143,6 @@ enum Outcome {
 #[derive(Debug)]
 #[repr(C)]
 pub struct Admission {
-    queue: List,
     running: usize,
     next_seq: u64,
     bounds: Bounds,
@@ -140,9 +150,13 @@ pub struct Admission {
     order: Vec<PodKey>,
     pods: Arena<Pod>,
     rule: Rule,
+    /// Some pod may have a streak of server errors.
+    has_streaks: bool,
+    /// The latest time that a caller has given.
+    now: Moment,
+    queue: Queue,
     cursor: usize,
     candidates: Vec<Candidate>,
-    waiters: Arena<Waiter>,
 }
 
 impl Admission {
@@ -153,8 +167,9 @@ impl Admission {
             rule,
             pods: Arena::default(),
             order: Vec::new(),
-            waiters: Arena::default(),
-            queue: List::default(),
+            has_streaks: false,
+            now: Moment::MIN,
+            queue: Queue::default(),
             running: 0,
             next_seq: 0,
             cursor: 0,
@@ -162,10 +177,9 @@ impl Admission {
         }
     }
 
-    /// Adds a pod with a concurrency limit (`None` is unlimited). Appends granted tickets to `woken`, oldest first.
+    /// Adds a pod with a concurrency limit (`None` is unlimited). Appends granted tickets to `woken`.
     pub fn add_pod(&mut self, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> PodKey {
-        let key =
-            PodKey(self.pods.insert(Pod { capacity, in_flight: 0, share: None, suspended: false, removed: false }));
+        let key = PodKey(self.pods.insert(Pod::new(capacity, 0)));
         self.order.push(key);
         self.hand_out(woken);
         key
@@ -187,7 +201,7 @@ impl Admission {
     /// Undoes a removal, keeping the pod's requests and clearing its ejection. Returns false if it was dropped.
     pub fn restore_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> bool {
         let Some(state) = self.pods.get_mut(pod.0).filter(|state| state.removed) else { return false };
-        *state = Pod { capacity, in_flight: state.in_flight, share: None, suspended: false, removed: false };
+        *state = Pod::new(capacity, state.in_flight);
         self.order.push(pod);
         self.hand_out(woken);
         true
@@ -217,7 +231,7 @@ impl Admission {
 
     /// Suspends a pod if [`may_eject`] allows it. Returns false otherwise, or if the pod is already suspended.
     pub fn eject_pod(&mut self, pod: PodKey, kind: FailureKind) -> bool {
-        let out = self.order.iter().filter_map(|key| self.pods.get(key.0)).filter(|pod| pod.suspended).count();
+        let out = self.listed().filter(|(_, pod)| pod.suspended).count();
         let may = may_eject(kind, self.order.len(), out);
         match self.pods.get_mut(pod.0) {
             Some(state) if may && !state.suspended => {
@@ -275,72 +289,103 @@ impl Admission {
 
     /// Admits, queues or rejects a new request. `draw` is 64 random bits for the choice of pod.
     pub fn ask(&mut self, now: Moment, draw: u64) -> Verdict {
-        if self.running + self.queue.len() >= self.bounds.places_max {
+        if let Some(slot) = self.try_take(now, draw) {
+            return Verdict::Go(slot);
+        }
+        if !self.has_room_for(1) {
             return Verdict::Refuse(Refused::QueueFull);
         }
-        let seq = self.next_seq;
-        if let Some(pod) = self.free_pod(draw) {
-            self.next_seq += 1;
-            return Verdict::Go(self.take(pod, seq, now));
+        let seq = self.next_seq();
+        Verdict::Wait(Ticket(self.queue.push(seq, now, false)))
+    }
+
+    /// [`Admission::ask`] for a known client. If the queue is full, a client with few waiting requests takes the place
+    /// of one with many.
+    #[doc(hidden)]
+    pub fn ask_for(&mut self, client: IpAddr, now: Moment, draw: u64, woken: &mut Vec<Ticket>) -> Verdict {
+        let is_just_full = !self.has_room_for(1) && self.has_room_for(0);
+        if is_just_full && let Some(key) = self.queue.displaced_by(client.into()) {
+            self.queue.settle(key, Outcome::Refused(Refused::QueueFull));
+            woken.push(Ticket(key));
         }
-        if self.queue.len() >= self.bounds.waiting_max {
-            return Verdict::Refuse(Refused::QueueFull);
+        let verdict = self.ask(now, draw);
+        if let Verdict::Wait(ticket) = verdict {
+            self.identify(ticket, client);
         }
-        self.next_seq += 1;
-        let key = self.waiters.insert(Waiter { seq, since: now, handed_back: false, outcome: Outcome::Waiting });
-        self.queue.push_back(&mut self.waiters, key);
-        Verdict::Wait(Ticket(key))
+        verdict
+    }
+
+    /// Names the client of a queued request, so that its many requests do not starve another's few.
+    #[doc(hidden)]
+    pub fn identify(&mut self, ticket: Ticket, client: IpAddr) {
+        self.queue.identify(ticket.0, client.into());
+    }
+
+    /// Records that the client of a request which arrived at `since`, and had to wait, has left without a response.
+    /// It may have had a slot by then. A timeout of ours is no departure.
+    #[doc(hidden)]
+    pub fn note_departure(&mut self, since: Moment, now: Moment) {
+        self.queue.note_departure(now.since(since), now);
+    }
+
+    /// True while departures or server errors are remembered. The caller must then call [`Admission::advance`] before
+    /// and after each change.
+    #[doc(hidden)]
+    #[inline]
+    pub fn depends_on_time(&self) -> bool {
+        self.has_streaks || self.queue.remembers_departure()
+    }
+
+    /// Sets the time, and ends what has expired.
+    #[doc(hidden)]
+    pub fn advance(&mut self, now: Moment, woken: &mut Vec<Ticket>) {
+        self.now = self.now.max(now);
+        self.queue.forget_departure(self.now);
+        if self.has_streaks {
+            self.readmit();
+            self.hand_out(woken);
+        }
     }
 
     /// Takes a slot if one is free and the queue is empty. Never queues.
     pub fn try_take(&mut self, now: Moment, draw: u64) -> Option<Slot> {
-        if self.running + self.queue.len() >= self.bounds.places_max {
+        self.now = self.now.max(now);
+        if !self.queue.is_empty() || self.running >= self.bounds.places_max {
             return None;
         }
-        let pod = self.free_pod(draw)?;
-        let seq = self.next_seq;
-        self.next_seq += 1;
+        let pod = self.choose(draw)?;
+        let seq = self.next_seq();
         Some(self.take(pod, seq, now))
     }
 
     /// Takes a slot regardless of capacity, for the direct path, where pods enforce their own limits. The request is
     /// still counted, so that its pod is not stopped under it. `None` if no pod is available.
     pub fn take_beyond_limit(&mut self, now: Moment, draw: u64) -> Option<Slot> {
-        self.note_candidates(|pod| Candidate { in_flight: pod.in_flight, free: !pod.suspended });
-        let at = pick(Rule::LeastOfTwo, &self.candidates, &mut self.cursor, draw)?;
-        let seq = self.next_seq;
-        self.next_seq += 1;
-        Some(self.take(self.order[at], seq, now))
+        self.now = self.now.max(now);
+        let pod = self.choose_among(Rule::LeastOfTwo, draw, |pod| !pod.suspended)?;
+        let seq = self.next_seq();
+        Some(self.take(pod, seq, now))
     }
 
-    /// A second slot, at `pod`, for the request that has `slot`; `None` unless that pod has a free one.
+    /// A second slot, at `pod`, for the request that has `slot`; `None` unless that pod has a free one. Server errors
+    /// do not count here, or one client could move the sessions of others.
     pub fn take_at(&mut self, pod: PodKey, slot: Slot) -> Option<Slot> {
-        self.pods.get(pod.0)?.candidate().free.then(|| self.take(pod, slot.seq, slot.since))
+        self.pods.get(pod.0)?.is_free().then(|| self.take(pod, slot.seq, slot.since))
     }
 
     /// Polls a ticket. Any result but `Pending` consumes it.
     pub fn claim(&mut self, ticket: Ticket) -> Claim {
-        let claim = match self.waiters.get(ticket.0) {
-            None => return Claim::Refused(Refused::RevisionRemoved),
-            Some(Waiter { outcome: Outcome::Waiting, .. }) => return Claim::Pending,
-            Some(&Waiter { seq, since, outcome: Outcome::Granted(pod), .. }) => Claim::Go(Slot { pod, seq, since }),
-            Some(&Waiter { outcome: Outcome::Refused(why), .. }) => Claim::Refused(why),
-        };
-        self.waiters.remove(ticket.0);
+        let claim = self.queue.get(ticket.0).map_or(Claim::Refused(Refused::RevisionRemoved), Claim::of);
+        if claim != Claim::Pending {
+            self.queue.remove(ticket.0);
+        }
         claim
     }
 
     /// Cancels a ticket and passes on any slot it was granted. Returns the pod if this drops a removed one.
     pub fn abandon(&mut self, ticket: Ticket, woken: &mut Vec<Ticket>) -> Option<PodKey> {
-        if let Some(Waiter { outcome: Outcome::Waiting, .. }) = self.waiters.get(ticket.0) {
-            self.queue.unlink(&mut self.waiters, ticket.0);
-        }
-        match self.waiters.remove(ticket.0) {
-            Some(Waiter { seq, since, outcome: Outcome::Granted(pod), .. }) => {
-                self.release(Slot { pod, seq, since }, woken).then_some(pod)
-            }
-            _ => None,
-        }
+        let Claim::Go(slot) = Claim::of(&self.queue.remove(ticket.0)?) else { return None };
+        self.release(slot, woken).then_some(slot.pod)
     }
 
     /// Frees a slot. Returns true if this was the last request of a removed pod, which is then dropped.
@@ -356,6 +401,9 @@ impl Admission {
         if dropped {
             self.pods.remove(slot.pod.0);
         }
+        if let Some(lane) = slot.lane {
+            self.queue.release(lane);
+        }
         self.hand_out(woken);
         dropped
     }
@@ -365,26 +413,15 @@ impl Admission {
     /// Suspend a failed pod first, or the request may get the same slot again. This can drop a removed pod; see
     /// [`Admission::holds`].
     pub fn hand_back(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
-        let waiter = Waiter { seq: slot.seq, since: slot.since, handed_back: true, outcome: Outcome::Waiting };
-        let key = self.waiters.insert(waiter);
-        let mut before = self.queue.front(&self.waiters);
-        while let Some(at) = before {
-            if self.waiters.get(at).is_some_and(|waiter| waiter.seq > slot.seq) {
-                break;
-            }
-            before = self.queue.after(&self.waiters, at);
-        }
-        self.queue.insert_before(&mut self.waiters, key, before);
+        let key = self.queue.push(slot.seq, slot.since, true);
         self.release(slot, woken);
         Ticket(key)
     }
 
     /// Rejects every queued request and appends its ticket to `woken`.
     pub fn refuse_all(&mut self, why: Refused, woken: &mut Vec<Ticket>) {
-        while let Some(key) = self.queue.pop_front(&mut self.waiters) {
-            if let Some(waiter) = self.waiters.get_mut(key) {
-                waiter.outcome = Outcome::Refused(why);
-            }
+        while let Some(key) = self.queue.oldest() {
+            self.queue.settle(key, Outcome::Refused(why));
             woken.push(Ticket(key));
         }
     }
@@ -396,7 +433,7 @@ impl Admission {
 
     /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
-        self.queue.front(&self.waiters).and_then(|key| self.waiters.get(key)).map(|waiter| waiter.since)
+        Some(self.queue.get(self.queue.oldest()?)?.since)
     }
 
     /// The number of slots in use.
@@ -417,7 +454,7 @@ impl Admission {
     /// Total slots of all pods that were not removed; `None` is unlimited.
     pub fn capacity(&self) -> Option<u64> {
         let mut sum = 0u64;
-        for pod in self.order.iter().filter_map(|key| self.pods.get(key.0)) {
+        for (_, pod) in self.listed() {
             sum += u64::from(pod.capacity?);
         }
         Some(sum)
@@ -433,26 +470,34 @@ impl Admission {
     /// # Errors
     /// Describes the violated invariant.
     pub fn check(&self) -> Result<(), String> {
-        let held = self.order.iter().filter_map(|key| self.pods.get(key.0));
-        if !self.queue.is_empty() && held.clone().any(|pod| pod.candidate().free) {
+        if !self.queue.is_empty() && self.listed().any(|(_, pod)| pod.is_free() && !pod.is_ejected()) {
             return Err(format!("{} wait while a slot is free", self.queue.len()));
         }
-        let newcomers = self.queued().filter(|waiter| !waiter.handed_back).count();
+        let newcomers = self.queue.iter().filter(|waiter| !waiter.handed_back).count();
         if newcomers > self.bounds.waiting_max {
             return Err(format!("{newcomers} newcomers wait, {} may", self.bounds.waiting_max));
         }
-        let on_listed: usize = held.map(|pod| pod.in_flight as usize).sum();
+        let on_listed: usize = self.listed().map(|(_, pod)| pod.in_flight as usize).sum();
         if on_listed > self.running {
             return Err(format!("{on_listed} at listed pods, but {} run in all", self.running));
         }
         Ok(())
     }
 
-    /// The queued requests, oldest first.
-    fn queued(&self) -> impl Iterator<Item = &Waiter> {
-        let first = self.queue.front(&self.waiters);
-        let keys = std::iter::successors(first, |&key| self.queue.after(&self.waiters, key));
-        keys.filter_map(|key| self.waiters.get(key))
+    /// The pods that were not removed.
+    fn listed(&self) -> impl Iterator<Item = (PodKey, &Pod)> {
+        self.order.iter().filter_map(|key| Some((*key, self.pods.get(key.0)?)))
+    }
+
+    /// Whether the queue would be within its bounds with `more` requests.
+    fn has_room_for(&self, more: usize) -> bool {
+        let waiting = self.queue.len() + more;
+        waiting <= self.bounds.waiting_max && self.running + waiting <= self.bounds.places_max
+    }
+
+    fn next_seq(&mut self) -> u64 {
+        self.next_seq += 1;
+        self.next_seq - 1
     }
 
     fn take(&mut self, pod: PodKey, seq: u64, since: Moment) -> Slot {
@@ -460,42 +505,24 @@ impl Admission {
             state.in_flight += 1;
         }
         self.running += 1;
-        Slot { pod, seq, since }
+        Slot { pod, seq, since, lane: None }
     }
 
-    /// Picks a pod for a new request, unless that would overtake the queue.
-    fn free_pod(&mut self, draw: u64) -> Option<PodKey> {
-        if !self.queue.is_empty() { None } else { self.choose(draw) }
-    }
-
-    fn choose(&mut self, draw: u64) -> Option<PodKey> {
-        // The common case: the sidecar, and most local services.
-        if let [only] = self.order[..] {
-            return self.pods.get(only.0).filter(|pod| pod.candidate().free).map(|_| only);
-        }
-        self.note_candidates(Pod::candidate);
-        let at = pick(self.rule, &self.candidates, &mut self.cursor, draw)?;
-        Some(self.order[at])
-    }
-
-    fn note_candidates(&mut self, of: impl Fn(&Pod) -> Candidate) {
-        self.candidates.clear();
-        let none = Candidate { in_flight: 0, free: false };
-        self.candidates.extend(self.order.iter().map(|key| self.pods.get(key.0).map_or(none, &of)));
-    }
-
+    #[inline]
     fn hand_out(&mut self, woken: &mut Vec<Ticket>) {
-        while !self.queue.is_empty() {
-            // The sequence number stands in for a random draw, which spreads consecutive waiters over the pods.
-            let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-            let Some(pod) = self.choose(draw) else { return };
-            let Some(key) = self.queue.pop_front(&mut self.waiters) else { return };
-            let Some(waiter) = self.waiters.get_mut(key) else { return };
-            waiter.outcome = Outcome::Granted(pod);
-            let seq = waiter.seq;
-            let since = waiter.since;
-            self.take(pod, seq, since);
-            woken.push(Ticket(key));
-        }
+        while !self.queue.is_empty() && self.grant(woken).is_some() {}
+    }
+
+    /// Gives a free slot to the next waiter.
+    fn grant(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
+        // The sequence number stands in for a random draw, which spreads consecutive waiters over the pods.
+        let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let pod = self.choose(draw)?;
+        let key = self.queue.next(self.now)?;
+        let &Waiter { seq, since, .. } = self.queue.get(key)?;
+        self.queue.settle(key, Outcome::Granted(pod));
+        self.take(pod, seq, since);
+        woken.push(Ticket(key));
+        Some(())
     }
 }

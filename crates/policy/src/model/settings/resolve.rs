@@ -101,6 +101,7 @@ impl Given {
             let value = given.or_else(|| setting.fixed_default(platform)).or_else(|| setting.derived(&spec));
             (setting.set)(&mut spec, value.unwrap_or(Value(0.0)));
         }
+        spec.has_target = self.get(&TARGET).is_some();
         let counts_requests = spec.scale.metric == Metric::Concurrency;
         let pairs = [(&TARGET, &CONCURRENCY), (&MIN_SCALE, &MAX_SCALE), (&ACTIVATION_SCALE, &MAX_SCALE)];
         for (setting, bound) in pairs.into_iter().filter(|(setting, _)| counts_requests || **setting != TARGET) {
@@ -130,6 +131,7 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
             (setting.set)(&mut new, value);
         }
     }
+    new.has_target |= given.get(&TARGET).is_some();
     new
 }
 

@@ -1,0 +1,36 @@
+//! What `status` and `why` show of a revision that has neither a limit nor a target, and needs one.
+
+use super::text::number;
+use crate::scaler::decider::Decider;
+use policy::moment::Moment;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CapacityReport {
+    /// `learned` if the rate sets a minimum scale, or `saturated` if nothing adds pods.
+    pub state: String,
+    /// Responses per second and pod.
+    pub rate: f64,
+    /// A value for `container-concurrency` or `target`.
+    pub suggested: u32,
+}
+
+const LEARNED: &str = "learned";
+
+impl CapacityReport {
+    pub(crate) fn of(decider: &Decider, now: Moment) -> Option<CapacityReport> {
+        let finding =
+            decider.capacity.as_ref()?.finding(decider.reporters.in_flight().max(decider.averages()?.1), now)?;
+        let state = if finding.is_learned { LEARNED } else { "saturated" };
+        Some(CapacityReport { state: state.to_owned(), rate: finding.rate, suggested: finding.suggested })
+    }
+
+    pub fn text(&self) -> String {
+        let rate = number((self.rate * 10.0).round() / 10.0);
+        let finding = match self.state == LEARNED {
+            true => format!("the pods were saturated and clients gave up, so each counts as {rate} requests/s"),
+            false => format!("the pods seem saturated at {rate} requests/s each, and requests wait inside the app"),
+        };
+        format!("{finding}\nno limit or target is set; try container-concurrency {}", self.suggested)
+    }
+}

@@ -1,0 +1,183 @@
+//! Single requests on their way through the real admission state, for a scenario with an [`Overload`].
+//!
+//! `clients` sends them, `proxy` queues and accounts for them as the activator and the sidecars do together, and `app`
+//! works on them. Times are seconds since the beginning.
+
+mod app;
+mod clients;
+mod processor;
+mod proxy;
+
+pub use clients::{Call, End};
+
+use super::cluster::Cluster;
+use super::queue::Waits;
+use super::times::RequestTimes;
+use super::traffic::Sums;
+use super::{BEGINS, STEP_SECONDS};
+use crate::random::Random;
+use crate::scenario::Setup;
+use crate::scenario::overload::Overload;
+use clients::{Attempt, Source};
+use policy::admit::{Admission, Bounds, Slot, Ticket};
+use policy::list::{Arena, Key};
+use policy::moment::Moment;
+use policy::pick::Rule;
+use processor::{Job, Processor};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CLIENT_STREAM: usize = 2;
+const PROXY_STREAM: usize = 3;
+
+pub(super) struct Requests {
+    scenario: Arc<Setup>,
+    model: Overload,
+    now: f64,
+    /// By nanosecond, and then in the order of their making.
+    events: BTreeMap<(u64, u64), Event>,
+    serial: u64,
+    times: RequestTimes,
+    /// Clients have random numbers of their own, so that every policy meets the same ones.
+    client_random: Random,
+    random: Random,
+    sources: Vec<Source>,
+    requests: Arena<Request>,
+    admission: Admission,
+    queued: BTreeMap<Ticket, Key>,
+    woken: Vec<Ticket>,
+    /// In the order in which they became ready.
+    pods: Vec<app::Pod>,
+    shared_cores: Processor,
+    /// The cluster's version and pod starts, as last seen.
+    seen: (u64, u32),
+    /// Requests that hold a slot although their client has left.
+    abandoned: usize,
+    pub(super) sums: Sums,
+    pub(super) waits: Waits,
+    pub(super) calls: Vec<Call>,
+}
+
+enum Event {
+    Send(Attempt),
+    ClientTimeout(Key),
+    WaitLimit(Key),
+    /// The app responds, with an error if `true`.
+    Respond(Key, bool),
+    /// A pod's cores, or the shared ones, end a job unless their version has changed.
+    Computed(Option<usize>, u64),
+    HoldEnds(Key),
+    EjectionEnds,
+}
+
+struct Request {
+    attempt: Attempt,
+    arrived: f64,
+    /// Set while it is in the queue.
+    ticket: Option<Ticket>,
+    has_waited: bool,
+    slot: Option<Slot>,
+    /// Its pod, and when it came there.
+    at_pod: Option<(usize, f64)>,
+    has_worker: bool,
+    job: Option<Job>,
+    has_client: bool,
+}
+
+impl Requests {
+    pub(super) fn new(scenario: Arc<Setup>, model: Overload) -> Requests {
+        let bounds = Bounds { waiting_max: scenario.requests.held_max as usize, places_max: usize::MAX };
+        let seed = scenario.variation.seed;
+        Requests {
+            now: 0.0,
+            events: BTreeMap::new(),
+            serial: 0,
+            times: RequestTimes::new(&scenario),
+            client_random: Random::stream(seed, CLIENT_STREAM),
+            random: Random::stream(seed, PROXY_STREAM),
+            sources: model.crowds.iter().map(|_| Source::default()).collect(),
+            requests: Arena::default(),
+            admission: Admission::new(bounds, Rule::for_limit(scenario.service.container_concurrency)),
+            queued: BTreeMap::new(),
+            woken: Vec::new(),
+            pods: Vec::new(),
+            shared_cores: Processor::default(),
+            seen: (u64::MAX, 0),
+            abandoned: 0,
+            sums: Sums::default(),
+            waits: Waits::default(),
+            calls: Vec::new(),
+            scenario,
+            model,
+        }
+    }
+
+    pub(super) fn waiting(&self) -> f64 {
+        self.admission.waiting() as f64
+    }
+
+    /// The requests whose clients wait, at pods or in the queue.
+    pub(super) fn inside(&self) -> f64 {
+        self.waiting() + self.served()
+    }
+
+    fn served(&self) -> f64 {
+        (self.admission.running() - self.abandoned) as f64
+    }
+
+    /// Advances by one step and returns the requests that arrived.
+    pub(super) fn step(&mut self, offered: f64, cluster: &Cluster) -> f64 {
+        let arrived = self.sums.arrived;
+        if self.seen.0 != cluster.version {
+            self.follow_pods(cluster);
+        }
+        self.plan_arrivals(offered);
+        let end = (cluster.step + 1) as f64 * STEP_SECONDS;
+        while let Some(next) = self.events.first_entry().filter(|next| next.key().0 < nanos(end)) {
+            let ((at, _), event) = next.remove_entry();
+            self.pass_time(at as f64 / 1e9);
+            self.handle(event);
+            self.dispatch();
+        }
+        self.pass_time(end);
+        self.sums.arrived - arrived
+    }
+
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::Send(attempt) => self.receive(attempt),
+            Event::ClientTimeout(key) => self.client_leaves(key),
+            Event::WaitLimit(key) => self.end_wait(key),
+            Event::Respond(key, is_error) => self.respond(key, is_error),
+            Event::Computed(pod, version) => self.computed(pod, version),
+            Event::HoldEnds(key) => self.release(key),
+            Event::EjectionEnds => {}
+        }
+    }
+
+    fn pass_time(&mut self, until: f64) {
+        let span = (until - self.now).max(0.0);
+        self.sums.inside += self.inside() * span;
+        self.sums.served += self.served() * span;
+        self.sums.abandoned += self.abandoned as f64 * span;
+        self.now += span;
+        if self.admission.depends_on_time() {
+            self.admission.advance(moment(self.now), &mut self.woken);
+        }
+    }
+
+    fn after(&mut self, seconds: f64, event: Event) {
+        self.serial += 1;
+        self.events.insert((nanos(self.now + seconds), self.serial), event);
+    }
+}
+
+/// It saturates, so an infinite time never comes.
+fn nanos(seconds: f64) -> u64 {
+    (seconds * 1e9).ceil() as u64
+}
+
+fn moment(seconds: f64) -> Moment {
+    BEGINS + Duration::from_nanos(nanos(seconds))
+}
