@@ -1,6 +1,7 @@
 //! An app that describes itself and the request. `/MILLIS` takes that long, and `/metrics` is for Prometheus.
 //! `STATUS` sets its status, by which load generators can tell two apps apart. `BIND` sets its address.
 //! `START_MILLIS` delays its start, and `CALLS` is a URL that it calls for each request.
+//! With `IGNORES_DISCONNECTS` it finishes abandoned requests. After `/break` it responds 500.
 //! It exits at once on TERM, so only Zeroscale's drain saves its requests.
 
 use bytes::Bytes;
@@ -12,9 +13,12 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+
+static IS_BROKEN: AtomicBool = AtomicBool::new(false);
 
 pub(crate) async fn serve() -> anyhow::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
@@ -53,6 +57,9 @@ async fn listen(port: u16) -> anyhow::Result<()> {
                     "/metrics" => format!("fixture_info{{pod={}}} 1\n", description["pod"]),
                     _ => description.to_string(),
                 };
+                if IS_BROKEN.fetch_or(request.uri().path() == "/break", Ordering::Relaxed) {
+                    return Ok(Response::builder().status(500).body(Full::default())?);
+                }
                 let millis = request.uri().path()[1..].parse().unwrap_or(0);
                 request.into_body().collect().await?;
                 if let Ok(url) = std::env::var("CALLS") {
@@ -63,6 +70,9 @@ async fn listen(port: u16) -> anyhow::Result<()> {
                 anyhow::Ok(Response::builder().status(status).body(Full::<Bytes>::from(body))?)
             }
         });
-        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+        let ignores_disconnects = std::env::var_os("IGNORES_DISCONNECTS").is_some();
+        tokio::spawn(
+            http1::Builder::new().half_close(ignores_disconnects).serve_connection(TokioIo::new(stream), service),
+        );
     }
 }

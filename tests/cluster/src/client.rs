@@ -32,6 +32,16 @@ pub(crate) async fn burst(url: Uri, count: usize) -> Value {
     tally(&(0..count).map(|_| post(Pool::new(url.clone(), 0))).collect::<JoinSet<_>>().join_all().await)
 }
 
+pub(crate) async fn impatient(url: Uri, rate: u32, seconds: u32) -> Value {
+    let (mut requests, mut ticks) = (JoinSet::new(), tokio::time::interval(Duration::from_secs(1) / rate));
+    for _ in 0..rate * seconds {
+        ticks.tick().await;
+        let call = tokio::time::timeout(Duration::from_secs(2), post(Pool::new(url.clone(), 0)));
+        requests.spawn(async { call.await? });
+    }
+    tally(&requests.join_all().await)
+}
+
 /// Open loop. A quarter of the requests use a new connection and so follow the
 /// EndpointSlices; the others keep theirs and so meet every drain.
 pub(crate) async fn load(url: Uri) -> Value {

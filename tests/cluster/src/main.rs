@@ -5,6 +5,7 @@
 //! | none | an app on ports 8080 and 9090 |
 //! | `once URL` | one timed request |
 //! | `burst URL N` | N requests at once |
+//! | `impatient URL RATE SECONDS` | RATE requests a second, each given up after 2 s |
 //! | `load URL` | 200 POSTs a second until `/tmp/stop` exists |
 //! | `websocket URL N SECONDS` | N connections that expect an echo |
 
@@ -21,6 +22,7 @@ async fn main() -> anyhow::Result<()> {
         [] => return app::serve().await,
         ["once", url] => client::once(url.parse()?).await?,
         ["burst", url, count] => client::burst(url.parse()?, count.parse()?).await,
+        ["impatient", url, rate, seconds] => client::impatient(url.parse()?, rate.parse()?, seconds.parse()?).await,
         ["load", url] => client::load(url.parse()?).await,
         ["websocket", url, count, seconds] => client::websockets(url, count.parse()?, seconds.parse()?),
         _ => anyhow::bail!("unknown command: {arguments:?}"),

@@ -20,6 +20,7 @@ mod leaving;
 mod loads;
 mod many_services;
 mod mixed_fidelity;
+mod overload;
 mod pod_end;
 mod report;
 mod reuse;
@@ -61,6 +62,7 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "many-services", about: many_services::ABOUT, run: many_services::run },
     Campaign { name: "loads", about: loads::ABOUT, run: loads::run },
     Campaign { name: "sizing", about: sizing::ABOUT, run: sizing::run },
+    Campaign { name: "overload", about: overload::ABOUT, run: overload::run },
     Campaign { name: "mixed-fidelity", about: mixed_fidelity::ABOUT, run: mixed_fidelity::run },
     Campaign { name: "fidelity", about: fidelity::ABOUT, run: fidelity::run },
     Campaign { name: "leaving", about: leaving::ABOUT, run: leaving::run },

@@ -43,3 +43,8 @@ impl Draw {
         all[self.below(all.len() as u64) as usize]
     }
 }
+
+/// A number between the two, as likely in each order of magnitude.
+pub(crate) fn spread(draw: &mut Draw, least: f64, most: f64) -> f64 {
+    least * (most / least).powf(draw.below(1_000_001) as f64 / 1e6)
+}

@@ -20,6 +20,7 @@ mod ending;
 mod fault;
 mod invariant;
 pub mod loads;
+pub mod overload;
 mod platform;
 mod scaler;
 mod setup;

@@ -1,6 +1,6 @@
 //! Generates loads from a seed, and compares what the default and the strict mode make their users wait.
 
-use super::draw::Draw;
+use super::draw::{Draw, spread};
 use simulator::internal::InputError;
 use simulator::model::Summary;
 use std::fmt::{self, Write};
@@ -274,11 +274,6 @@ impl Durations {
             Durations::Open => Requests { text: mix("open"), mean: quick, open_share: share },
         }
     }
-}
-
-/// A number between the two, as likely in each order of magnitude.
-fn spread(draw: &mut Draw, least: f64, most: f64) -> f64 {
-    least * (most / least).powf(draw.below(1_000_001) as f64 / 1e6)
 }
 
 /// A factor between the two, or its inverse.

@@ -1,5 +1,6 @@
 //! The all-in-one `zeroscale` program with real child processes.
 
+mod capacity;
 mod command_line;
 mod dashboard;
 mod fidelity;

@@ -116,29 +116,27 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
 }
 
 #[tokio::test]
-async fn a_held_slot_outlasts_its_client() {
-    for (hold_slot, wait_ms, free) in [(false, 10_000, "1"), (true, 300, "0")] {
-        let app = App::gated().await;
-        let sidecar = TestSidecar::with(app.address, 1, |_, options| options.hold_slot = hold_slot).await;
-        let free_slots = async |wait_ms| {
-            let header = plumbing::message::headers::AWAIT_SLOT;
-            let probe = format!(
-                "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
-            );
-            h1::fetch(sidecar.address, probe.as_bytes())
-                .await
-                .unwrap()
-                .field(plumbing::message::headers::FREE.as_str())
-                .to_owned()
-        };
-        let client = send(sidecar.address, GET).await;
-        until("the app has the request", || app.in_flight() == 1).await;
-        client.set_zero_linger().unwrap();
-        drop(client);
-        assert_eq!(free_slots(wait_ms).await, free);
-        app.release();
-        assert_eq!(free_slots(10_000).await, "1");
-    }
+async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
+    let (tell, mut seen) = tokio::sync::mpsc::unbounded_channel();
+    let app = listen(move |stream| std::future::ready(tell.send(stream).unwrap())).await;
+    let sidecar = TestSidecar::with(app, 1, |_, options| options.hold_slot = true).await;
+    let free_slots = async |wait_ms| {
+        let header = plumbing::message::headers::AWAIT_SLOT;
+        let probe = format!(
+            "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
+        );
+        let response = h1::fetch(sidecar.address, probe.as_bytes()).await.unwrap();
+        response.field(plumbing::message::headers::FREE.as_str()).to_owned()
+    };
+    let client = send(sidecar.address, GET).await;
+    let mut at_app = seen.recv().await.unwrap();
+    assert!(read_head(&mut at_app).await.starts_with("GET /"));
+    client.set_zero_linger().unwrap();
+    drop(client);
+    assert_eq!(free_slots(300).await, "0");
+    assert_eq!(at_app.try_read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    at_app.write_all(OK).await.unwrap();
+    assert_eq!(free_slots(10_000).await, "1");
 }
 
 #[tokio::test]

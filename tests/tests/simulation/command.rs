@@ -244,3 +244,24 @@ fn in_chromium_the_report_draws_its_charts_and_keeps_markup_as_text() {
     assert!(!page.contains("<b>") && page.contains(&format!("<h1>&lt;/title&gt;{escaped}</h1>")), "{page}");
     assert!(page.contains(&format!("<div class=\"u-label\">name={escaped}</div>")), "{page}");
 }
+
+#[test]
+fn impatient_clients_few_workers_and_a_failing_pod_show_in_the_share_that_is_served() {
+    let folder = Folder::new();
+    let common =
+        "duration: 3m\nrequest-duration: 100ms\napp-workers: 1\nclient-timeout: 2s\nload: {unit: rps, constant: 20}\n";
+    for more in [
+        "",
+        "client-tries: 3\ncontainer-concurrency: 1\nmax-scale: 1\n",
+        "container-concurrency: 1\nmin-scale: 4\nmax-scale: 4\nfailing-pods: {count: 1, from: 10s}\n",
+    ] {
+        folder.write("o.yaml", format!("{common}{more}"));
+        let runs = folder.runs("o.yaml --sweep policy=zeroscale,knative");
+        let [ours, knative] = [0, 1].map(|run| runs[run]["served_share"].as_f64().unwrap());
+        assert!(ours > 0.45 && knative < ours / 2.0, "{more}: {ours} and {knative}");
+    }
+    for (setting, problem) in [("arrivals=fluid", "needs whole requests"), ("load.constant=1e6", "allows 5000000")] {
+        let output = folder.run(&format!("o.yaml --set {setting}"));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(problem), "{output:?}");
+    }
+}

@@ -3,5 +3,6 @@
 mod admission;
 mod command;
 mod loads;
+mod overload;
 mod record_replay;
 mod sizing;

@@ -39,6 +39,7 @@ mod system {
     mod isolation;
     mod lost_node;
     mod needs;
+    mod overload;
     mod rollout;
     mod size;
     mod tenants;

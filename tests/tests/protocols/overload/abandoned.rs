@@ -1,0 +1,195 @@
+//! Requests whose client leaves while the app works on them.
+
+use super::*;
+use futures::future::join_all;
+use policy::internal::abandoned::{HOLD_MAX, UNLIMITED_MAX};
+use tests::support::apps::RealApp;
+use tests::support::wire::h2c;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Longer than the proxies need to notice a disconnect.
+const NOTICED: Duration = Duration::from_millis(300);
+const CHUNKED: &str = "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
+
+#[derive(Clone, Copy, Debug)]
+enum Leaving {
+    /// On a pooled connection to the app, so on the fast path.
+    Close,
+    Reset,
+    OnGeneralPath,
+    ResetStream,
+}
+
+const LEAVINGS: [Leaving; 4] = [Leaving::Close, Leaving::Reset, Leaving::OnGeneralPath, Leaving::ResetStream];
+
+impl Leaving {
+    /// Sends a request, and leaves once it `has_arrived` at the app.
+    async fn abandon(self, front: &Front, has_arrived: impl Future<Output = ()>) {
+        if let Leaving::ResetStream = self {
+            let client = h2c::Client::open(front.address).await.unwrap();
+            let (_response, mut stream) = client.begin(h2c::request("GET", "/"), true).await.unwrap();
+            has_arrived.await;
+            stream.send_reset(h2::Reason::CANCEL);
+            return front.settle().await;
+        }
+        let client = send(front.address, if let Leaving::OnGeneralPath = self { CHUNKED } else { GET }).await;
+        has_arrived.await;
+        if let Leaving::Reset = self {
+            client.set_zero_linger().unwrap();
+        }
+    }
+}
+
+fn cases() -> impl Iterator<Item = (Entry, Leaving)> {
+    // Without a sidecar, an HTTP/2 client's request goes to the app in HTTP/2.
+    let is_http1_at_app = |case: &_| !matches!(case, (Entry::ActivatorAlone, Leaving::ResetStream));
+    ENTRIES.into_iter().flat_map(|entry| LEAVINGS.map(|leaving| (entry, leaving))).filter(is_http1_at_app)
+}
+
+/// An app that responds when it is told to. It reports each request's arrival, and the end of its input.
+struct SlowApp {
+    address: SocketAddr,
+    events: mpsc::UnboundedReceiver<&'static str>,
+    gate: Arc<tokio::sync::Semaphore>,
+}
+
+impl SlowApp {
+    /// If it `cancels`, it closes a connection whose input has ended.
+    async fn start(cancels: bool) -> SlowApp {
+        let (tell, events) = mpsc::unbounded_channel();
+        let gate = Arc::new(tokio::sync::Semaphore::new(0));
+        let shared = gate.clone();
+        let address = listen(move |mut stream| {
+            let (tell, gate) = (tell.clone(), shared.clone());
+            async move {
+                while read_head(&mut stream).await.contains("HTTP/1.1") {
+                    tell.send("request").unwrap();
+                    let input_ends = async {
+                        while matches!(stream.read(&mut [0; 64]).await, Ok(1..)) {}
+                        tell.send("end of input").unwrap();
+                        if !cancels {
+                            std::future::pending::<()>().await;
+                        }
+                    };
+                    tokio::select! {
+                        () = input_ends => return,
+                        permit = gate.acquire() => permit.unwrap().forget(),
+                    }
+                    let _ = stream.write_all(OK).await;
+                }
+                let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n").await;
+            }
+        })
+        .await;
+        SlowApp { address, events, gate }
+    }
+
+    async fn expect(&mut self, event: &str) {
+        assert_eq!(timeout(TIMEOUT, self.events.recv()).await.expect(event), Some(event));
+    }
+
+    async fn serve(&mut self, mut client: TcpStream) {
+        self.expect("request").await;
+        self.gate.add_permits(1);
+        assert_ok(&mut client).await;
+    }
+}
+
+#[tokio::test]
+async fn the_app_sees_the_disconnect_at_once_and_the_slot_stays_taken_until_it_responds() {
+    let case = async |(entry, leaving): (Entry, Leaving)| {
+        let mut app = SlowApp::start(false).await;
+        let front = Front::start(entry, app.address, 1, Compat::Better).await;
+        app.serve(front.request("/", "").await).await;
+        leaving.abandon(&front, app.expect("request")).await;
+        app.expect("end of input").await;
+        let next = front.request("/", "").await;
+        sleep(NOTICED).await;
+        assert!(app.events.is_empty(), "{entry:?}, {leaving:?}: the limit is exceeded");
+        app.gate.add_permits(1);
+        app.serve(next).await;
+    };
+    join_all(cases().map(case)).await;
+}
+
+#[tokio::test]
+async fn an_app_that_cancels_frees_the_slot_at_once_as_any_does_in_strict_mode() {
+    let case = async |(entry, leaving): (Entry, Leaving), compat| {
+        let mut app = SlowApp::start(compat == Compat::Better).await;
+        let front = Front::start(entry, app.address, 1, compat).await;
+        leaving.abandon(&front, app.expect("request")).await;
+        app.expect("end of input").await;
+        let _next = front.request("/", "").await;
+        app.expect("request").await;
+    };
+    join_all(cases().map(|it| case(it, Compat::Better))).await;
+    join_all(ENTRIES.map(|entry| case((entry, Leaving::Reset), Compat::Strict))).await;
+}
+
+#[tokio::test]
+async fn an_app_that_never_responds_gets_the_next_request_after_the_timeout_or_the_bound() {
+    let case = async |total: Duration| {
+        let mut app = SlowApp::start(false).await;
+        let sidecar = TestSidecar::with(app.address, 1, |config, _| config.timeouts.total = total).await;
+        let began = Instant::now();
+        let client = send(sidecar.address, GET).await;
+        app.expect("request").await;
+        drop(client);
+        app.expect("end of input").await;
+        let bound = total.min(HOLD_MAX);
+        sleep(bound / 2).await;
+        let _next = send(sidecar.address, GET).await;
+        assert_eq!(timeout(bound + TIMEOUT, app.events.recv()).await, Ok(Some("request")));
+        assert!(began.elapsed() >= bound, "{total:?}: freed after {:?}", began.elapsed());
+    };
+    join_all([Duration::from_secs(6), Duration::from_secs(300)].map(case)).await;
+}
+
+#[tokio::test]
+async fn the_sidecar_counts_abandoned_requests_for_the_activator_up_to_a_bound() {
+    for (limit, abandoned, counted) in [(3, 3, 3), (0, 3, 3), (0, UNLIMITED_MAX + 8, UNLIMITED_MAX)] {
+        let app = App::gated().await;
+        let mut front = Front::start(Entry::Both, app.address, limit, Compat::Better).await;
+        let clients = join_all((0..abandoned).map(|_| send(front.address, GET))).await;
+        until("the app has them", || app.in_flight() == abandoned).await;
+        drop(clients);
+        until("the activator has let go", || front.activator.in_flight() == 0).await;
+        let mut until_load = async |wanted: usize| {
+            let load = async || {
+                let (_, stat) = front.sidecar.stats.next().await.unwrap().stats.remove(0);
+                (stat.average_concurrency, stat.average_proxied_concurrency)
+            };
+            poll(TIMEOUT, load, |load| *load == (wanted as f64, 0.0)).await.unwrap();
+        };
+        until_load(counted).await;
+        app.release_all();
+        until_load(0).await;
+    }
+}
+
+#[tokio::test]
+async fn gunicorn_finishes_an_abandoned_request_before_it_gets_the_next() {
+    let Some(app) = RealApp::gunicorn() else { return };
+    let front = Front::start(Entry::Both, app.address, 1, Compat::Better).await;
+    assert_ok(&mut front.request("/", "").await).await;
+    let began = Instant::now();
+    let client = front.request("/work/2000", "").await;
+    sleep(NOTICED).await;
+    drop(client);
+    assert_ok(&mut front.request("/", "").await).await;
+    assert!(began.elapsed() >= Duration::from_secs(2), "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn node_and_uvicorn_close_an_abandoned_request_and_get_the_next_at_once() {
+    for app in [RealApp::node("http"), RealApp::uvicorn()].into_iter().flatten() {
+        let front = Front::start(Entry::Both, app.address, 1, Compat::Better).await;
+        assert_ok(&mut front.request("/", "").await).await;
+        let client = front.request("/work/60000", "").await;
+        sleep(NOTICED).await;
+        drop(client);
+        assert_ok(&mut front.request("/", "").await).await;
+    }
+}
