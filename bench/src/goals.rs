@@ -2,7 +2,7 @@
 
 use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
 use crate::peers::Peer;
-use crate::rows::{cold_start, held, idle, idle_tls, latency, limit, memory, revisions, start, syscalls};
+use crate::rows::{cold_start, held, idle, idle_tls, latency, limit, memory, overload, revisions, start, syscalls};
 use crate::summary::Summary;
 use serde::Serialize;
 
@@ -159,6 +159,17 @@ pub(crate) fn all() -> Vec<Goal> {
     }
     for (row, (measure, _), ours, against, at_most) in OTHERS.iter().copied() {
         goals.push(Goal { row, measure, ours, against, at_most });
+    }
+    for row in overload::ROWS.iter().map(|row| row.name) {
+        for (measures, at_most) in [(overload::LOST, 10.0), (overload::RECOVERY, 5.0)] {
+            goals.extend(measures.map(|(measure, _)| Goal {
+                row,
+                measure,
+                ours: Peer::Local,
+                against: NOBODY,
+                at_most,
+            }));
+        }
     }
     goals
 }

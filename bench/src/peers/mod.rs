@@ -6,6 +6,7 @@ mod haproxy;
 mod knative;
 mod nginx;
 mod ours;
+pub(crate) mod overloaded;
 pub(crate) mod sidecar_env;
 
 use crate::process::{self, PROXY, Process, find};
@@ -32,10 +33,13 @@ pub(crate) enum Peer {
     Ingress,
     /// The same with one route and one worker, whatever the row asks for.
     IngressBaseline,
-    /// `zeroscale`: all of it in one process. Only of cold starts.
+    /// `zeroscale`: all of it in one process. Only of cold starts and overloads.
     Local,
     Nginx,
     Haproxy,
+    /// The same two with their best settings for an overload.
+    NginxTuned,
+    HaproxyTuned,
     Knative,
     Hyper,
     Pingora,
@@ -110,6 +114,8 @@ impl Peer {
             Peer::Local => "zeroscale",
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
+            Peer::NginxTuned => "nginx, tuned",
+            Peer::HaproxyTuned => "HAProxy, tuned",
             Peer::Knative => "Knative",
             Peer::Hyper => "hyper",
             Peer::Pingora => "pingora",
@@ -121,7 +127,8 @@ impl Peer {
         match self {
             Peer::Both => "both",
             Peer::IngressBaseline => "ingress",
-            Peer::Haproxy => "haproxy",
+            Peer::NginxTuned => "nginx",
+            Peer::Haproxy | Peer::HaproxyTuned => "haproxy",
             Peer::Knative => "knative",
             other => other.name(),
         }
@@ -139,8 +146,8 @@ impl Peer {
             Peer::Activator | Peer::Ingress | Peer::IngressBaseline => ours::missing("activator"),
             Peer::Both => ours::missing("queue-proxy").or_else(|| ours::missing("activator")),
             Peer::Local => ours::missing("zeroscale"),
-            Peer::Nginx => installed("nginx"),
-            Peer::Haproxy => installed("haproxy"),
+            Peer::Nginx | Peer::NginxTuned => installed("nginx"),
+            Peer::Haproxy | Peer::HaproxyTuned => installed("haproxy"),
             Peer::Knative => knative::missing(),
             Peer::Hyper => baselines::missing("hyper"),
             Peer::Pingora => baselines::missing("pingora"),
@@ -155,8 +162,8 @@ impl Peer {
             Some(String::from_utf8_lossy(&text).lines().next()?.to_owned())
         };
         match self {
-            Peer::Nginx => said("nginx", "-v").unwrap_or_default(),
-            Peer::Haproxy => said("haproxy", "-v").unwrap_or_default(),
+            Peer::Nginx | Peer::NginxTuned => said("nginx", "-v").unwrap_or_default(),
+            Peer::Haproxy | Peer::HaproxyTuned => said("haproxy", "-v").unwrap_or_default(),
             Peer::Knative => knative::version(),
             Peer::Direct
             | Peer::Floor
@@ -179,7 +186,7 @@ impl Peer {
             Peer::Activator => ours::activator(setup, &ours::revisions(1, 1, setup), true, folder),
             Peer::Both => ours::both(setup, folder),
             Peer::Ingress | Peer::IngressBaseline => ours::ingress(self, setup, folder),
-            Peer::Local => Err(anyhow::anyhow!("it is its row that starts it")),
+            Peer::Local | Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
             Peer::Haproxy => haproxy::start(setup, folder),
             Peer::Knative => knative::start(setup, folder),

@@ -8,6 +8,7 @@ pub(crate) mod idle_tls;
 pub(crate) mod latency;
 pub(crate) mod limit;
 pub(crate) mod memory;
+pub(crate) mod overload;
 mod production;
 pub(crate) mod revisions;
 mod rounds;
@@ -29,7 +30,7 @@ const SIDECAR: &[&str] = &["queue-proxy"];
 const SIDECAR_AND_ACTIVATOR: &[&str] = &["queue-proxy", "activator"];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
-    BASIC.iter().chain(production::ROWS)
+    BASIC.iter().chain(production::ROWS).chain(overload::ROWS)
 }
 
 const BASIC: &[Row] = &[
