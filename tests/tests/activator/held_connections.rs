@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tests::support::local::processes::resident_bytes;
@@ -10,7 +11,8 @@ use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h1::Conn;
 use tests::support::wire::{EXCHANGE_TIMEOUT, h2c};
 use tests::support::*;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, Interest};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -30,13 +32,28 @@ impl Zero {
     async fn start() -> Zero {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let told = seen.clone();
-        let app = dual::app(move |call: Call| {
+        let handle = move |call: Call| {
             told.lock().unwrap().push(call.path.clone());
             async move {
                 if call.path.starts_with("/gone/") {
                     std::future::pending::<()>().await;
                 }
                 Reply::ok(Bytes::from([call.path.as_bytes(), b" ", &call.body].concat()))
+            }
+        };
+        let app = listen(move |stream| {
+            let handle = handle.clone();
+            let watched = TcpStream::from_std(stream.as_fd().try_clone_to_owned().unwrap().into()).unwrap();
+            let input_ends = async move {
+                while watched.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            async {
+                tokio::select! {
+                    () = dual::serve(stream, handle) => {}
+                    () = input_ends => {}
+                }
             }
         });
         let sidecar = SidecarProcess::start(app.await, &[("CONTAINER_CONCURRENCY", "1")]);

@@ -80,7 +80,7 @@ fn read_to_text(response: &str) -> Option<&str> {
 
 #[tokio::test]
 async fn each_timeout_has_its_own_reason() {
-    let (_app, pod) = TestSidecar::gated(1).await;
+    let (app, pod) = TestSidecar::gated(1).await;
     let mut activator = TestActivator::with(1, |config| config.wait_max = SECOND).await;
     let wait = read_until(&mut send(activator.address, GET).await, "wait limit\n").await;
     assert!(wait.contains("wait_timeout") && wait.contains("no instance became ready within"), "{wait}");
@@ -96,6 +96,7 @@ async fn each_timeout_has_its_own_reason() {
         let response = read_until(&mut send(activator.address, GET).await, "timeout").await;
         assert!(response.starts_with("HTTP/1.1 504") && response.contains(name), "{name}: {response}");
         until("the slot is free", || activator.in_flight() == 0).await;
+        app.release_all();
     }
 }
 

@@ -24,7 +24,7 @@ fn a_failing_pod_costs_few_requests_and_a_shared_failure_no_pods() {
 
 #[test]
 fn a_learned_capacity_serves_impatient_clients_where_pods_help_and_costs_little_elsewhere() {
-    let rows = capacity::sweep(1, 1, 400).unwrap();
+    let rows = capacity::sweep(1, 1, 900).unwrap();
     assert_met(&rows);
     assert!(rows[0].before < 80.0, "{}", rows[0]);
 }

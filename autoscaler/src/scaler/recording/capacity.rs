@@ -1,7 +1,7 @@
 //! The recorded form of a pod's count of responses, and of what has been learned from them.
 
-use super::checkpoint::{candidates, second};
 use super::number::Number;
+use super::ranges::{candidates, second};
 use policy::internal::ServiceSpec;
 use policy::internal::capacity::{Capacity, Responses, Second, WINDOW_MAX};
 use policy::moment::Moment;

@@ -12,6 +12,7 @@ pub(crate) mod decided;
 pub(crate) mod line;
 mod need;
 mod number;
+mod ranges;
 pub(crate) mod signal;
 pub mod stream;
 pub(crate) mod tap;

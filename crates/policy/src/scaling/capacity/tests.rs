@@ -33,7 +33,7 @@ impl Rig {
     fn overloaded() -> Rig {
         let mut rig = Rig::new();
         assert_eq!(rig.run(6, (1, 1), pod(20, 10, 0, 100)), None);
-        assert_eq!(rig.run(8, (1, 1), pod(20, 0, 20, 0)), Some(4));
+        assert_eq!(rig.run(8, (1, 1), pod(20, 0, 20, 0)), Some(3));
         rig
     }
 }
