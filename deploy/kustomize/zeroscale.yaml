@@ -220,6 +220,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       type: string
+    - jsonPath: .status.state
+      name: State
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1227,6 +1230,27 @@ spec:
                     description: Its named ports.
                     type: object
                 type: object
+              members:
+                description: The pods that a needed StatefulSet runs with.
+                format: int64
+                nullable: true
+                type: integer
+              needs:
+                description: >-
+                  What the last valid spec.needs resolved to. These stay needed while an entry is
+                  invalid.
+                items:
+                  properties:
+                    name:
+                      description: Name of the ScaledService.
+                      type: string
+                    ready:
+                      description: Whether the workload waits for it.
+                      type: boolean
+                  required:
+                  - name
+                  type: object
+                type: array
               observedGeneration:
                 default: 0
                 description: The generation that this status describes.
@@ -1260,6 +1284,11 @@ spec:
                 description: Set while new pods get no sidecar, because pods with one did not start.
                 nullable: true
                 properties:
+                  afterCrash:
+                    description: >-
+                      Set if the cause is a crash of the app. The fallback then ends if the app also
+                      crashes without the sidecar.
+                    type: boolean
                   cause:
                     description: What went wrong.
                     type: string
@@ -1276,12 +1305,29 @@ spec:
                 - hash
                 - until
                 type: object
+              sidecarProven:
+                description: >-
+                  Identifies the spec, pod template and chart values with which a pod has been
+                  ready beside its sidecar.
+                nullable: true
+                type: string
+              state:
+                description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
+                type: string
               template:
-                description: The last pod template that was tried.
+                description: What is known of the last pod template.
                 nullable: true
                 properties:
+                  failingSince:
+                    description: When its first failing pod was created.
+                    nullable: true
+                    type: string
                   failure:
                     description: Why its pod did not start.
+                    nullable: true
+                    type: string
+                  givenUpAt:
+                    description: When the last attempt was given up. The next follows after a back-off.
                     nullable: true
                     type: string
                   hash:
@@ -1291,6 +1337,9 @@ spec:
                     description: That pod's pod-template-hash or controller-revision-hash.
                     nullable: true
                     type: string
+                  untried:
+                    description: Set until a pod with it has become available or has failed.
+                    type: boolean
                 required:
                 - hash
                 type: object
@@ -1301,6 +1350,12 @@ spec:
                   The pod template's labels for the keys of the saved selector, which follows the
                   template when these change.
                 type: object
+              uid:
+                description: >-
+                  The UID of the object that it describes. The binding in a status that was
+                  copied from another does not count.
+                nullable: true
+                type: string
               unbound:
                 description: >-
                   Set while a refused spec names Services that have no selector. They lead
@@ -1423,6 +1478,8 @@ rules:
   # Who may call each workload.
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
+  # Marking a terminating namespace as drained, which the admission policy limits it to.
+  - {apiGroups: [""], resources: [namespaces], verbs: [patch]}
   # Fitting the sidecar's resources.
   - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
   # Warning of budgets that would block drains.
@@ -1893,6 +1950,7 @@ webhooks:
     rules:
       - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [UPDATE], scope: Namespaced}
   # A manifest that lowers the replicas, or leaves them out, would stop pods that are needed.
+  # A new retention policy could delete the claims of pods that are just being scaled away.
   - name: workloads.zeroscale.dev
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -1906,7 +1964,9 @@ webhooks:
       matchLabels: {zeroscale.dev/inject: enabled}
     matchConditions:
       - name: fewer-replicas
-        expression: object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
+        expression: >-
+          object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
+          || object.spec.?persistentVolumeClaimRetentionPolicy != oldObject.spec.?persistentVolumeClaimRetentionPolicy
     rules:
       - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets], operations: [UPDATE], scope: Namespaced}
 
@@ -1931,7 +1991,7 @@ spec:
       expression: request.userInfo.username == "system:serviceaccount:zeroscale-system:zeroscale-autoscaler"
   matchConstraints:
     resourceRules:
-      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [pods, pods/resize, pods/status, services, endpoints]}
+      - {apiGroups: [""], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [pods, pods/resize, pods/status, services, endpoints, namespaces]}
       - {apiGroups: ["admissionregistration.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [mutatingwebhookconfigurations]}
       - {apiGroups: ["discovery.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [endpointslices]}
       - {apiGroups: ["gateway.networking.k8s.io"], apiVersions: ["*"], operations: [CREATE, UPDATE, DELETE], resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]}
@@ -1957,6 +2017,7 @@ spec:
         variables.resource == "services" ? ["zeroscale.dev/adopted", "zeroscale.dev/selector"]
         : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
           + (variables.dozes ? ["karpenter.sh/do-not-disrupt"] : [])
+        : variables.resource == "namespaces" ? ["zeroscale.dev/drained"]
         : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
@@ -1973,6 +2034,8 @@ spec:
       expression: >-
         !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE" || variables.isResize
         || (variables.new.spec == variables.old.spec && variables.new.?status.?podIPs == variables.old.?status.?podIPs)
+    - message: only a namespace that is being deleted may be changed
+      expression: variables.resource != "namespaces" || has(variables.old.metadata.deletionTimestamp)
     - message: only a dozing pod may be resized, and only in the requests that its containers have
       expression: >-
         !variables.isResize || (

@@ -25,8 +25,8 @@ pub(crate) enum Command {
     Check(Box<crate::up::UpFlags>),
     /// Print the recent output of local services.
     Logs(crate::daily::LogsFlags),
-    /// Start a local service, and wait until it is ready.
-    Wake(crate::daily::ActionFlags),
+    /// Start a service, and wait until it is ready.
+    Wake(crate::daily::WakeFlags),
     /// Stop a local service's pods once their requests have finished.
     Sleep(crate::daily::SleepFlags),
     /// Replace a local service's pods, letting their requests finish.

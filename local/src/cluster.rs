@@ -110,6 +110,8 @@ impl KubeFlags {
 
 #[cfg(feature = "kube")]
 pub(crate) use kubernetes::forward::{activators, connect, connect_to, replicas};
+#[cfg(feature = "kube")]
+pub(crate) use kubernetes::internal::wake;
 
 #[cfg(not(feature = "kube"))]
 const NO_KUBE: &str = "this build lacks the feature `kube`";
@@ -126,6 +128,11 @@ pub(crate) async fn connect(_: &str, _: &str) -> Result<tokio::net::TcpStream, S
 
 #[cfg(not(feature = "kube"))]
 pub(crate) async fn connect_to(_: &str, _: &str, _: u16) -> Result<tokio::net::TcpStream, String> {
+    Err(NO_KUBE.to_owned())
+}
+
+#[cfg(not(feature = "kube"))]
+pub(crate) async fn wake(_: Option<&str>, _: &str, _: Duration) -> Result<String, String> {
     Err(NO_KUBE.to_owned())
 }
 

@@ -2,6 +2,7 @@
 
 use crate::admin::folder;
 use crate::client::{self, Port, Reply};
+use crate::cluster;
 use crate::instance::actions::Action;
 use crate::instance::logs::{Entry, Page};
 use anyhow::{anyhow, bail, ensure};
@@ -16,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const FOLLOW_EVERY: Duration = Duration::from_millis(100);
 /// How often an action that has not ended is asked what it waits for.
 const ASK_EVERY: Duration = Duration::from_secs(1);
+/// The default of `wake --for`.
+const AWAKE_FOR: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ActionFlags {
@@ -25,6 +28,25 @@ pub(crate) struct ActionFlags {
     /// Use this admin socket [default: the local instance that has the service]
     #[arg(long, value_name = "PATH")]
     admin: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct WakeFlags {
+    /// Service or revision name
+    #[arg(value_name = "NAME", value_parser = name_or_path)]
+    name: String,
+    /// Use this admin socket [default: the local instance that has the service]
+    #[arg(long, value_name = "PATH", conflicts_with = "kube")]
+    admin: Option<String>,
+    /// Wake a ScaledService in the cluster of the current kubeconfig context
+    #[arg(long)]
+    kube: bool,
+    /// Its namespace [default: that of the context]
+    #[arg(short, long, requires = "kube")]
+    namespace: Option<String>,
+    /// Keep it and its dependencies awake for this long; 0s ends that [default: 15m]
+    #[arg(long = "for", value_name = "DURATION", requires = "kube", value_parser = crate::cli::duration)]
+    duration: Option<Duration>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -59,6 +81,14 @@ fn name(text: &str) -> Result<String, String> {
     if valid { Ok(name) } else { Err("a name consists of letters, digits and `-`".into()) }
 }
 
+/// Also accepts a ScaledService's name, which may have dots, with or without `NAMESPACE/`.
+fn name_or_path(text: &str) -> Result<String, String> {
+    for part in text.splitn(2, '/').flat_map(|part| part.split('.')) {
+        name(part)?;
+    }
+    Ok(text.to_owned())
+}
+
 /// The instances that respond to `path` with 200, and their bodies. There is at least one.
 async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Result<Vec<(Port, bytes::Bytes)>> {
     let ports = match admin {
@@ -80,6 +110,23 @@ async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Re
         Some(name) if running => bail!("no service is named {name}; `zeroscale status` lists them"),
         _ => bail!("no instance of `zeroscale up` or `zeroscale run` is running"),
     }
+}
+
+pub(crate) async fn wake(flags: &WakeFlags) -> anyhow::Result<()> {
+    if !flags.kube {
+        let name = name(&flags.name).map_err(|error| anyhow!(error))?;
+        return act(Action::Wake, &ActionFlags { name, admin: flags.admin.clone() }).await;
+    }
+    let (namespace, name) = match flags.name.split_once('/') {
+        Some((namespace, name)) => (Some(namespace), name),
+        None => (flags.namespace.as_deref(), flags.name.as_str()),
+    };
+    let duration = flags.duration.unwrap_or(AWAKE_FOR);
+    let woken = cluster::wake(namespace, name, duration).await;
+    let until = woken.map_err(|cause| anyhow!("cannot wake {name}: {}", printable(&cause)))?;
+    let outcome = if duration.is_zero() { "may sleep again".to_owned() } else { format!("is awake until {until}") };
+    let _ = writeln!(io::stdout(), "{name} {outcome}");
+    Ok(())
 }
 
 pub(crate) async fn sleep(SleepFlags { service, force }: &SleepFlags) -> anyhow::Result<()> {

@@ -1,6 +1,8 @@
 //! `zeroscale rollout-status`: what `kubectl rollout status` cannot tell of a workload at zero.
 
 use clap::Args;
+use input::printable;
+use kubernetes::internal::{RolloutSuccess, await_verdict};
 use std::io::Write;
 use std::time::Duration;
 
@@ -18,7 +20,11 @@ pub(crate) struct RolloutFlags {
 }
 
 pub(crate) async fn wait(RolloutFlags { name, namespace, timeout }: &RolloutFlags) -> anyhow::Result<()> {
-    let verdict = kubernetes::internal::await_verdict(namespace.as_deref(), name, *timeout).await;
-    verdict.map_err(|cause| anyhow::anyhow!("{name}: {}", input::printable(&cause)))?;
-    Ok(writeln!(std::io::stdout(), "{name} is ready with its current template")?)
+    let tell = |awaited: &str| report!("waiting for {name}: {}", printable(awaited));
+    let outcome = match await_verdict(namespace.as_deref(), name, *timeout, tell).await {
+        Ok(RolloutSuccess::Untried) => "was adopted without replicas, and its template has not been tried",
+        Ok(_) => "is ready with its current template",
+        Err(cause) => anyhow::bail!("{name}: {}", printable(&cause)),
+    };
+    Ok(writeln!(std::io::stdout(), "{name} {outcome}")?)
 }

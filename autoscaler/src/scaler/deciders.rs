@@ -121,6 +121,11 @@ impl Deciders {
         self.are_needs_stale |= self.graph.is_some();
     }
 
+    /// Notes that a view's `held_by` has changed.
+    pub(crate) fn expire_holds(&mut self) {
+        self.are_needs_stale = true;
+    }
+
     /// The revisions whose need differs from the one that they were last given, with the new one.
     pub(crate) fn changed_needs(&mut self) -> Vec<(RevisionId, Need)> {
         if !std::mem::take(&mut self.are_needs_stale) {
@@ -128,14 +133,15 @@ impl Deciders {
         }
         let states: Vec<_> = self.all.iter().map(|it| it.as_ref().map_or(State::Asleep, Decider::state)).collect();
         let keepers = self.graph.as_ref().map(|graph| graph.spread(&states)).unwrap_or_default();
-        let need_of = |index: usize| match keepers.get(index).copied().flatten() {
+        let need_of = |index: usize, own: &Decider| match keepers.get(index).copied().flatten() {
+            _ if let Some(holder) = &own.view.held_by => Need::By { service: holder.clone(), state: State::Active },
             Some(keeper) if let Some(decider) = &self.all[keeper.node] => {
                 Need::By { service: decider.view.spec.service.clone(), state: keeper.state }
             }
             _ if self.graph.as_ref().is_some_and(|graph| graph.is_dependency(index)) => Need::Idle,
             _ => Need::None,
         };
-        let all = self.all.iter().enumerate().filter_map(|(index, it)| Some((it.as_ref()?, need_of(index))));
+        let all = self.all.iter().enumerate().filter_map(|(index, it)| it.as_ref().map(|it| (it, need_of(index, it))));
         all.filter(|(decider, need)| decider.needs.need != *need).map(|(decider, need)| (decider.id(), need)).collect()
     }
 

@@ -262,15 +262,18 @@ impl Autoscaler {
             }
             stays
         });
+        let mut holds_differ = false;
         for (id, view) in snapshot.revisions.iter().filter(|(id, _)| is_here(id)) {
             if let Some(decider) = deciders.get_mut(id) {
                 if !Arc::ptr_eq(view, &decider.view) {
                     must_link |= view.needs != decider.view.needs;
+                    holds_differ |= view.held_by != decider.view.held_by;
                     self.tap.pass(decider, &Input::View(view), now);
                 }
                 continue;
             }
             let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
+            holds_differ |= view.held_by.is_some();
             decider.signals = deciders.unclaimed.remove(id);
             let profile = profiles.get(&decider).or(view.profile);
             decider.backlog.assume(profile);
@@ -289,6 +292,9 @@ impl Autoscaler {
         }
         if must_link {
             deciders.link();
+        }
+        if holds_differ {
+            deciders.expire_holds();
         }
         deciders.expire_needs();
         self.schedule_dependencies(&mut deciders, now);

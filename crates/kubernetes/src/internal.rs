@@ -6,7 +6,8 @@ pub use crate::cluster::activators::await_unlisted;
 pub use crate::controller::options::Options as ControllerOptions;
 pub use crate::controller::start::start as start_controller;
 pub use crate::controller::uninstall::await_release;
-pub use crate::controller::verdict::await_verdict;
+pub use crate::controller::verdict::{Success as RolloutSuccess, await_verdict};
+pub use crate::controller::wake::wake;
 pub use crate::doze::agent::{Options as DozeAgentOptions, run as run_doze_agent};
 pub use crate::ingress::check::{
     Report as IngressReport, check as check_ingresses, http_port as ingress_http_port, is_ingress,

@@ -12,6 +12,7 @@
 //! | what ingresses, load balancers and meshes need | `vendors` | autoscaler |
 //! | leader election | `lease` | autoscaler |
 //! | waiting for dependencies | `startup` | both |
+//! | pods and people that keep a service awake | `holds` | autoscaler |
 //! | triggers and resource usage | [`signals`] | autoscaler |
 //! | sidecar injection | [`inject`] | autoscaler, CLI |
 //! | running in Knative's Deployments | [`mod@knative`] | both |
@@ -25,6 +26,7 @@ pub mod controller;
 mod doze;
 pub mod forward;
 mod hash;
+mod holds;
 pub mod ingress;
 pub mod inject;
 #[doc(hidden)]

@@ -47,6 +47,16 @@ pub(crate) const PROFILE_ANNOTATION: &str = "zeroscale.dev/profile";
 pub(crate) const GUARDS_ANNOTATION: &str = "zeroscale.dev/guards";
 /// Annotation of a dozing pod: its original requests, and how far the doze has come.
 pub(crate) const DOZE_ANNOTATION: &str = "zeroscale.dev/doze";
+/// Annotation of any pod: the ScaledServices that stay awake while it runs.
+pub(crate) const NEEDS_ANNOTATION: &str = "zeroscale.dev/needs";
+/// Annotation of a ScaledService: the time until which it stays awake.
+pub(crate) const AWAKE_UNTIL_ANNOTATION: &str = "zeroscale.dev/awake-until";
+/// Annotation of a workload: the replicas of a manifest that the webhook did not let through, and when.
+pub(crate) const OVERRULED_ANNOTATION: &str = "zeroscale.dev/overruled";
+/// Annotation of a terminating namespace whose injected pods are gone.
+pub(crate) const DRAINED_ANNOTATION: &str = "zeroscale.dev/drained";
+/// Label of the objects that hold addresses, which are wrong wherever they are restored.
+pub(crate) const NO_BACKUP_LABEL: &str = "velero.io/exclude-from-backup";
 /// The service account of the node agents.
 pub(crate) const DOZE_AGENT: &str = "zeroscale-doze-agent";
 /// Where they serve their reports.

@@ -3,6 +3,7 @@
 
 use crate::announce::Announcements;
 use crate::cluster::{Cluster, Name};
+use crate::holds;
 use crate::signals::Sources;
 use crate::startup::Startup;
 use crate::view::{self, Inputs};
@@ -81,6 +82,16 @@ impl Publisher {
     }
 
     fn update(&mut self, name: Name) {
+        let was_scaled = self.world.revisions.contains_key(&name);
+        self.update_view(name.clone());
+        let is_scaled = self.world.revisions.contains_key(&name);
+        // One that the autoscaler does not scale holds its dependencies. The same snapshot must show that.
+        if matches!(self.reader, Reader::Autoscaler(_)) && !(was_scaled && is_scaled) {
+            self.cluster.links(&name).needs.iter().for_each(|need| self.update_view(need.revision.clone()));
+        }
+    }
+
+    fn update_view(&mut self, name: Name) {
         let scaled = self.cluster.scaled.get(&name);
         // Reading them is what notifies the services whose links this one has changed, even by its deletion.
         let links = self.cluster.links(&name);
@@ -99,10 +110,19 @@ impl Publisher {
         let mut pods = self.cluster.pods_of(scaled);
         pods.sort_by_key(|pod| pod.created);
         let startup = Startup::of(&self.cluster, scaled, &pods, |_, _| false);
-        if startup.may_expire || pods.iter().any(|pod| !pod.was_ready) {
+        let hold = match self.reader {
+            Reader::Activator(_) => None,
+            Reader::Autoscaler(_) => {
+                holds::of(&self.cluster, scaled, |other| self.world.revisions.contains_key(other), Timestamp::now())
+            }
+        };
+        if startup.may_expire
+            || hold.as_ref().is_some_and(|hold| hold.may_expire)
+            || pods.iter().any(|pod| !pod.was_ready)
+        {
             self.starting.insert(name.clone());
         }
-        let stall = view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, Timestamp::now());
+        let stall = scaled.stall(&pods, Timestamp::now());
         let paused = scaled.is_paused_at_zero(&pods);
         let trouble = match self.reader {
             _ if startup.failure.is_some() => startup.failure,
@@ -125,6 +145,7 @@ impl Publisher {
                 Reader::Activator(_) => Arc::default(),
                 Reader::Autoscaler(_) => links.needs.clone(),
             },
+            held_by: hold.map(|hold| hold.by),
             probes: matches!(self.reader, Reader::Activator(_)),
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);

@@ -33,13 +33,18 @@ pub(crate) enum Stall {
 }
 
 /// `None` while any pod may still become ready by itself.
-pub(crate) fn stall(pods: &[Arc<PodInfo>], start_timeout: Duration, now: Timestamp) -> Option<Stall> {
+pub(crate) fn stall(
+    pods: &[Arc<PodInfo>],
+    start_timeout: Duration,
+    is_sidecar_proven: bool,
+    now: Timestamp,
+) -> Option<Stall> {
     let of_pod = |pod: &Arc<PodInfo>| {
         // Adding the timeout to the start time would panic for one near the end of the range.
         let age = pod.started.and_then(|started| Duration::try_from(now.duration_since(started)).ok());
         let overdue = age > Some(start_timeout);
         // Such a pod is about to be replaced by one without a sidecar.
-        let is_suspect = pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.is_suspect());
+        let is_suspect = pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.is_suspect(is_sidecar_proven));
         if let Some(message) = &pod.unschedulable {
             Some(Stall::Unschedulable(format!("pod {} is unschedulable, requests wait: {message}", pod.name.name)))
         } else if !pod.ready
@@ -90,6 +95,7 @@ pub(crate) struct Inputs<'a> {
     pub(crate) trouble: Option<(TroubleKind, String)>,
     pub(crate) paused: bool,
     pub(crate) needs: Arc<[Dependency]>,
+    pub(crate) held_by: Option<Arc<str>>,
     /// The reader probes pods, as an activator does.
     pub(crate) probes: bool,
 }
@@ -128,7 +134,10 @@ impl Inputs<'_> {
             paused: self.paused,
             needs: self.needs.clone(),
             // A deletion restores the replicas, and waits for a ready pod.
-            is_kept_awake: self.scaled.status.kept_awake || self.scaled.deleting,
+            is_kept_awake: self.scaled.status.kept_awake
+                || self.scaled.deleting
+                || self.held_by.is_some() && !self.paused,
+            held_by: self.held_by.clone(),
         }
     }
 

@@ -337,6 +337,25 @@ fn a_worker_without_triggers_sleeps_only_while_something_lists_it() {
 }
 
 #[test]
+fn a_hold_wakes_a_service_with_or_without_needs_and_is_named() {
+    for (needs, awake) in [(&[][..], "web"), (&["db"], "db web")] {
+        let mut rig = Rig::new([Service::server("web", needs), Service::server("db", &[])]);
+        rig.run(4);
+        let view = &mut rig.service("web").view;
+        view.held_by = Some("pod migrate".into());
+        view.is_kept_awake = true;
+        rig.run(30);
+        assert_eq!(rig.awake(), awake);
+        assert!(rig.why("web", None).contains("needed by pod migrate"));
+        let view = &mut rig.service("web").view;
+        view.held_by = None;
+        view.is_kept_awake = false;
+        rig.run(30);
+        assert_eq!(rig.awake(), "");
+    }
+}
+
+#[test]
 fn the_signals_of_a_needed_worker_scale_it_but_keep_neither_it_nor_its_dependencies() {
     let search = Service { load: 250.0, wakes_above: 1000.0, ..Service::worker("search", &["web"], true) };
     let mut rig = Rig::new([Service::server("web", &["search"]), search]);

@@ -119,8 +119,10 @@ pub(crate) enum Reason {
     UncountedPods,
     ReplicasApplied,
     DisruptionBudget,
+    DeletesClaims,
+    EphemeralData,
 
-    // Of `Paused`. The first is also one of `Active`.
+    // Of `Paused`. The first is also one of `Active`. `DeletesClaims` is another.
     Paused,
     ScaledElsewhere,
 

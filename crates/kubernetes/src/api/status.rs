@@ -1,7 +1,7 @@
 //! What the controller writes.
 
 use super::Labels;
-use super::condition::Condition;
+use super::condition::{Condition, ConditionType};
 use super::schema::{labels, numbers};
 use super::spec::{AppAddress, PortRef, TargetRef};
 use schemars::JsonSchema;
@@ -15,6 +15,12 @@ use std::collections::BTreeMap;
 pub struct Status {
     /// The generation that this status describes.
     pub(crate) observed_generation: i64,
+    /// The UID of the object that it describes. The binding in a status that was copied from another does not count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) uid: Option<String>,
+    /// The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) state: String,
     /// Ready, Active, SidecarInjected, SignalsHealthy, Compatible and Paused.
     pub(crate) conditions: Vec<Condition>,
     /// Pods that take requests.
@@ -51,12 +57,21 @@ pub struct Status {
     /// Set while a refused spec names Services that have no selector. They lead straight to the pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unbound: Option<Unbound>,
-    /// The last pod template that was tried.
+    /// What is known of the last pod template.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) template: Option<TriedTemplate>,
     /// Set while new pods get no sidecar, because pods with one did not start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sidecar_fallback: Option<SidecarFallback>,
+    /// Identifies the spec, pod template and chart values with which a pod has been ready beside its sidecar.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sidecar_proven: Option<String>,
+    /// What the last valid spec.needs resolved to. These stay needed while an entry is invalid.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) needs: Vec<ResolvedNeed>,
+    /// The pods that a needed StatefulSet runs with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) members: Option<i64>,
     /// What NetworkPolicies saw of the last pod, by which they are applied at zero. Set if the namespace has any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) last_pod: Option<PodTraits>,
@@ -70,6 +85,29 @@ pub struct Status {
     /// Set while the last pod dozes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeStatus>,
+}
+
+impl Status {
+    pub(crate) fn condition(&self, kind: &ConditionType) -> Option<&Condition> {
+        self.conditions.iter().find(|condition| condition.r#type == *kind)
+    }
+
+    /// The status for the object with this UID. One from a backup has the original's activator ports.
+    pub(crate) fn for_object(self, uid: Option<String>) -> Status {
+        if self.uid.is_none() || self.uid == uid {
+            return Status { uid, ..self };
+        }
+        Status { uid, app_address: self.app_address, members: self.members, ..Status::default() }
+    }
+}
+
+#[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ResolvedNeed {
+    /// Name of the ScaledService.
+    pub(crate) name: String,
+    /// Whether the workload waits for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) ready: bool,
 }
 
 /// Where the Service's EndpointSlices point.
@@ -202,19 +240,30 @@ pub(crate) struct PodTraits {
     pub(crate) ports: BTreeMap<String, i64>,
 }
 
-#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct TriedTemplate {
     /// Identifies the template.
     pub(crate) hash: String,
+    /// Set until a pod with it has become available or has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) untried: bool,
     /// Why its pod did not start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) failure: Option<String>,
     /// That pod's pod-template-hash or controller-revision-hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) revision: Option<String>,
+    /// When its first failing pod was created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failing_since: Option<String>,
+    /// When the last attempt was given up. The next follows after a back-off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) given_up_at: Option<String>,
 }
 
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct SidecarFallback {
     /// What went wrong.
     pub(crate) cause: String,
@@ -222,4 +271,7 @@ pub(crate) struct SidecarFallback {
     pub(crate) hash: String,
     /// When the sidecar is tried again.
     pub(crate) until: String,
+    /// Set if the cause is a crash of the app. The fallback then ends if the app also crashes without the sidecar.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) after_crash: bool,
 }

@@ -50,6 +50,11 @@ impl Key {
         Key::new(("dependants", namespace))
     }
 
+    /// The pods whose annotation names that ScaledService.
+    pub(crate) fn needing(namespace: &str, name: &str) -> Key {
+        Key::new(("needing", namespace, name))
+    }
+
     pub(crate) fn node(name: &str) -> Key {
         Key::new(("node", name))
     }
@@ -118,6 +123,10 @@ impl<T: Entry> Cache<T> {
         let mut names: Vec<&Name> = state.index.get(&key).into_iter().flatten().collect();
         names.sort_unstable();
         names.into_iter().filter_map(|name| state.entries.get(name).cloned()).collect()
+    }
+
+    pub(crate) fn names_with(&self, key: Key) -> Vec<Name> {
+        self.state.read().index.get(&key).into_iter().flatten().cloned().collect()
     }
 
     /// Whether any entry has that key.

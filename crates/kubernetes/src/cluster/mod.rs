@@ -174,6 +174,7 @@ impl Cluster {
         // Workloads are not watched, so a pod is the first sign that a missing one has been created.
         let targeting = pod.workload_key().into_iter().flat_map(|key| self.scaled.find(key));
         self.services_of(pod).chain(targeting).for_each(|scaled| self.notify_with_dependants(&scaled.name));
+        pod.needs.iter().for_each(|needed| self.notify(&Name::new(pod.name.namespace.clone(), &**needed)));
         if *pod.name.namespace == self.namespace {
             self.own_objects.send_replace(());
         }

@@ -10,9 +10,10 @@ use crate::doze::Dozing;
 use crate::names;
 use crate::signals::usage::Resources;
 use crate::vendors;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, Toleration};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, Toleration};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
+use policy::internal::needs::NEEDS_MAX;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -53,6 +54,11 @@ pub(crate) struct PodInfo {
     pub(crate) is_hurried: bool,
     /// It has succeeded or failed, and its address may be another pod's by now.
     pub(crate) finished: bool,
+    pub(crate) has_failed: bool,
+    /// When a container last ended.
+    pub(crate) exited: Option<Timestamp>,
+    /// The ScaledServices that its annotation names.
+    pub(crate) needs: Box<[Box<str>]>,
     pub(crate) created: Option<Timestamp>,
     /// When a kubelet took it on.
     pub(crate) started: Option<Timestamp>,
@@ -96,6 +102,7 @@ impl Entry for PodInfo {
         let mesh = containers.clone().find_map(|container| vendors::mesh_of(&container.name));
         let tracked_image = containers.clone().filter_map(|it| it.image.as_deref()).find(|it| vendors::is_tracked(it));
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
+        let statuses = || status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
         PodInfo {
             name,
             resources: Resources::new(&spec, &status),
@@ -118,13 +125,11 @@ impl Entry for PodInfo {
             terminating: meta.deletion_timestamp.is_some(),
             is_hurried: meta.deletion_grace_period_seconds.is_some_and(|seconds| seconds < 60),
             finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
+            has_failed: status.phase.as_deref() == Some("Failed"),
+            exited: statuses().filter_map(|container| Some(last_exit(container)?.finished_at.as_ref()?.0)).max(),
+            needs: annotation(names::NEEDS_ANNOTATION).map(|text| needed_names(&text)).unwrap_or_default(),
             deletion_cost: annotation(DELETION_COST),
-            failure: status
-                .init_container_statuses
-                .iter()
-                .chain(&status.container_statuses)
-                .flatten()
-                .find_map(failure),
+            failure: statuses().find_map(failure),
             unschedulable: condition("PodScheduled")
                 .filter(|scheduled| scheduled.status == "False")
                 .map(|scheduled| scheduled.message.clone().unwrap_or_default()),
@@ -147,6 +152,8 @@ impl Entry for PodInfo {
             .chain(addresses.iter().map(Key::new))
             .chain(hook)
             .chain(dozing)
+            .chain(self.needs.iter().map(|needed| Key::needing(&self.name.namespace, needed)))
+            .chain((!self.needs.is_empty()).then(|| Key::new(names::NEEDS_ANNOTATION)))
             .chain((self.tracked_image.is_some() && !self.finished).then(tracked_image_key))
             .chain(self.node.as_deref().map(Key::node))
             .collect()
@@ -240,13 +247,22 @@ fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
     })
 }
 
+/// Takes `db, cache`, one name a line, and a list in YAML or JSON.
+fn needed_names(text: &str) -> Box<[Box<str>]> {
+    let words = text.split(|it: char| it.is_whitespace() || ",[]\"'".contains(it));
+    words.filter(|word| !["", "-"].contains(word)).take(NEEDS_MAX).map(Box::from).collect()
+}
+
+fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    container.state.iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref())
+}
+
 /// The cause reaches callers, so it leaves out the kubelet's message, which can
 /// name registries and Secrets. The kubelet alternates between an error and its
 /// back-off; both give the same text.
 pub(super) fn failure(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
-    let exit = [state].into_iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref());
-    let crash_loop = || match exit {
+    let crash_loop = || match last_exit(container) {
         Some(exit) => format!("CrashLoopBackOff (exit code {})", exit.exit_code),
         None => "CrashLoopBackOff".to_owned(),
     };

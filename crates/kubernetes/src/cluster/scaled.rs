@@ -4,11 +4,13 @@ use super::cache::{Entry, Key};
 use super::pod::PodInfo;
 use super::pod_filter::PodFilter;
 use super::{Name, reserved};
-use crate::api::condition::{Condition, Failure};
+use crate::api::condition::{Condition, Failure, Reason};
 use crate::api::spec::{AppAddress, ScaledService, ServiceRef, Spec, TargetRef};
 use crate::api::status::{Route, Status};
-use crate::api::{Labels, Pause, Settings};
-use crate::names::{GUARDS_ANNOTATION, PROFILE_ANNOTATION};
+use crate::api::{Invalid, Labels, Pause, Settings};
+use crate::names::{AWAKE_UNTIL_ANNOTATION, GUARDS_ANNOTATION, PROFILE_ANNOTATION};
+use crate::view::{self, Stall};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use policy::internal::backlog::Profile;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ pub(crate) struct Scaled {
     pub(crate) wanted_ports: Vec<ServiceRef>,
     pub(crate) settings: Settings,
     pub(crate) pause: Option<Pause>,
+    pub(crate) awake_until: Option<Timestamp>,
     pub(crate) generation: i64,
     /// Without the conditions, the counts and the last decision, whose changes concern no reader of this cache.
     pub(crate) status: Status,
@@ -47,11 +50,13 @@ impl Entry for Scaled {
         let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
         let has_guards = object.annotations().contains_key(GUARDS_ANNOTATION);
         let pause = object.spec.pause(object.annotations());
-        let mut status = object.status.unwrap_or_default();
+        let awake_until = awake_until(object.annotations());
+        let mut status = object.status.unwrap_or_default().for_object(object.metadata.uid.clone());
         // Releases that knew only loopback have left a binding without this field.
         let default_address = if status.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod };
         let mut settings = Settings::new(&object.spec, *status.app_address.get_or_insert(default_address));
         settings.invalid.extend(pause.clone().err());
+        settings.invalid.extend(awake_until.clone().err());
         if status.client_affinity {
             settings.keep_clients_on_their_pods();
         }
@@ -76,6 +81,7 @@ impl Entry for Scaled {
             generation: object.metadata.generation.unwrap_or_default(),
             // Whoever mistyped an annotation still meant to pause.
             pause: if deleting { None } else { pause.unwrap_or(Some(Pause::Current)) },
+            awake_until: awake_until.unwrap_or_default(),
             settings,
             wanted_ports: main.cloned().chain(further).collect(),
             spec: object.spec,
@@ -83,6 +89,7 @@ impl Entry for Scaled {
             failure: status.conditions.into_iter().find(is_failure),
             status: Status {
                 conditions: Vec::new(),
+                state: String::new(),
                 observed_generation: 0,
                 ready_replicas: 0,
                 last_decision: None,
@@ -92,6 +99,15 @@ impl Entry for Scaled {
         if scaled.other_ports().next().is_some() {
             // Only the activators see the requests of all ports.
             scaled.settings.revision.scale.target_burst_capacity = -1.0;
+        }
+        if let Some(members @ 2..) = scaled.status.members.and_then(|members| i32::try_from(members).ok()) {
+            let revision = &mut scaled.settings.revision;
+            revision.scale.activation_scale = members;
+            // The members go all at once. Any lower rate would keep them for ever.
+            revision.scale.max_scale_down_rate = f64::from(i32::MAX);
+            if revision.bounds.max_scale > 0 {
+                revision.bounds.max_scale = revision.bounds.max_scale.max(members);
+            }
         }
         if let Some(Pause::At(replicas @ 1..)) = scaled.pause {
             let bounds = &mut scaled.settings.revision.bounds;
@@ -114,7 +130,19 @@ impl Entry for Scaled {
     }
 }
 
+fn awake_until(annotations: &Labels) -> Result<Option<Timestamp>, Invalid> {
+    let time = annotations.get(AWAKE_UNTIL_ANNOTATION).map(|text| text.trim().parse()).transpose();
+    let field = format!("metadata.annotations[{AWAKE_UNTIL_ANNOTATION}]");
+    time.map_err(|_| Invalid::new(Reason::InvalidSpec, field, "must be a time such as 2030-01-31T18:00:00Z"))
+}
+
 impl Scaled {
+    /// Why none of these pods is ready, or `None` while one may still become so.
+    pub(crate) fn stall(&self, pods: &[Arc<PodInfo>], now: Timestamp) -> Option<Stall> {
+        let is_sidecar_proven = self.status.sidecar_proven.is_some();
+        view::stall(pods, self.settings.revision.bounds.progress_deadline, is_sidecar_proven, now)
+    }
+
     pub(crate) fn service_key(&self, service: &str) -> Key {
         Key::service(&self.name.namespace, service)
     }

@@ -75,8 +75,10 @@ impl SidecarInfo {
         self.service.as_deref().is_none_or(|own| own == service)
     }
 
-    /// Whether the pod's failure may be the sidecar's doing. An app can crash on a port that the sidecar has taken.
-    pub(crate) fn is_suspect(&self) -> bool {
-        self.is_optional && (self.failure.is_some() || self.starting.as_ref().is_some_and(|app| app.app_crashes))
+    /// Whether the pod's failure may be the sidecar's doing. An app can crash on a port that the sidecar has taken,
+    /// unless it `is_proven` that the two get along.
+    pub(crate) fn is_suspect(&self, is_proven: bool) -> bool {
+        let app_crashes = self.starting.as_ref().is_some_and(|app| app.app_crashes);
+        self.is_optional && (self.failure.is_some() || app_crashes && !is_proven)
     }
 }

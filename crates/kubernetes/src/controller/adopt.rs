@@ -39,13 +39,16 @@ pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec
 
 /// Removes our marks, and gives the Service this selector.
 pub(super) fn restore(service: &ServiceInfo, selector: &Labels) -> Write {
-    let patch = json!({
+    Write::Service(service.name.clone(), restoring_patch(service, selector))
+}
+
+pub(super) fn restoring_patch(service: &ServiceInfo, selector: &Labels) -> Value {
+    json!({
         "metadata": {
             "resourceVersion": service.version,
             "labels": {ADOPTED_LABEL: null},
             "annotations": {SELECTOR_ANNOTATION: null},
         },
         "spec": {"selector": selector},
-    });
-    Write::Service(service.name.clone(), patch)
+    })
 }

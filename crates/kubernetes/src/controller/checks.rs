@@ -3,7 +3,7 @@
 use super::inputs::Inputs;
 use super::objects::ServiceInfo;
 use super::selection::Selection;
-use super::{adopted_pods, ports};
+use super::{adopted_pods, ports, stateful};
 use crate::api::condition::Reason;
 use crate::api::status::{Binding, ScaledPort, Status};
 use crate::api::{self, Invalid};
@@ -70,7 +70,10 @@ pub(super) fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     warnings.extend(misplaced_guards(inputs));
     warnings.extend(of_workload(inputs, next));
     warnings.dedup();
-    of_policies(inputs).chain(warnings).collect()
+    // The first warning names the condition's reason, and lost claims matter most.
+    let (claims, of_state): (Vec<_>, Vec<_>) =
+        stateful::warnings(inputs).into_iter().partition(|(reason, _)| *reason == Reason::DeletesClaims);
+    claims.into_iter().chain(of_policies(inputs)).chain(warnings).chain(of_state).collect()
 }
 
 fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {

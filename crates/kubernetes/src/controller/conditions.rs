@@ -4,7 +4,7 @@ use super::fallback::Symptoms;
 use super::inputs::Inputs;
 use super::progress::Latest;
 use super::template::{self, CREATE_WAIT, Trial};
-use super::{checks, nodes, replicas};
+use super::{checks, nodes, replicas, stateful};
 use crate::api::condition::ConditionStatus::{self, False, True, Unknown};
 use crate::api::condition::{ConditionType, Reason};
 use crate::api::status::{Route, Status};
@@ -47,7 +47,7 @@ pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionTyp
         (ConditionType::Active, binding.map(|_| active(observed, next))),
         (ConditionType::SidecarInjected, scaled.route().map(|route| sidecar(inputs, route, next))),
         (ConditionType::SignalsHealthy, inputs.health.clone().map(signals)),
-        (ConditionType::Compatible, scaled.route().map(|_| compatible(inputs, next))),
+        (ConditionType::Compatible, binding.map(|_| compatible(inputs, next))),
         (ConditionType::Paused, binding.and(scaled.pause).map(|pause| paused(inputs, replicas, pause))),
     ];
     states.into_iter().filter_map(|(kind, state)| Some((kind, state?))).collect()
@@ -62,7 +62,7 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
         && !inputs.pods.all.iter().any(|pod| pod.is_serving());
     match (invalid, next.path) {
         (Some(invalid), _) => (False, invalid.reason.clone(), invalid.to_string()),
-        (None, _) if let Some(Trial::Failed(failure)) = trial => {
+        (None, _) if let Some(Trial::Failed { failure, .. }) = trial => {
             (False, Reason::TemplateFailed, format!("The workload's pod template does not start: {failure}"))
         }
         (None, _) if is_tried_at_zero => {
@@ -87,6 +87,24 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
             let parts: Vec<_> = [summary.to_owned()].into_iter().chain(adaptations(inputs)).collect();
             (True, Reason::Managed, parts.join("; "))
         }
+    }
+}
+
+/// The word for `status.state`.
+pub(super) fn summary(status: &Status) -> &'static str {
+    let reason = |kind| status.condition(&kind).map(|condition| &condition.reason);
+    let is_refused = status.condition(&ConditionType::Ready).is_some_and(|ready| ready.status == False);
+    match reason(ConditionType::Active) {
+        None if is_refused => "Refused",
+        None => "Pending",
+        Some(_) if reason(ConditionType::Paused) == Some(&Reason::Paused) => "Paused",
+        Some(active) if active.failure().is_some() => "Failing",
+        Some(_) if reason(ConditionType::Ready) == Some(&Reason::TemplateFailed) => "Failing",
+        Some(Reason::Serving) => "Awake",
+        Some(Reason::Dozing) => "Dozing",
+        Some(Reason::Idle) => "Asleep",
+        Some(Reason::Paused) => "Paused",
+        Some(_) => "Starting",
     }
 }
 
@@ -139,6 +157,9 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
         }
         None if let Some(failure) = tried.and_then(|template| template.failure.as_ref()) => {
             (False, Reason::StartFailed, format!("the template was tried: {failure}"))
+        }
+        None if is_idle && let Some(cause) = &inputs.startup.broken_dependency => {
+            (False, Reason::StartFailed, cause.clone())
         }
         None if waits_for_old_pod && let Some(pod) = inputs.pods.all.iter().find(|pod| pod.terminating) => (
             Unknown,
@@ -278,6 +299,9 @@ fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
     match pause {
         _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) => {
             (False, Reason::ScaledElsewhere, "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
+        }
+        Pause::At(count) if replicas > Some(count.into()) && stateful::risks_claims(inputs) => {
+            (False, Reason::DeletesClaims, "The replicas stay, because lowering them would delete claims".to_owned())
         }
         Pause::At(replicas) => (True, Reason::Paused, format!("The replicas are held at {replicas}")),
         Pause::Current => (True, Reason::Paused, "The replicas are left as they are".to_owned()),

@@ -88,7 +88,7 @@ impl Context {
         Context {
             caches: Caches::new(),
             setup,
-            queue: Queue { passes: cluster.subscribe(), scheduled: Default::default() },
+            queue: Queue { passes: cluster.subscribe(), scheduled: Default::default(), orphans: Notify::new() },
             leadership: Leadership::default(),
             findings: Findings {
                 denied_copies: Mutex::default(),

@@ -12,6 +12,7 @@ use crate::api::spec::EndpointsTarget;
 use crate::api::status::ScaledPort;
 use crate::cluster::pod::PodInfo;
 use crate::hash::hash;
+use crate::names::NO_BACKUP_LABEL;
 use crate::vendors::row::Setting;
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints, ServicePort};
 use kube::api::ObjectMeta;
@@ -111,11 +112,12 @@ fn address(service: &ServiceInfo, pod: &PodInfo) -> Option<EndpointAddress> {
 }
 
 fn write(BoundService { info, endpoints, .. }: &BoundService, subsets: Vec<EndpointSubset>) -> Option<Write> {
-    let hash = hash(&(&subsets, &info.labels, &info.uid));
+    let mut labels = info.labels.clone();
+    labels.insert(NO_BACKUP_LABEL.to_owned(), "true".to_owned());
+    let hash = hash(&(&subsets, &labels, &info.uid));
     if endpoints.as_ref().is_some_and(|stored| stored.hash.as_ref() == Some(&hash)) {
         return None;
     }
-    let mut labels = info.labels.clone();
     labels.insert(HASH_LABEL.to_owned(), hash);
     labels.insert(SKIP_MIRROR_LABEL.to_owned(), "true".to_owned());
     let name = Some(info.name.name.to_string());

@@ -2,19 +2,35 @@
 
 use super::inputs::Inputs;
 use super::plan::{Plan, Write};
-use super::ports;
 use super::progress::Latest;
-use crate::api::status::SidecarFallback;
+use super::workload::Rollout;
+use super::{ports, template};
+use crate::api::status::{SidecarFallback, Status};
 use crate::cluster::Name;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::sidecar::Starting;
+use crate::inject;
+use crate::names::SIDECAR;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long until the sidecar is tried again. Causes such as a registry that is down end unannounced.
 const LASTS: SignedDuration = SignedDuration::from_hours(1);
+/// The same for a suspicion, until pods have started without the sidecar and have then failed with it again.
+const LASTS_ON_SUSPICION: SignedDuration = SignedDuration::from_mins(2);
+/// How long pods may be denied, for a cause that does not point to a sidecar with which they have worked.
+const DENIED_MAX: Duration = Duration::from_secs(60);
 /// How long the sidecar's probe may fail beside an app that serves.
 const STUCK_MAX: Duration = Duration::from_secs(15);
+
+/// Why the sidecar is left out.
+enum Blame {
+    /// The sidecar itself fails.
+    Certain(String),
+    Crash(String),
+    Denial(String),
+}
 
 /// What a pass finds out about pods that do not start, beyond what the caches show.
 #[derive(Default)]
@@ -36,41 +52,77 @@ fn is_stuck(symptoms: &Symptoms, pod: &PodInfo) -> bool {
 }
 
 /// What suggests that this pod would start without its sidecar.
-fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInfo) -> Option<String> {
+fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInfo) -> Option<Blame> {
     let sidecar = pod.sidecar.as_ref().filter(|sidecar| sidecar.is_optional && !pod.ready)?;
     let is_overdue = latest.progress.stuck_since.is_some_and(|since| latest.now - since >= STUCK_MAX);
     match &sidecar.failure {
-        Some(failure) => Some(failure.clone()),
+        Some(failure) => Some(Blame::Certain(failure.clone())),
         // Another pod shows that the two get along.
         None if inputs.pods.live().any(|other| other.ready && other.sidecar.is_some()) => None,
-        None if sidecar.is_suspect() => {
-            pod.failure.as_ref().map(|failure| format!("{failure}, perhaps on one of the sidecar's ports"))
+        None if sidecar.is_suspect(proven(inputs).is_some()) => {
+            let has_other_cause = inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs);
+            let failure = pod.failure.as_ref().filter(|_| !has_other_cause)?;
+            Some(Blame::Crash(format!("{failure}, perhaps on one of the sidecar's ports")))
         }
-        None => {
-            (is_overdue && is_stuck(symptoms, pod)).then(|| "the app serves, but the sidecar's probe fails".to_owned())
+        None if is_overdue && is_stuck(symptoms, pod) => {
+            Some(Blame::Certain("the app serves, but the sidecar's probe fails".to_owned()))
         }
+        None => None,
     }
+}
+
+/// What suggests that pods without the sidecar could be created.
+fn blame_denial(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Option<Blame> {
+    let scaled = inputs.scaled;
+    let injects = scaled.route().is_some() && scaled.spec.sidecar && !scaled.bypasses_sidecar();
+    let message = symptoms.replica_failure.as_ref().filter(|_| injects)?;
+    let points_to_sidecar = [SIDECAR, "quota", "per Pod", "per Container"].iter().any(|word| message.contains(word));
+    let is_lasting = latest.age(latest.progress.lacking_since) >= DENIED_MAX;
+    (points_to_sidecar || is_lasting || proven(inputs).is_none()).then(|| Blame::Denial(message.clone()))
+}
+
+fn fails_without_sidecar(inputs: &Inputs<'_>) -> bool {
+    inputs.pods.live().any(|pod| pod.sidecar.is_none() && !pod.ready && pod.failure.is_some())
+}
+
+/// For the status: the injection hash, once a pod has been ready with a sidecar like the one that new pods get.
+pub(super) fn proven(inputs: &Inputs<'_>) -> Option<String> {
+    let scaled = inputs.scaled;
+    let hash = &inputs.workload.injection_hash;
+    let expected = inject::summary(&scaled.name.name, &scaled.settings, &scaled.route()?.port);
+    let is_current = inputs.workload.info.as_ref().is_none_or(|info| info.rollout == Rollout::Proven);
+    let works = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.as_ref().is_some_and(|it| it.summary == expected);
+    let was_proven = scaled.status.sidecar_proven.as_ref() == Some(hash);
+    (was_proven || is_current && inputs.pods.live().any(works)).then(|| hash.clone())
 }
 
 fn stored<'a>(inputs: &'a Inputs<'_>, latest: &Latest) -> Option<&'a SidecarFallback> {
     let is_in_force = |fallback: &&SidecarFallback| {
         fallback.hash == inputs.workload.injection_hash
             && fallback.until.parse().is_ok_and(|until: Timestamp| latest.time < until)
+            && !(fallback.after_crash && fails_without_sidecar(inputs))
     };
     inputs.scaled.status.sidecar_fallback.as_ref().filter(is_in_force)
 }
 
 /// The fallback for the status.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Option<SidecarFallback> {
-    let scaled = inputs.scaled;
-    let injects = scaled.route().is_some() && scaled.spec.sidecar && !scaled.bypasses_sidecar();
-    let not_created = || if injects { symptoms.replica_failure.clone() } else { None };
-    let new = || {
-        let cause = inputs.pods.live().find_map(|pod| blame(inputs, latest, symptoms, pod)).or_else(not_created)?;
-        let until = format!("{:.0}", latest.time.checked_add(LASTS).ok()?);
-        Some(SidecarFallback { cause, hash: inputs.workload.injection_hash.clone(), until })
-    };
-    stored(inputs, latest).cloned().or_else(new)
+    if let Some(fallback) = stored(inputs, latest) {
+        return Some(fallback.clone());
+    }
+    let of_pods = inputs.pods.live().find_map(|pod| blame(inputs, latest, symptoms, pod));
+    let blame = of_pods.or_else(|| blame_denial(inputs, latest, symptoms))?;
+    let hash = inputs.workload.injection_hash.clone();
+    let is_certain = matches!(blame, Blame::Certain(_)) || latest.progress.fallback_helped.as_ref() == Some(&hash);
+    let until = latest.time.checked_add(if is_certain { LASTS } else { LASTS_ON_SUSPICION }).ok()?;
+    let after_crash = matches!(blame, Blame::Crash(_));
+    let (Blame::Certain(cause) | Blame::Crash(cause) | Blame::Denial(cause)) = blame;
+    Some(SidecarFallback { cause, hash, until: format!("{until:.0}"), after_crash })
+}
+
+/// The time until the fallback in `status` ends.
+pub(super) fn recheck_after(latest: &Latest, status: &Status) -> Option<Duration> {
+    Some(latest.time_until(status.sidecar_fallback.as_ref()?.until.parse().ok()?))
 }
 
 /// Whether the pod waits for a port of the app that the Service no longer leads to.
@@ -80,10 +132,15 @@ fn has_outdated_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
     is_starting && inputs.scaled.route().is_some_and(is_outdated)
 }
 
-/// Replaces the pods with an outdated sidecar, and those that are to blame once the fallback is stored where
+/// Replaces the pods with an outdated sidecar or a template that has been fixed, and those that are to blame once the fallback is stored where
 /// the webhook reads it.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Plan {
     let mut plan = Plan::default();
+    let has_helped = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.is_none();
+    if let Some(fallback) = stored(inputs, latest).filter(|_| inputs.pods.live().any(has_helped)) {
+        let hash = fallback.hash.clone();
+        plan.remember(|progress, _| progress.fallback_helped = Some(hash));
+    }
     let some_stuck = inputs.pods.live().any(|pod| is_stuck(symptoms, pod));
     plan.remember(move |progress, now| {
         progress.stuck_since = if some_stuck { progress.stuck_since.or(Some(now)) } else { None };
@@ -92,6 +149,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     let owned = inputs.pods.live().filter(|pod| pod.workload.is_some());
     let is_blamed = |pod: &PodInfo| stored(inputs, latest).is_some() && blame(inputs, latest, symptoms, pod).is_some();
     let replaced = owned.filter(|pod| is_blamed(pod) || has_outdated_sidecar(inputs, pod));
+    let replaced = replaced.chain(template::stuck_pods(inputs));
     plan.writes.extend(replaced.map(|pod| Write::DeletePod(pod.name.clone(), pod.uid.clone())));
     plan
 }

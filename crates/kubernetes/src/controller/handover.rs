@@ -8,7 +8,7 @@ use super::objects::ServiceInfo;
 use super::plan::{FAST_POLL, PROXY_DELAY, Plan, Write};
 use super::progress::{Latest, Progress};
 use super::resolution::{Resolution, Resolved};
-use super::{adopt, route, saved_selector, slices, status};
+use super::{adopt, overruled, route, saved_selector, slices, stateful, status};
 use crate::api::Invalid;
 use crate::api::condition::Reason;
 use crate::api::spec::ScaledService;
@@ -51,7 +51,8 @@ fn with_new_selector(scaled: &Scaled, resolution: &Resolution) -> Option<Binding
 
 /// With the default of `appAddress`, which could not be derived once the binding has changed.
 pub(super) fn stored_status(Inputs { object, scaled, .. }: &Inputs<'_>) -> Status {
-    Status { app_address: scaled.status.app_address, ..object.status.clone().unwrap_or_default() }
+    let stored = object.status.clone().unwrap_or_default().for_object(object.uid());
+    Status { app_address: scaled.status.app_address, ..stored }
 }
 
 pub(super) struct Handover<'a> {
@@ -94,7 +95,8 @@ impl Handover<'_> {
             if is_new_service {
                 status.path = None;
             } else if old.target != binding.target {
-                plan.writes.extend(self.restore_replicas(old));
+                self.restore_replicas(old, &mut plan);
+                status.members = None;
             }
         }
         status.binding = Some(binding.clone());
@@ -115,10 +117,13 @@ impl Handover<'_> {
                 return plan;
             }
             if !scaled.deleting {
-                let Status { observed_generation, conditions, ready_replicas, app_address, unbound, .. } =
-                    stored_status(self.inputs);
+                let Status {
+                    observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, ..
+                } = stored_status(self.inputs);
                 let status = Status {
                     observed_generation,
+                    uid,
+                    needs,
                     conditions,
                     ready_replicas,
                     app_address,
@@ -147,7 +152,7 @@ impl Handover<'_> {
         plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
         let keeps_main = matches!(resolution, Resolution::Valid(new) if new.binding.service() == binding.service());
         if !keeps_main || replicas == Some(0) {
-            plan.writes.extend(self.restore_replicas(binding));
+            self.restore_replicas(binding, plan);
         }
         // Nothing would give a dozing pod its requests back once Zeroscale is gone.
         if !keeps_main
@@ -198,7 +203,8 @@ impl Handover<'_> {
         let is_denied =
             workload.namespace_is_terminating || workload.info.as_ref().is_some_and(|it| it.replica_failure.is_some());
         let stays_at_zero = (scaled.spec.is_scaled_by_keda() || is_denied) && pods.live().next().is_none();
-        self.replicas.is_some() && !is_broken && !stays_at_zero
+        let is_wanted = self.replicas.is_some_and(|current| !overruled::is_stopped(self.inputs, self.latest, current));
+        is_wanted && !is_broken && !stays_at_zero
     }
 
     /// `None` once that is done. Nothing would write the endpoints of a Service that never had a selector,
@@ -216,13 +222,21 @@ impl Handover<'_> {
     }
 
     /// Restores at least one replica, because nothing would wake the workload again, unless KEDA scales it.
-    /// It removes none, because the load may have grown since the adoption.
-    fn restore_replicas(&self, binding: &Binding) -> Option<Write> {
+    /// It removes none, because the load may have grown since the adoption. The exception is the owner's own stop.
+    fn restore_replicas(&self, binding: &Binding, plan: &mut Plan) {
         let inputs = self.inputs;
-        let current = self.replicas?;
-        let original = binding.original_replicas.max(1);
-        let is_scaled_elsewhere = inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && current > 0);
-        (current < original && !is_scaled_elsewhere).then_some(Write::Replicas(original))
+        let Some(current) = self.replicas else { return };
+        if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && current > 0) {
+            return;
+        }
+        let original = inputs.scaled.status.members.unwrap_or(binding.original_replicas).max(1);
+        if overruled::is_stopped(inputs, self.latest, current) {
+            plan.writes.extend((current > 0 && !stateful::risks_claims(inputs)).then_some(Write::Replicas(0)));
+        } else if current < original {
+            plan.writes.push(Write::Replicas(original));
+            let settled_at = inputs.scaled.deleting.then_some(original);
+            plan.remember(move |progress, _| progress.settled_at = settled_at);
+        }
     }
 
     /// Follows a plan that failed with `error`. The status names it, and after [`WAIT_MAX`] a deletion

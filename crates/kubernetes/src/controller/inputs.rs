@@ -8,6 +8,7 @@ use super::selection::Selection;
 use super::workload::WorkloadInfo;
 use crate::api::Labels;
 use crate::api::spec::ScaledService;
+use crate::api::status::ResolvedNeed;
 use crate::cluster::Name;
 use crate::cluster::activators::Activators;
 use crate::cluster::pod::PodInfo;
@@ -31,6 +32,8 @@ pub(super) struct Inputs<'a> {
     pub(super) startup: Startup,
     /// Another ScaledService needs it.
     pub(super) is_dependency: bool,
+    /// What it needs. `None` while an entry is invalid.
+    pub(super) needs: Option<Vec<ResolvedNeed>>,
     /// With whether it covers all signals.
     pub(super) health: Option<(Health, bool)>,
 }

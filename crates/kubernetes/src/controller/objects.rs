@@ -83,8 +83,13 @@ impl Entry for ServiceInfo {
     }
 
     fn keys(&self) -> Vec<Key> {
-        self.pod_key().into_iter().collect()
+        self.pod_key().into_iter().chain(self.saved_selector.as_ref().map(|_| adopted_key())).collect()
     }
+}
+
+/// Finds the Services with a saved selector.
+pub(super) fn adopted_key() -> Key {
+    Key::new(names::SELECTOR_ANNOTATION)
 }
 
 /// Whether a selector that has reappeared is a patch of one key, such as a blue-green switch, which found
@@ -175,6 +180,11 @@ pub(super) fn listed_key(uid: &str) -> Key {
     Key::new(("listed", uid))
 }
 
+/// Finds our own slices.
+pub(super) fn own_key() -> Key {
+    Key::new(names::MANAGER)
+}
+
 pub(super) fn is_ready(endpoint: &Endpoint) -> bool {
     endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
 }
@@ -214,13 +224,15 @@ impl Entry for SliceInfo {
     fn keys(&self) -> Vec<Key> {
         let may_be_activators = self.port.is_some_and(|port| names::SERVICE_PORTS.contains(&port));
         let ready = self.pods.iter().filter(|(_, is_ready)| may_be_activators && **is_ready);
-        ready.map(|(key, _)| *key).chain([self.service]).collect()
+        let own = matches!(self.manager, Manager::Zeroscale(_)).then(own_key);
+        ready.map(|(key, _)| *key).chain([self.service]).chain(own).collect()
     }
 }
 
 /// Equal for slices that route alike and belong to the same Service object.
 pub(super) fn fingerprint(slice: &EndpointSlice) -> Key {
-    Key::new(serde_json::to_vec(&(&slice.ports, &slice.endpoints, &slice.metadata.owner_references)).ok())
+    let contents = (&slice.ports, &slice.endpoints, &slice.metadata.owner_references);
+    Key::new((serde_json::to_vec(&contents).ok(), slice.labels().get(names::NO_BACKUP_LABEL)))
 }
 
 #[derive(Debug, PartialEq)]

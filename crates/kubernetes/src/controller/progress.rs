@@ -1,5 +1,6 @@
 //! What the controller remembers of a service between passes.
 
+use super::overruled::Overruled;
 use crate::cluster::pod::PodInfo;
 use k8s_openapi::jiff::Timestamp;
 use policy::internal::Order;
@@ -22,6 +23,12 @@ pub(super) struct Progress {
     pub(super) released_since: Option<Instant>,
     /// The replicas that the workload last had as we wanted them.
     pub(super) settled_at: Option<i64>,
+    /// The last change by another that we have undone.
+    pub(super) undone: Option<Overruled>,
+    /// The overruled replicas that a pause has put in force after all.
+    pub(super) obeyed: Option<Overruled>,
+    /// The injection hash with which a pod has been ready without the sidecar, after pods with it were not.
+    pub(super) fallback_helped: Option<String>,
     /// The replicas whose field we have last shared with an applier.
     pub(super) shared_at: Option<i64>,
     /// How many pods from before the adoption it has, and since when.
@@ -53,6 +60,11 @@ impl Latest {
     /// Zero for `None`.
     pub(super) fn elapsed(&self, since: Option<Instant>) -> Duration {
         since.map_or(Duration::ZERO, |since| self.now - since)
+    }
+
+    /// Zero once it has passed.
+    pub(super) fn time_until(&self, time: Timestamp) -> Duration {
+        time.duration_since(self.time).try_into().unwrap_or_default()
     }
 
     /// Zero for `None`, and for a time that another clock has set in our future.

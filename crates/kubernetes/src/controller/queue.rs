@@ -2,12 +2,15 @@
 
 use crate::cluster::{Changes, Name};
 use std::sync::Arc;
+use tokio::sync::Notify;
 
 pub(super) struct Queue {
     /// The services that need a pass.
     pub(super) passes: Arc<Changes>,
     /// Those that need less, or need it later.
     pub(super) scheduled: Changes<(Name, Due)>,
+    /// Signals that an object of ours may have no ScaledService.
+    pub(super) orphans: Notify,
 }
 
 /// What a service needs. A pass includes the others.

@@ -10,7 +10,6 @@ use crate::cluster::Name;
 use crate::cluster::cache::Key;
 use crate::cluster::pod_filter::PodFilter;
 use crate::cluster::scaled::Scaled;
-use crate::view;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,6 +17,7 @@ use std::sync::Arc;
 pub(super) fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &'a Scaled) -> Inputs<'a> {
     let pods = pods(context, scaled);
     let workload = workload(context, scaled);
+    let links = context.cluster.links(&scaled.name);
     let denied = network::copies::denial(context, &scaled.name.namespace);
     Inputs {
         object,
@@ -29,7 +29,8 @@ pub(super) fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &
             copies_policies: denied.map_or(Ok(context.setup.options.callers.is_some()), Err),
         },
         startup: context.startup(scaled, &pods.all),
-        is_dependency: context.cluster.links(&scaled.name).is_dependency,
+        is_dependency: links.is_dependency(),
+        needs: links.resolved(),
         health: context.findings.signals.health(&scaled.name),
         workload,
         pods,
@@ -43,7 +44,7 @@ fn pods(context: &Context, scaled: &Scaled) -> Pods {
     Pods {
         stranded: nodes::stranded(context, &all),
         unreachable: names.filter(|name| context.findings.unreachable.lock().contains(name)).cloned().collect(),
-        stall: view::stall(&all, scaled.settings.revision.bounds.progress_deadline, Timestamp::now()),
+        stall: scaled.stall(&all, Timestamp::now()),
         unbound: unbound.map(|filter| context.cluster.pods_matching(&filter)).unwrap_or_default(),
         all,
     }

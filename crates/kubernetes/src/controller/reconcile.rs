@@ -52,8 +52,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let latest = &context.latest(name);
     let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
     let observed = Observed { inputs, latest, replicas, symptoms };
-    let plan =
-        status::plan(observed, resolution.refusals(), routing, unbound.and(falling_back).and(replacing).and(scaling))?;
+    let plan = status::plan(observed, resolution, routing, unbound.and(falling_back).and(replacing).and(scaling))?;
     let plan = execute(context, inputs, plan).await?;
     // Neither serves requests, so a failure must not hold up anything.
     try_each(context, inputs, endpoints::writes(inputs)).await;

@@ -2,10 +2,11 @@
 
 use super::events::{EventReason, publish};
 use super::inputs::Inputs;
+use super::overruled::{self, Overruled};
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL, Write};
-use super::progress::Latest;
+use super::progress::{Latest, Progress};
 use super::selection::Selection;
-use super::{adopted_pods, ports, template};
+use super::{adopted_pods, ports, stateful, template};
 use crate::api::Pause;
 use crate::cluster::pod::{IDLE_COST, PodInfo};
 use crate::doze::Record;
@@ -23,8 +24,11 @@ pub(super) fn wanted(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>
 
 /// Whether the workload would have a pod even without any load, so that its dependencies must run too.
 pub(super) fn is_kept_awake(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> bool {
-    let when_idle = |current| wanted_after(inputs, latest, current, Some((0, "idle")), 0);
-    !inputs.scaled.spec.needs.is_empty() && replicas.and_then(when_idle).is_some_and(|(wanted, _)| wanted > 0)
+    let when_idle = |current| match inputs.scaled.spec.is_scaled_by_keda() {
+        true => Some(current),
+        false => wanted_after(inputs, latest, current, Some((0, "idle")), 0).map(|(wanted, _)| wanted),
+    };
+    !inputs.scaled.spec.needs.is_empty() && replicas.and_then(when_idle) > Some(0)
 }
 
 /// `for_needs` of the ordered pods are there only for other services.
@@ -35,11 +39,30 @@ fn wanted_after(
     order: Option<(i64, &'static str)>,
     for_needs: i64,
 ) -> Option<(i64, &'static str)> {
+    let (wanted, reason) = wanted_without_state(inputs, latest, current, order, for_needs)?;
+    let is_ours_to_choose = inputs.scaled.pause.is_none() && !inputs.workload.has_hpa;
+    let (wanted, reason) = match stateful::members(inputs, current) {
+        Some(members) if is_ours_to_choose && (1..members).contains(&wanted) => (members, "members"),
+        _ => (wanted, reason),
+    };
+    Some(if wanted < current && stateful::risks_claims(inputs) { (current, "claims") } else { (wanted, reason) })
+}
+
+fn wanted_without_state(
+    inputs: &Inputs<'_>,
+    latest: &Latest,
+    current: i64,
+    order: Option<(i64, &'static str)>,
+    for_needs: i64,
+) -> Option<(i64, &'static str)> {
     let (ordered, reason) = match inputs.scaled.pause {
         // An HPA that came later owns the replicas, but it never scales from zero.
         _ if inputs.workload.has_hpa && current > 0 => return Some((current, "hpa")),
         Some(Pause::At(replicas)) => return Some((replicas.into(), "paused")),
-        Some(Pause::Current) => return Some((current, "paused")),
+        Some(Pause::Current) => {
+            let asked_for = overruled::pending(inputs, latest).map(|overruled| overruled.replicas.into());
+            return Some((asked_for.unwrap_or(current), "paused"));
+        }
         None if inputs.workload.has_hpa => return Some((1, "hpa")),
         None => order?,
     };
@@ -54,7 +77,7 @@ fn wanted_after(
             (hold.replicas.max(ordered), "adoption")
         }
         Selection::Ordinal(needed) if ordered > 0 && ordered < needed => (needed, "selector"),
-        _ if ordered == 0 && template::needs_pod(inputs) => (1, "new template"),
+        _ if ordered == 0 && template::needs_pod(inputs, latest, current) => (1, "new template"),
         _ if ordered == 0 && inputs.network.access.needs_pod => (1, "network policy"),
         _ => (ordered, reason),
     })
@@ -113,8 +136,14 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
         plan.remember(move |progress, _| progress.shared_at = replicas);
     }
     let Some((current, (wanted, _))) = replicas.zip(wanted(inputs, latest, replicas)) else { return plan };
+    // A pause puts overruled replicas in force once. After that the owner may scale by hand.
+    let obeyed = scaled.pause.and(overruled::pending(inputs, latest)).or(progress.obeyed);
+    let settle = move |progress: &mut Progress, _| {
+        progress.settled_at = Some(wanted);
+        progress.obeyed = obeyed;
+    };
     if wanted == current {
-        plan.remember(move |progress, _| progress.settled_at = Some(current));
+        plan.remember(settle);
         return plan;
     }
     if current == 0 && inputs.startup.is_held() {
@@ -138,7 +167,11 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
         plan.remember(|progress, now| progress.removed = Some((pods, now)));
     }
     plan.writes.push(Write::Replicas(wanted));
-    plan.remember(move |progress, _| progress.settled_at = Some(wanted));
+    plan.remember(settle);
+    if scaled.pause.is_none() && progress.settled_at.is_some_and(|settled| settled != current) {
+        let undone = u32::try_from(current).ok().map(|replicas| Overruled { replicas, time: latest.time });
+        plan.remember(move |progress, _| progress.undone = undone);
+    }
     // The replicas have changed although our wish has not.
     if progress.settled_at == Some(wanted) {
         let note =

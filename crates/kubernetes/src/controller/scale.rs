@@ -54,11 +54,17 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
 
 /// Whether it has no pod, and nothing keeps the first one from starting.
 fn may_start(context: &Context, scaled: &Scaled) -> bool {
+    // A write that has not read the replicas might lower them, which can cost a StatefulSet its claims.
+    if scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet") {
+        return false;
+    }
     let pods = context.cluster.pods_of(scaled);
     pods.iter().all(|pod| pod.terminating) && !context.startup(scaled, &pods).is_held()
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
+    // The next pass must not take this write for the owner's.
+    context.progress(&scaled.name, |progress| progress.settled_at = None);
     if let Err(error) = write(context, scaled, wanted.into()).await {
         tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
     }

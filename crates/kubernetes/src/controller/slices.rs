@@ -232,6 +232,7 @@ fn metadata(service: &ServiceInfo, name: Option<String>) -> ObjectMeta {
     let mut labels = service.labels.clone();
     labels.insert(SERVICE_LABEL.to_owned(), service.name.name.to_string());
     labels.insert(MANAGER_LABEL.to_owned(), names::MANAGER.to_owned());
+    labels.insert(names::NO_BACKUP_LABEL.to_owned(), "true".to_owned());
     // Not the ScaledService: its foreground deletion would remove the slices while they are needed.
     ObjectMeta { name, labels: Some(labels), owner_references: Some(vec![service.as_owner()]), ..ObjectMeta::default() }
 }

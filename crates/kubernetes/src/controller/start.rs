@@ -4,7 +4,10 @@ use super::context::{Context, Setup};
 use super::network::copies;
 use super::options::Options;
 use super::webhook::{self, Webhook};
-use super::{Config, ORDERS_MAX, doze, ingress, leader, liveness, probes, scale, sweep, workers};
+use super::{
+    Config, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, probes, scale, sweep, unknown_needs,
+    workers,
+};
 use crate::cluster::Cluster;
 use crate::cluster::calls::ERRORS;
 use crate::hash::hash;
@@ -49,6 +52,9 @@ pub fn start(
     tasks.spawn(sweep::follow(context.clone()));
     tasks.spawn(sweep::release(context.clone()));
     tasks.spawn(copies::run(context.clone()));
+    tasks.spawn(orphans::run(context.clone()));
+    tasks.spawn(namespaces::run(context.clone()));
+    tasks.spawn(unknown_needs::run(context.clone()));
     let webhook = Webhook { context: context.clone(), injector: config.injector };
     tasks.spawn(webhook::serve(config.webhook, webhook, config.ready));
     let ended = tokio::spawn(async move {

@@ -3,8 +3,9 @@
 use super::conditions::{self, Observed, State};
 use super::events::{EventReason, publish};
 use super::plan::{FAST_POLL, Plan, SLOW_POLL, Write};
+use super::resolution::Resolution;
 use super::selection::Selection;
-use super::{adopted_pods, fallback, replicas, saved_selector, template};
+use super::{adopted_pods, fallback, replicas, saved_selector, stateful, template};
 use crate::api::Invalid;
 use crate::api::condition::ConditionStatus::False;
 use crate::api::condition::{Condition, ConditionType, Reason};
@@ -19,12 +20,12 @@ use kube::runtime::events::EventType;
 /// Plans the status from the results of the pass's other plans. Fails if the pass must be retried.
 pub(super) fn plan(
     observed: Observed<'_>,
-    refusals: &[Invalid],
+    resolution: &Resolution,
     routing: kube::Result<Plan>,
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
-    let Observed { inputs, replicas, .. } = observed;
-    let mut refusals = refusals.to_vec();
+    let Observed { inputs, latest, replicas, .. } = observed;
+    let mut refusals = resolution.refusals().to_vec();
     if inputs.scaled.route().is_some()
         && let Err(error) = &inputs.network.copies_policies
     {
@@ -61,8 +62,19 @@ pub(super) fn plan(
         next = Some(FAST_POLL);
     }
     let old = inputs.object.status.clone().unwrap_or_default();
-    let writes = writes(&old, build(observed, |next| conditions::ready(inputs, invalid.as_ref(), next), path, &old));
-    Ok(Plan { writes, recheck_after: next, refusal: invalid.map(|invalid| invalid.reason), ..Plan::default() })
+    let mut new = build(observed, |next| conditions::ready(inputs, invalid.as_ref(), next), path, &old);
+    if new.binding.is_none() {
+        let has_replicas = resolution.refused_scale().is_some_and(|scale| scale.replicas > 0);
+        new.kept_awake = has_replicas && !inputs.scaled.spec.needs.is_empty();
+    }
+    let timers = [next, template::recheck_after(inputs, latest, &new), fallback::recheck_after(latest, &new)];
+    let recheck_after = timers.into_iter().flatten().min();
+    Ok(Plan {
+        writes: writes(&old, new),
+        recheck_after,
+        refusal: invalid.map(|invalid| invalid.reason),
+        ..Plan::default()
+    })
 }
 
 /// The status while a workload cannot be taken over or handed back.
@@ -125,6 +137,8 @@ fn build(
             adopted_pods: adopted_pods::next(inputs, latest),
             template: template::next(inputs, latest, symptoms),
             sidecar_fallback: fallback::next(inputs, latest, symptoms),
+            sidecar_proven: fallback::proven(inputs),
+            members: replicas.map_or(scaled.status.members, |current| stateful::members(inputs, current)),
             doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),
             kept_awake: replicas::is_kept_awake(inputs, latest, replicas),
             last_pod: inputs.network.access.last_pod.clone(),
@@ -145,13 +159,15 @@ fn build(
         }
     });
 
-    Status {
+    let status = Status {
         observed_generation,
+        needs: inputs.needs.clone().unwrap_or_else(|| scaled.status.needs.clone()),
         conditions: conditions.collect(),
         ready_replicas: inputs.pods.all.iter().map(|pod| i64::from(pod.is_serving())).sum(),
         last_decision: last_decision(observed, old, &time),
         ..next
-    }
+    };
+    Status { state: conditions::summary(&status).to_owned(), ..status }
 }
 
 /// The stored one, unless the wanted replicas have changed.

@@ -2,75 +2,176 @@
 
 use super::fallback::Symptoms;
 use super::inputs::Inputs;
+use super::plan::SLOW_POLL;
 use super::progress::Latest;
 use super::workload::{Rollout, WorkloadInfo};
-use crate::api::status::TriedTemplate;
+use crate::api::status::{Status, TriedTemplate};
 use crate::cluster::pod::PodInfo;
-use crate::view::{self, Stall};
+use crate::view::Stall;
+use k8s_openapi::jiff::Timestamp;
+use policy::duration;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long pods may fail to be created. That covers the retry without a sidecar.
 pub(super) const CREATE_WAIT: Duration = Duration::from_secs(20);
+/// How long the first pod of a template may fail before it is removed. A Secret or an image often comes a little late.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The least and the most time between two attempts. The most is that of the kubelet's back-off.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
 
 /// What a status says of a workload's current template.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Trial<'a> {
-    /// It has not failed.
+    /// A pod with it has been available.
     Passed,
-    Failed(&'a str),
+    Failed {
+        failure: &'a str,
+        /// `None` while the first attempt goes on.
+        given_up: Option<GivenUp>,
+    },
+    /// The workload has had it since the adoption, and no pod has shown whether it works.
+    Untried,
+    /// It is new.
     Due,
-    /// The workload does not roll it out by itself.
+    /// It is new, but the workload does not roll it out by itself.
     Manual,
+}
+
+/// The end of an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct GivenUp {
+    pub(super) at: Timestamp,
+    /// How long the template had been failing by then.
+    pub(super) after: Duration,
+}
+
+impl GivenUp {
+    fn of(tried: &TriedTemplate) -> Option<GivenUp> {
+        let at: Timestamp = tried.given_up_at.as_ref()?.parse().ok()?;
+        let since = tried.failing_since.as_ref()?.parse().ok()?;
+        Some(GivenUp { at, after: at.duration_since(since).try_into().unwrap_or_default() })
+    }
+
+    /// Zero once the next attempt is due.
+    fn pause_left(self, latest: &Latest) -> Duration {
+        (self.after / 2).clamp(BACKOFF.0, BACKOFF.1).saturating_sub(latest.age(Some(self.at)))
+    }
 }
 
 pub(super) fn trial<'a>(workload: &WorkloadInfo, tried: Option<&'a TriedTemplate>) -> Trial<'a> {
     match tried {
-        Some(tried) if tried.hash == workload.template => tried.failure.as_deref().map_or(Trial::Passed, Trial::Failed),
-        _ if workload.rollout == Rollout::Manual => Trial::Manual,
+        None => Trial::Untried,
+        Some(tried) if tried.hash == workload.template => match &tried.failure {
+            Some(failure) => Trial::Failed { failure, given_up: GivenUp::of(tried) },
+            None if tried.untried => Trial::Untried,
+            None => Trial::Passed,
+        },
+        Some(_) if workload.rollout == Rollout::Manual => Trial::Manual,
         Some(_) => Trial::Due,
-        None => Trial::Passed,
     }
 }
 
-/// Whether a pod must run although none is ordered.
-pub(super) fn needs_pod(inputs: &Inputs<'_>) -> bool {
+/// Whether a pod must run although none is ordered. `current` are the replicas.
+pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> bool {
     let Some(workload) = &inputs.workload.info else { return false };
     match trial(workload, inputs.scaled.status.template.as_ref()) {
         Trial::Due => true,
         // An older pod serves, and after a step to zero only the failing template would come back.
-        Trial::Failed(_) => inputs.pods.all.iter().any(|pod| pod.is_serving()),
+        Trial::Failed { .. } if inputs.pods.all.iter().any(|pod| pod.is_serving()) => true,
+        // The workload's counts may never show that a pod has the template.
+        _ if workload.rollout == Rollout::Manual => false,
+        Trial::Failed { given_up, .. } => given_up.is_none_or(|given_up| given_up.pause_left(latest).is_zero()),
+        Trial::Untried => current > 0,
         Trial::Passed | Trial::Manual => false,
     }
 }
 
-/// For the status: the last template whose pods have become ready or have all failed.
+/// The time until the trial in `status` may change without any event.
+pub(super) fn recheck_after(inputs: &Inputs<'_>, latest: &Latest, status: &Status) -> Option<Duration> {
+    let has_pods = inputs.pods.live().next().is_some();
+    match trial(inputs.workload.info.as_ref()?, status.template.as_ref()) {
+        Trial::Failed { given_up: Some(given_up), .. } if !has_pods => Some(given_up.pause_left(latest).max(SLOW_POLL)),
+        Trial::Failed { .. } | Trial::Untried | Trial::Due if has_pods => Some(SLOW_POLL),
+        _ => None,
+    }
+}
+
+/// A StatefulSet does not replace a pod that has never been ready, even if its template has been fixed.
+pub(super) fn stuck_pods<'a>(inputs: &'a Inputs<'_>) -> impl Iterator<Item = &'a Arc<PodInfo>> {
+    let workload = inputs.workload.info.as_ref().filter(|it| inputs.is_stateful() && it.rollout != Rollout::Manual);
+    let failed = workload.and_then(|workload| earlier_failed_revision(inputs, workload));
+    inputs.pods.live().filter(move |pod| failed.is_some() && pod.revision() == failed && !pod.was_ready)
+}
+
+/// For the status.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Option<TriedTemplate> {
     let stored = inputs.scaled.status.template.clone();
     let Some(workload) = &inputs.workload.info else { return stored };
-    let passed = TriedTemplate { hash: workload.template.clone(), failure: None, revision: None };
+    let passed = TriedTemplate { hash: workload.template.clone(), ..TriedTemplate::default() };
     let pods = current_pods(inputs, workload);
-    if let Some(failure) = failure(inputs, latest, &pods) {
-        let revision = pods.first().and_then(|pod| pod.revision()).cloned();
-        return Some(TriedTemplate { failure: Some(failure), revision, ..passed });
+    let trial = trial(workload, stored.as_ref());
+    let is_denied = pods.is_empty() && latest.age(latest.progress.lacking_since) >= CREATE_WAIT;
+    let denial = symptoms.replica_failure.clone().filter(|_| is_denied && trial != Trial::Passed);
+    let overdue = || overdue(inputs, latest, workload, &pods).filter(|_| trial != Trial::Passed);
+    if let Some(failure) = failure(inputs, latest, &pods).or(denial).or_else(overdue) {
+        let earlier = stored.as_ref().filter(|tried| tried.hash == workload.template);
+        return Some(failed(workload, earlier, latest, failure, &pods));
     }
-    let is_due = trial(workload, stored.as_ref()) == Trial::Due;
-    if is_due
-        && pods.is_empty()
-        && symptoms.replica_failure.is_some()
-        && latest.age(latest.progress.lacking_since) >= CREATE_WAIT
-    {
-        return Some(TriedTemplate { failure: symptoms.replica_failure.clone(), ..passed });
+    let is_open = matches!(trial, Trial::Due | Trial::Untried);
+    if workload.rollout == Rollout::Proven && (is_open || pods.iter().any(|pod| pod.is_serving())) {
+        return Some(passed);
     }
-    let is_proven = workload.rollout == Rollout::Proven && (is_due || pods.iter().any(|pod| pod.is_serving()));
-    if is_proven || stored.is_none() { Some(passed) } else { stored }
+    stored.or(Some(TriedTemplate { untried: true, ..passed }))
+}
+
+/// Adds a failure of these pods to what is known of their template from `earlier`.
+fn failed(
+    workload: &WorkloadInfo,
+    earlier: Option<&TriedTemplate>,
+    latest: &Latest,
+    failure: String,
+    pods: &[Arc<PodInfo>],
+) -> TriedTemplate {
+    let stored_since = earlier.and_then(|tried| tried.failing_since.as_ref()?.parse().ok());
+    let has_worked = earlier.is_some_and(|tried| !tried.untried && tried.failure.is_none());
+    let created = pods.iter().filter_map(|pod| pod.created).min().filter(|_| !has_worked);
+    let since = stored_since.or(created).unwrap_or(latest.time);
+    let given_up_at = match earlier.and_then(GivenUp::of) {
+        Some(given_up) if !given_up.pause_left(latest).is_zero() => Some(given_up.at),
+        _ => (latest.age(Some(since)) >= PATIENCE.min(workload.progress_deadline)).then_some(latest.time),
+    };
+    TriedTemplate {
+        hash: workload.template.clone(),
+        untried: false,
+        failure: Some(failure),
+        revision: pods.first().and_then(|pod| pod.revision()).cloned(),
+        failing_since: Some(format!("{since:.0}")),
+        given_up_at: given_up_at.map(|time| format!("{time:.0}")),
+    }
+}
+
+/// The failure of pods that show no error, but do not become available either.
+fn overdue(inputs: &Inputs<'_>, latest: &Latest, workload: &WorkloadInfo, pods: &[Arc<PodInfo>]) -> Option<String> {
+    // A workload sets no deadline for a rollout that was complete at zero.
+    let deadline = workload.progress_deadline.max(inputs.scaled.settings.revision.bounds.progress_deadline);
+    let newest = pods.iter().max_by_key(|pod| pod.created)?;
+    if workload.rollout == Rollout::Proven || latest.age(newest.created) < deadline {
+        return None;
+    }
+    let cause = if newest.unschedulable.is_some() { "no node fits its pod" } else { "no pod became available" };
+    Some(format!("{cause} within {}", duration::text(deadline)))
+}
+
+/// The revision label of the pods of a template that has failed, and has been replaced since.
+fn earlier_failed_revision<'a>(inputs: &'a Inputs<'_>, workload: &WorkloadInfo) -> Option<&'a String> {
+    inputs.scaled.status.template.as_ref().filter(|tried| tried.hash != workload.template)?.revision.as_ref()
 }
 
 /// The live pods that are known to have the current template.
 fn current_pods(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Vec<Arc<PodInfo>> {
     // The pod of a template that has failed can outlast that template by a moment.
-    let earlier = inputs.scaled.status.template.as_ref().filter(|tried| tried.hash != workload.template);
-    let failed = earlier.and_then(|tried| tried.revision.as_ref());
+    let failed = earlier_failed_revision(inputs, workload);
     let mut pods: Vec<_> =
         inputs.pods.live().filter(|pod| failed.is_none() || pod.revision() != failed).cloned().collect();
     if matches!(workload.rollout, Rollout::Started | Rollout::Proven) {
@@ -84,9 +185,11 @@ fn current_pods(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Vec<Arc<PodInfo
 
 /// Why none of these pods starts.
 fn failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Option<String> {
-    if let Some(Stall::Failed(_, text)) =
-        view::stall(pods, inputs.scaled.settings.revision.bounds.progress_deadline, latest.time)
-    {
+    // A pod that crashes without its database says nothing about its template.
+    if pods.iter().any(|pod| pod.exited.is_some() && inputs.startup.explains_crash(pod)) {
+        return None;
+    }
+    if let Some(Stall::Failed(_, text)) = inputs.scaled.stall(pods, latest.time) {
         return Some(text);
     }
     // A crash is otherwise blamed on the sidecar first, but an older pod shows that the two get along.

@@ -4,6 +4,7 @@ use super::caches::Caches;
 use super::context::Context;
 use super::network::PolicyInfo;
 use super::objects::{EndpointsInfo, Manager, NodeInfo, ServiceInfo, SliceInfo};
+use super::orphans;
 use super::queue::Due;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::{Name, name_of};
@@ -53,6 +54,9 @@ impl Context {
             Manager::Zeroscale(_) => {
                 let users = self.cluster.scaled.find(slice.service);
                 users.iter().for_each(|scaled| self.queue.scheduled.add(&(scaled.name.clone(), Due::Sweep)));
+                if !orphans::is_held(&self, slice.service) {
+                    self.queue.orphans.notify_one();
+                }
             }
             _ => changed(slice.service),
         };

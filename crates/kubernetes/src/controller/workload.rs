@@ -1,15 +1,23 @@
 //! What is kept of Deployments and StatefulSets. Of other kinds only the scale is known.
 
+use super::overruled::Overruled;
+use super::stateful::Storage;
 use crate::api::Labels;
 use crate::api::spec::PortRef;
 use crate::cluster::cache::{Entry, Key};
 use crate::cluster::{Name, appliers, short_annotations};
 use crate::hash::hash;
+use crate::names::OVERRULED_ANNOTATION;
 use crate::vendors;
 use crate::vendors::facts::{Marks, PodFacts};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A Deployment's default. A StatefulSet has none of its own.
+const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
 
 pub(super) fn kinds() -> [ApiResource; 2] {
     [ApiResource::erase::<Deployment>(&()), ApiResource::erase::<StatefulSet>(&())]
@@ -35,6 +43,10 @@ pub(super) struct WorkloadInfo {
     pub(super) may_surge: bool,
     /// The message of a Deployment's ReplicaFailure condition.
     pub(super) replica_failure: Option<String>,
+    /// How long a rollout may make no progress.
+    pub(super) progress_deadline: Duration,
+    pub(super) storage: Storage,
+    pub(super) overruled: Option<Overruled>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -52,7 +64,7 @@ pub(super) enum Rollout {
     Pending,
     /// There are pods, and all have the template.
     Started,
-    /// One of them has been ready.
+    /// One of them has been available: ready for `minReadySeconds`.
     Proven,
 }
 
@@ -98,12 +110,15 @@ impl Entry for WorkloadInfo {
             },
             labels,
             rollout: match is_started {
-                _ if was_proven || (is_started && count("readyReplicas") > 0) => Rollout::Proven,
+                _ if was_proven || (is_started && count("availableReplicas") > 0) => Rollout::Proven,
                 _ if is_manual => Rollout::Manual,
                 true => Rollout::Started,
                 false => Rollout::Pending,
             },
             replica_failure: failure.and_then(|failure| failure["message"].as_str()).map(str::to_owned),
+            progress_deadline: spec["progressDeadlineSeconds"].as_u64().map_or(PROGRESS_DEADLINE, Duration::from_secs),
+            storage: Storage::of(spec),
+            overruled: object.annotations().get(OVERRULED_ANNOTATION).and_then(|json| serde_json::from_str(json).ok()),
         }
     }
 

@@ -197,6 +197,10 @@ impl NamespaceInfo {
     pub(crate) fn label_key(key: &str, value: &str) -> Key {
         Key::new((key, value))
     }
+
+    pub(crate) fn terminating_key() -> Key {
+        Key::new("terminating")
+    }
 }
 
 impl Entry for NamespaceInfo {
@@ -209,7 +213,8 @@ impl Entry for NamespaceInfo {
     }
 
     fn keys(&self) -> Vec<Key> {
-        self.labels.iter().map(|(key, value)| NamespaceInfo::label_key(key, value)).collect()
+        let labels = self.labels.iter().map(|(key, value)| NamespaceInfo::label_key(key, value));
+        labels.chain(self.is_terminating.then(NamespaceInfo::terminating_key)).collect()
     }
 }
 

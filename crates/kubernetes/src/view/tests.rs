@@ -64,6 +64,7 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
             trouble: None,
             paused: false,
             needs: Arc::default(),
+            held_by: None,
             probes: true,
         };
         let view = inputs.view(None, Moment::default());
@@ -75,7 +76,17 @@ fn an_announcement_counts_until_the_api_says_otherwise() {
 /// Without announcements.
 fn inputs<'a>(scaled: &'a Scaled, pods: &'a [Arc<PodInfo>], probes: bool) -> Inputs<'a> {
     let needs = Arc::default();
-    Inputs { scaled, pods, activators: &[], announced: &|_| None, trouble: None, paused: false, needs, probes }
+    Inputs {
+        scaled,
+        pods,
+        activators: &[],
+        announced: &|_| None,
+        trouble: None,
+        paused: false,
+        needs,
+        held_by: None,
+        probes,
+    }
 }
 
 #[test]
@@ -91,7 +102,7 @@ fn a_pod_on_a_node_that_is_down_is_not_starting_but_activators_still_probe_it() 
 fn requests_are_rejected_only_when_no_pod_can_start() {
     let stall = |pods: &[&Value]| {
         let pods: Vec<_> = pods.iter().map(|change| pod(std::slice::from_ref(change))).collect();
-        stall(&pods, Duration::from_secs(60), "2026-01-01T00:01:01Z".parse().unwrap())
+        stall(&pods, Duration::from_secs(60), false, "2026-01-01T00:01:01Z".parse().unwrap())
     };
     let failing = waiting("ErrImagePull");
     let creating = waiting("ContainerCreating");

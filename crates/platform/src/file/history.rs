@@ -64,6 +64,7 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         paused: false,
         needs: Arc::default(),
         is_kept_awake: false,
+        held_by: None,
         profile: Default::default(),
     }
 }

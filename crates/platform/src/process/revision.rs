@@ -367,6 +367,7 @@ impl Revision {
             trouble: with_needs.or_else(|| self.trouble.clone()),
             needs: if may_run { self.app.needs.clone() } else { Arc::default() },
             is_kept_awake: self.ordered > 0 && (self.is_kept || self.is_waiting && !self.has_had_order),
+            held_by: None,
             over_limit: self.over_limit(),
             ..ServiceView::new(self.app.spec.clone(), self.path_since)
         };

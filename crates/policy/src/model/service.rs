@@ -129,6 +129,8 @@ pub struct ServiceView {
     pub needs: Arc<[Dependency]>,
     /// The platform runs a pod whatever is ordered, for example to try a new template.
     pub is_kept_awake: bool,
+    /// What needs it now, apart from the revisions of the snapshot: a pod, a person, or a workload that is not scaled.
+    pub held_by: Option<Arc<str>>,
 }
 
 /// A revision that another one needs.
@@ -159,6 +161,7 @@ impl ServiceView {
             profile: Profile::default(),
             needs: Arc::default(),
             is_kept_awake: false,
+            held_by: None,
         }
     }
 

@@ -94,6 +94,7 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&Se
         paused: false,
         needs: Arc::default(),
         is_kept_awake: false,
+        held_by: None,
         profile: Default::default(),
     }
 }

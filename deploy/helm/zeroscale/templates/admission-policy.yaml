@@ -12,7 +12,7 @@ spec:
   matchConstraints:
     resourceRules:
       {{- range $group, $resources := dict
-        "" "pods, pods/resize, pods/status, services, endpoints"
+        "" "pods, pods/resize, pods/status, services, endpoints, namespaces"
         "admissionregistration.k8s.io" "mutatingwebhookconfigurations"
         "discovery.k8s.io" "endpointslices"
         "networking.k8s.io" "networkpolicies, ingresses/status"
@@ -40,6 +40,7 @@ spec:
         variables.resource == "services" ? ["zeroscale.dev/adopted", "zeroscale.dev/selector"]
         : variables.resource == "pods" ? ["controller.kubernetes.io/pod-deletion-cost", "zeroscale.dev/doze"]
           + (variables.dozes ? ["karpenter.sh/do-not-disrupt"] : [])
+        : variables.resource == "namespaces" ? ["zeroscale.dev/drained"]
         : variables.resource == "scaledservices" ? ["zeroscale.dev/profile"] : []
   validations:
     - message: of another's object, only Zeroscale's own labels, annotations and finalizer may change
@@ -56,6 +57,8 @@ spec:
       expression: >-
         !(variables.resource in ["pods", "scaledservices"]) || request.operation != "UPDATE" || variables.isResize
         || (variables.new.spec == variables.old.spec && variables.new.?status.?podIPs == variables.old.?status.?podIPs)
+    - message: only a namespace that is being deleted may be changed
+      expression: variables.resource != "namespaces" || has(variables.old.metadata.deletionTimestamp)
     - message: only a dozing pod may be resized, and only in the requests that its containers have
       expression: >-
         !variables.isResize || (

@@ -36,6 +36,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       type: string
+    - jsonPath: .status.state
+      name: State
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1043,6 +1046,27 @@ spec:
                     description: Its named ports.
                     type: object
                 type: object
+              members:
+                description: The pods that a needed StatefulSet runs with.
+                format: int64
+                nullable: true
+                type: integer
+              needs:
+                description: >-
+                  What the last valid spec.needs resolved to. These stay needed while an entry is
+                  invalid.
+                items:
+                  properties:
+                    name:
+                      description: Name of the ScaledService.
+                      type: string
+                    ready:
+                      description: Whether the workload waits for it.
+                      type: boolean
+                  required:
+                  - name
+                  type: object
+                type: array
               observedGeneration:
                 default: 0
                 description: The generation that this status describes.
@@ -1076,6 +1100,11 @@ spec:
                 description: Set while new pods get no sidecar, because pods with one did not start.
                 nullable: true
                 properties:
+                  afterCrash:
+                    description: >-
+                      Set if the cause is a crash of the app. The fallback then ends if the app also
+                      crashes without the sidecar.
+                    type: boolean
                   cause:
                     description: What went wrong.
                     type: string
@@ -1092,12 +1121,29 @@ spec:
                 - hash
                 - until
                 type: object
+              sidecarProven:
+                description: >-
+                  Identifies the spec, pod template and chart values with which a pod has been
+                  ready beside its sidecar.
+                nullable: true
+                type: string
+              state:
+                description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
+                type: string
               template:
-                description: The last pod template that was tried.
+                description: What is known of the last pod template.
                 nullable: true
                 properties:
+                  failingSince:
+                    description: When its first failing pod was created.
+                    nullable: true
+                    type: string
                   failure:
                     description: Why its pod did not start.
+                    nullable: true
+                    type: string
+                  givenUpAt:
+                    description: When the last attempt was given up. The next follows after a back-off.
                     nullable: true
                     type: string
                   hash:
@@ -1107,6 +1153,9 @@ spec:
                     description: That pod's pod-template-hash or controller-revision-hash.
                     nullable: true
                     type: string
+                  untried:
+                    description: Set until a pod with it has become available or has failed.
+                    type: boolean
                 required:
                 - hash
                 type: object
@@ -1117,6 +1166,12 @@ spec:
                   The pod template's labels for the keys of the saved selector, which follows the
                   template when these change.
                 type: object
+              uid:
+                description: >-
+                  The UID of the object that it describes. The binding in a status that was
+                  copied from another does not count.
+                nullable: true
+                type: string
               unbound:
                 description: >-
                   Set while a refused spec names Services that have no selector. They lead

@@ -41,6 +41,10 @@ rules:
   # Who may call each workload.
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list, watch]}
   - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]}
+  {{- if dig "admissionPolicy" "enabled" true $.Values.AsMap }}
+  # Marking a terminating namespace as drained, which the admission policy limits it to.
+  - {apiGroups: [""], resources: [namespaces], verbs: [patch]}
+  {{- end }}
   # Fitting the sidecar's resources.
   - {apiGroups: [""], resources: [limitranges, resourcequotas], verbs: [list, watch]}
   # Warning of budgets that would block drains.

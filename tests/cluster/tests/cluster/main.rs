@@ -18,14 +18,18 @@ mod services {
     mod pause;
     mod policies;
     mod ports;
+    mod postgres;
     mod readers;
     mod releases;
+    mod restores;
     mod routing;
     mod scaling;
     mod signals;
     mod start_failures;
+    mod stateful;
     mod trust;
     mod twin;
+    mod twin_with_state;
     mod wake_rules;
 }
 mod support;

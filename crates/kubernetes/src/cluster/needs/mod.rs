@@ -85,5 +85,5 @@ impl Graph {
 }
 
 fn digest(scaled: &Scaled) -> String {
-    hash(&(&scaled.labels, &scaled.spec.needs, scaled.spec.scaled_by))
+    hash(&(&scaled.labels, &scaled.spec.needs, &scaled.status.needs))
 }

@@ -1,6 +1,7 @@
 //! Resolves the names and selectors in one namespace's `spec.needs`. No I/O.
 
 use crate::api::needs::{Needed, invalid};
+use crate::api::status::ResolvedNeed;
 use crate::api::{Invalid, Signals};
 use crate::cluster::Name;
 use crate::cluster::scaled::Scaled;
@@ -18,17 +19,27 @@ const SELECTORS_MAX: usize = 1024;
 pub(crate) struct Links {
     pub(crate) needs: Arc<[Dependency]>,
     pub(crate) invalid: Vec<Invalid>,
-    /// Another ScaledService needs it.
-    pub(crate) is_dependency: bool,
+    /// Those that need it.
+    pub(crate) dependants: Vec<Name>,
     /// Those that wait for it.
     pub(super) awaited_by: Vec<Name>,
 }
 
 impl Links {
+    pub(crate) fn is_dependency(&self) -> bool {
+        !self.dependants.is_empty()
+    }
+
+    /// For the status. `None` while an entry is invalid.
+    pub(crate) fn resolved(&self) -> Option<Vec<ResolvedNeed>> {
+        let entry = |need: &Dependency| ResolvedNeed { name: need.revision.name.to_string(), ready: need.is_awaited };
+        self.invalid.is_empty().then(|| self.needs.iter().map(entry).collect())
+    }
+
     /// The ScaledService's signals. Those of a worker may be valid only while another needs it.
     pub(crate) fn signals_of(&self, scaled: &Scaled) -> Result<Option<Arc<Signals>>, Invalid> {
         let signals = scaled.settings.signals.clone()?;
-        if !self.is_dependency
+        if !self.is_dependency()
             && let Some(signals) = &signals
         {
             signals.check_without_dependants(&scaled.spec.scaling)?;
@@ -52,10 +63,8 @@ pub(super) fn resolve(members: &[Arc<Scaled>]) -> Vec<Links> {
     let edges = |wanted: &Wanted| {
         wanted.dependencies.iter().map(|(&to, awaiting)| Edge { to, is_awaited: awaiting.is_some() }).collect()
     };
-    let graph = Graph::new(wanted.iter().map(edges).collect());
-    let deadlocks = graph.deadlocks();
-    let mut all: Vec<_> =
-        (0..members.len()).map(|node| Links { is_dependency: graph.is_dependency(node), ..Links::default() }).collect();
+    let deadlocks = Graph::new(wanted.iter().map(edges).collect()).deadlocks();
+    let mut all: Vec<_> = members.iter().map(|_| Links::default()).collect();
     for (from, Wanted { dependencies, invalid: mut problems }) in wanted.into_iter().enumerate() {
         let mut needs = Vec::new();
         let mut cycle = None;
@@ -63,6 +72,7 @@ pub(super) fn resolve(members: &[Arc<Scaled>]) -> Vec<Links> {
             // The members of a cycle start together, rather than never.
             let is_deadlock = deadlocks.contains(&(from, to));
             let is_awaited = awaiting.is_some() && !is_deadlock;
+            all[to].dependants.push(members[from].name.clone());
             if is_awaited {
                 all[to].awaited_by.push(members[from].name.clone());
             } else if let Some(index) = awaiting {
@@ -84,9 +94,6 @@ pub(super) fn resolve(members: &[Arc<Scaled>]) -> Vec<Links> {
 fn wanted(members: &[Arc<Scaled>], own: usize, selectors_left: &mut usize) -> Wanted {
     let mut wanted = Wanted::default();
     let spec = &members[own].spec;
-    if spec.is_scaled_by_keda() {
-        return wanted;
-    }
     for (index, entry) in spec.needs.iter().enumerate() {
         let found = entry.needed(index).and_then(|needed| find(members, own, (index, needed), selectors_left));
         for to in found.map_err(|problem| wanted.invalid.push(problem)).unwrap_or_default() {
@@ -100,7 +107,17 @@ fn wanted(members: &[Arc<Scaled>], own: usize, selectors_left: &mut usize) -> Wa
             }
         }
     }
+    if !wanted.invalid.is_empty() {
+        // A typo must not take a database from a running app.
+        for to in members[own].status.needs.iter().filter_map(|earlier| position(members, &earlier.name)) {
+            wanted.dependencies.entry(to).or_default();
+        }
+    }
     wanted
+}
+
+fn position(members: &[Arc<Scaled>], name: &str) -> Option<usize> {
+    members.binary_search_by(|member| (*member.name.name).cmp(name)).ok()
 }
 
 /// The numbers of the members that an entry stands for.
@@ -111,10 +128,10 @@ fn find(
     selectors_left: &mut usize,
 ) -> Result<Vec<usize>, Invalid> {
     match needed {
-        Needed::Name(name) => match members.binary_search_by(|member| (*member.name.name).cmp(name)) {
-            Ok(found) if found == own => Err(invalid(index, ".name", "a service cannot need itself")),
-            Ok(found) => Ok(vec![found]),
-            Err(_) => Err(invalid(index, ".name", format!("the namespace has no ScaledService {name}"))),
+        Needed::Name(name) => match position(members, name) {
+            Some(found) if found == own => Err(invalid(index, ".name", "a service cannot need itself")),
+            Some(found) => Ok(vec![found]),
+            None => Err(invalid(index, ".name", format!("the namespace has no ScaledService {name}"))),
         },
         Needed::Selector(_) if *selectors_left == 0 => {
             Err(invalid(index, ".selector", format!("the namespace has more than {SELECTORS_MAX} selectors")))

@@ -46,6 +46,18 @@ impl Namespace {
 }
 
 #[test]
+fn the_last_valid_needs_stay_while_an_entry_is_invalid() {
+    let ns = Namespace::default();
+    ns.put("db", json!({}), json!([]));
+    for (entry, expected) in [(json!([{"name": "bd"}]), "db"), (json!([]), "")] {
+        let spec = json!({"scaleTargetRef": {"name": "web"}, "needs": entry});
+        let object = json!({"metadata": {}, "spec": spec, "status": {"needs": [{"name": "db", "ready": true}]}});
+        ns.set("web", Some(Scaled::new(Name::new("shop", "web"), serde_json::from_value(object).unwrap(), None)));
+        assert_eq!(ns.needs("web"), expected);
+    }
+}
+
+#[test]
 fn names_and_selectors_follow_the_namespace_and_only_those_concerned_are_notified() {
     let ns = Namespace::default();
     ns.put("web", json!({}), json!([{"selector": {}}, {"name": "api", "ready": true}]));
@@ -64,7 +76,7 @@ fn names_and_selectors_follow_the_namespace_and_only_those_concerned_are_notifie
 
     ns.set("web", None);
     ns.put("api", json!({}), json!([]));
-    assert!(!ns.links("db").is_dependency);
+    assert!(!ns.links("db").is_dependency());
     assert!(ns.take_notified().contains("cache db"));
 }
 

@@ -18,8 +18,10 @@ mod adoption;
 mod needs;
 mod nodes;
 mod releases;
+mod restores;
 mod safety;
 mod simulation;
+mod stateful;
 mod twin;
 mod vendors;
 
@@ -48,7 +50,7 @@ use crate::cluster::scaled::Scaled;
 use crate::names::{MANAGER_LABEL, SERVICE_LABEL};
 use crate::startup::Startup;
 use crate::vendors::Finding;
-use crate::view;
+use crate::{inject, view};
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -87,6 +89,7 @@ struct Model {
     findings: Vec<Finding>,
     startup: Startup,
     events: Vec<String>,
+    is_dependency: bool,
     has_hpa: bool,
     namespace_is_terminating: bool,
     activators_listen: bool,
@@ -171,7 +174,10 @@ impl Model {
             pods: [2; 2],
             resolved: from_value(binding).unwrap(),
             refusal: Reason::InvalidSpec,
-            deployment: json!({"metadata": {}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}}),
+            deployment: json!({
+                "metadata": {}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}},
+                "status": {"replicas": 2, "updatedReplicas": 2, "availableReplicas": 2},
+            }),
             endpoints: None,
             pod_changes: vec![json!({})],
             unreachable: Vec::new(),
@@ -181,6 +187,7 @@ impl Model {
             findings: Vec::new(),
             startup: Startup::default(),
             events: Vec::new(),
+            is_dependency: false,
             has_hpa: false,
             namespace_is_terminating: false,
             activators_listen: true,
@@ -246,13 +253,18 @@ impl Model {
             findings: self.findings.clone(),
         });
 
-        let pods: Vec<_> =
-            (0..self.pods[0]).map(|n| pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n))).collect();
+        let summary = scaled.route().map(|route| inject::summary("web", &scaled.settings, &route.port));
+        let numbered = |n| {
+            let mut pod = PodInfo::clone(&pod(&format!("web-{n}"), &format!("10.0.0.{n}"), change(n)));
+            pod.sidecar.iter_mut().for_each(|sidecar| sidecar.summary = summary.clone().unwrap_or_default());
+            Arc::new(pod)
+        };
+        let pods: Vec<_> = (0..self.pods[0]).map(numbered).collect();
         let stranded = |pod: &Arc<PodInfo>| Some(Stranded { pod: pod.clone(), cause: self.lost_node? });
         let pods = Pods {
             stranded: pods.iter().filter(|pod| !pod.ready).filter_map(stranded).collect(),
             unreachable: self.unreachable.clone(),
-            stall: view::stall(&pods, scaled.settings.revision.bounds.progress_deadline, self.time()),
+            stall: scaled.stall(&pods, self.time()),
             unbound: Vec::new(),
             all: pods,
         };
@@ -275,7 +287,8 @@ impl Model {
             activators: ListedActivators::new(&activators(&self.activators), scaled),
             network: Network { access: self.access.clone(), copies_policies: Ok(true) },
             startup: self.startup.clone(),
-            is_dependency: false,
+            is_dependency: self.is_dependency,
+            needs: Some(Vec::new()),
             health: None,
         }
     }
@@ -314,8 +327,7 @@ impl Model {
         let replacing = self.carry_out(|latest, _| super::nodes::plan(inputs, latest));
         let latest = &self.latest();
         let observed = Observed { inputs, latest, replicas, symptoms };
-        let writes =
-            status::plan(observed, resolution.refusals(), routing, falling_back.and(replacing).and(scaling))?.writes;
+        let writes = status::plan(observed, resolution, routing, falling_back.and(replacing).and(scaling))?.writes;
         writes.into_iter().chain(endpoints::writes(inputs)).try_for_each(|write| self.write(write, latest.now))
     }
 
@@ -388,7 +400,8 @@ impl Model {
             }
             Write::DeletePod(pod, _) => {
                 let has_fallback = self.object["status"]["sidecarFallback"].is_object();
-                assert!(has_fallback || self.lost_node.is_some(), "the replacement would get a sidecar");
+                let is_stateful = self.object["spec"]["scaleTargetRef"]["kind"] == "StatefulSet";
+                assert!(has_fallback || is_stateful || self.lost_node.is_some(), "the replacement would get a sidecar");
                 self.pod_changes = vec![json!({"spec": {"containers": []}})];
                 Some(format!("-pod {}", pod.name))
             }
@@ -416,9 +429,16 @@ impl Model {
             }
             Write::DeletionCost(pod, cost) => Some(format!("cost {} {}", pod.name, cost.unwrap())),
             Write::Replicas(replicas) => {
-                let grace = if self.object["spec"]["pausedReplicas"] == 0 { 2 } else { GRACE };
+                let spec = &self.object["spec"];
+                let grace = if spec["pausedReplicas"] == 0 || spec["paused"] == true { 2 } else { GRACE };
+                let has_no_callers = spec["service"].is_null() || self.progress.releasing_since.is_some();
                 let is_proxied = self.proxied.is_some_and(|since| self.second - since >= grace);
-                assert!(replicas > 0 || (is_proxied && self.activators_listen), "an early step to zero");
+                assert!(
+                    replicas > 0 || has_no_callers || (is_proxied && self.activators_listen),
+                    "an early step to zero"
+                );
+                let policy = &self.deployment["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"];
+                assert!(replicas >= self.replicas || policy != "Delete", "a claim is deleted");
                 self.replicas = replicas;
                 Some(format!("replicas {replicas}"))
             }

@@ -2,6 +2,7 @@
 
 use super::simulation::{Simulation, deployment, scaled_service, service};
 use super::*;
+use crate::holds;
 use policy::world::TroubleKind;
 
 fn waiting(model: &mut Model) {
@@ -45,8 +46,7 @@ fn a_needed_worker_gets_no_pod_beside_its_old_one() {
 fn the_trial_of_a_template_wakes_the_dependencies_and_waits_for_them() {
     let model = Model::at(0, Activator).with(waiting).run(2);
     assert_eq!(model.object["status"]["keptAwake"], Value::Null);
-    let edit = |model: &mut Model| model.deployment["spec"]["template"]["metadata"]["labels"]["v"] = json!("2");
-    let model = model.with(edit).run(5);
+    let model = model.template("new", [0; 3]).run(5);
     assert_eq!(model.object["status"]["keptAwake"], true);
     assert!(!has_scaled(&model));
     assert_eq!(model.with(|model| model.startup = Startup::default()).run(1).replicas, 1);
@@ -72,4 +72,42 @@ async fn a_dependency_that_has_just_been_scaled_to_zero_is_not_ready_although_it
     }
     assert_eq!(simulation.serving().len(), 1);
     assert_eq!(context.startup(&front, &[]).waiting_for.join(" "), "web");
+}
+
+#[tokio::test]
+async fn a_refused_dependant_an_annotated_pod_and_a_person_hold_a_service() {
+    let mut simulation = Simulation::new(deployment(0), service());
+    simulation.create("web", scaled_service());
+    let cluster = &simulation.context().cluster;
+    let at = |second| Timestamp::from_second(second).unwrap();
+    let holder = |second| {
+        let scaled = cluster.scaled.get(&Name::new("shop", "web")).unwrap();
+        holds::of(cluster, &scaled, |_| false, at(second)).map(|hold| hold.by.to_string()).unwrap_or_default()
+    };
+    let put = |change: Value| {
+        let pod = pod("job", "10.0.0.9", &change);
+        cluster.pods.set(&pod.name, Some((*pod).clone()), |_, _| {});
+    };
+    let exit = json!([{"name": "app", "state": {"terminated": {"finishedAt": at(100)}}}]);
+    for (names, phase, second, expected) in [
+        ("web", "Pending", 0, "pod job"),
+        ("[\"db\", 'web']", "Running", 0, "pod job"),
+        ("- db\n- web\n", "Running", 0, "pod job"),
+        ("db,webs", "Running", 0, ""),
+        ("web", "Succeeded", 101, ""),
+        ("web", "Failed", 159, "pod job"),
+        ("web", "Failed", 160, ""),
+    ] {
+        let status = json!({"phase": phase, "containerStatuses": exit});
+        put(json!({"metadata": {"annotations": {"zeroscale.dev/needs": names}}, "status": status}));
+        assert_eq!(holder(second), expected, "{names}, {phase}");
+    }
+
+    simulation.patch("web", &json!({"metadata": {"annotations": {"zeroscale.dev/awake-until": at(300)}}}));
+    assert_eq!([holder(299), holder(300)], ["`zeroscale wake`", ""]);
+
+    simulation.create("front", json!({"scaleTargetRef": {"name": "front"}, "needs": [{"name": "web"}]}));
+    assert_eq!(holder(300), "");
+    put(json!({"metadata": {"ownerReferences": [{"kind": "Deployment", "name": "front", "controller": true}]}}));
+    assert_eq!(holder(300), "front");
 }

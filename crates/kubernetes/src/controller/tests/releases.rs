@@ -2,15 +2,17 @@
 
 use super::safety::{running, unready, waiting};
 use super::*;
-use crate::controller::verdict::{Verdict, judge};
+use crate::controller::verdict::{Success, Verdict, judge, with_dependency};
 
 impl Model {
     fn verdict(&self) -> &'static str {
         let mut workload = self.deployment.clone();
         workload["spec"]["replicas"] = self.replicas.into();
         match judge(&from_value(self.object.clone()).unwrap(), from_value(workload).unwrap()) {
-            Verdict::Passed => "passed",
-            Verdict::Failed(_) => "failed",
+            Verdict::Passed(Success::Proven) => "passed",
+            Verdict::Passed(Success::Untried) => "untried",
+            Verdict::Failed(_) | Verdict::NotTried(_) => "failed",
+            Verdict::GivenUp(..) => "given up",
             Verdict::Open(_) => "open",
         }
     }
@@ -34,12 +36,21 @@ fn unpulled(revision: char) -> Value {
 }
 
 #[test]
-fn at_zero_ready_is_false_from_the_failed_trial_until_a_template_works() {
+fn a_failing_template_keeps_its_pod_for_a_minute_and_is_then_tried_with_a_back_off() {
     let changed = Model::at(0, Activator).expect("Managed", "passed").template("bad", [0; 3]);
-    let trying = changed.expect("Managed", "open").pods(&[unpulled('b')]).run(1).expect("TryingTemplate", "open");
-    let failed = trying.run(3).template("bad", [1, 1, 0]).run(9).template("bad", [0; 3]).run(99);
-    assert_eq!(failed.replicas, 0);
-    let fixed = failed.expect("TemplateFailed", "failed").template("good", [0; 3]).expect("TemplateFailed", "open");
+    let failing = [unready(running(), waiting("CreateContainerConfigError"))];
+    let trying = changed.expect("Managed", "open").pods(&failing).run(1).expect("TryingTemplate", "open");
+    let failed = trying.run(3).template("bad", [1, 1, 0]).run(9).expect("TemplateFailed", "open");
+    failed.clone().pods(&[json!({})]).template("bad", [1; 3]).run(9).expect("Managed", "passed");
+
+    let overdue = failed.run(800).expect("TemplateFailed", "given up");
+    let starts = overdue.log.iter().filter(|(_, write)| write == "replicas 1").map(|(second, _)| second - 40);
+    assert_eq!(Vec::from_iter(starts), [0, 94, 142, 214, 322, 484, 727]);
+    assert_eq!(overdue.replicas, 0);
+    let healed = overdue.clone().pods(&[json!({})]).run(300).template("bad", [1; 3]).run(9);
+    healed.expect("Managed", "passed");
+
+    let fixed = overdue.template("good", [0; 3]).expect("TemplateFailed", "open");
     let trying = fixed.pods(&[json!({})]).run(1).expect("TryingTemplate", "open");
     trying.run(3).template("good", [1; 3]).run(9).expect("Managed", "passed");
 }
@@ -47,20 +58,48 @@ fn at_zero_ready_is_false_from_the_failed_trial_until_a_template_works() {
 #[test]
 fn a_template_fails_although_an_older_pod_serves_and_a_rollback_is_not_blamed_for_it() {
     let crashing = of_revision('b', unready(running(), waiting("CrashLoopBackOff")));
+    let overdue = json!([{"type": "Progressing", "reason": "ProgressDeadlineExceeded"}]);
     for new in [unpulled('b'), crashing] {
         let stuck = Model::at(2, Activator).pods(&[of_revision('a', json!({})), new]).template("bad", [2, 1, 1]);
-        let failed = stuck.run(2).expect("TemplateFailed", "failed");
+        let failed = stuck.run(2).expect("TemplateFailed", "open");
+        let late = failed.clone().with(|model| model.deployment["status"]["conditions"] = overdue.clone());
+        late.expect("TemplateFailed", "failed");
         let rolled_back = failed.template("good", [2, 1, 1]).run(2).expect("Managed", "open");
         rolled_back.pods(&[json!({})]).template("good", [2; 3]).run(2).expect("Managed", "passed");
     }
 }
 
 #[test]
-fn the_first_template_can_fail_too_and_recover() {
-    let failed = Model::at(1, Activator).pods(&[unpulled('a')]).template("first", [1, 1, 0]);
-    let failed = failed.with(|model| model.object["status"]["template"] = Value::Null).run(2);
-    let recovered = failed.expect("TemplateFailed", "failed").pods(&[json!({})]).template("first", [1; 3]);
-    recovered.run(2).expect("Managed", "passed");
+fn a_stateful_sets_broken_pod_makes_way_for_a_rollback() {
+    let stateful = Model::at(1, Activator).spec(json!({"scaleTargetRef": {"kind": "StatefulSet"}}));
+    let stateful = stateful.with(|model| model.resolved.as_mut().unwrap().target.kind = "StatefulSet".into());
+    let failed = stateful.run(2).pods(&[unpulled('b')]).template("bad", [1, 1, 0]).run(9);
+    assert_eq!(failed.with(|model| model.log.clear()).template("good", [1, 0, 0]).timeline(), "0: -pod web-0");
+}
+
+#[test]
+fn the_first_template_is_kept_until_it_has_passed_or_failed() {
+    let unschedulable = json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False"}]}});
+    let installed = |pod: &Value| Model::new().pods(&[of_revision('a', pod.clone())]).template("first", [2, 2, 0]);
+    // The second is ready, but never for `minReadySeconds`.
+    for pod in [unschedulable, json!({})] {
+        let waiting = installed(&pod).order(0, Activator).run(600).expect("Managed", "open");
+        assert_ne!(waiting.replicas, 0);
+        waiting.clone().pods(&[json!({})]).template("first", [2; 3]).run(20).expect("Managed", "passed");
+        waiting.run(120).expect("TemplateFailed", "given up");
+    }
+}
+
+#[test]
+fn a_workload_that_was_adopted_without_replicas_is_not_woken_and_not_called_proven() {
+    let at_zero = Model::new().template("first", [0; 3]).with(|model| {
+        model.resolved.as_mut().unwrap().original_replicas = 0;
+        model.replicas = 0;
+        model.pods = [0; 2];
+    });
+    let adopted = at_zero.order(0, Activator).run(20).expect("Managed", "untried");
+    let woken = adopted.order(1, Activator).run(3).expect("Managed", "open").template("first", [1; 3]);
+    woken.run(1).order(0, Activator).run(9).expect("Managed", "passed");
 }
 
 #[test]
@@ -70,7 +109,16 @@ fn a_template_whose_pod_cannot_be_created_fails() {
     let denied = denied.with(|model| model.deployment["status"]["conditions"] = failure);
     let after = |seconds| (0..seconds).fold(denied.clone(), |model, _| model.with(|model| model.pods = [0; 2]).run(1));
     after(10).expect("TryingTemplate", "open");
-    assert_eq!(after(40).expect("TemplateFailed", "failed").replicas, 0);
+    assert_eq!(after(90).expect("TemplateFailed", "open").replicas, 0);
+}
+
+#[test]
+fn an_awaited_dependency_counts_unless_it_cannot_be_tried() {
+    let passed = || Verdict::Passed(Success::Proven);
+    let with = |dependency| with_dependency(passed(), "db", dependency);
+    assert_eq!(with(Verdict::Failed("broken".into())), Verdict::Failed("it needs db: broken".into()));
+    assert_eq!(with(Verdict::Open("starting".into())), Verdict::Open("it needs db: starting".into()));
+    assert_eq!([with(passed()), with(Verdict::NotTried("OnDelete".into()))], [passed(), passed()]);
 }
 
 #[test]

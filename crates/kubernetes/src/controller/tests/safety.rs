@@ -17,9 +17,9 @@ impl Model {
         self.with(|model| model.pod_changes = changes.to_vec())
     }
 
-    /// A new template, whose rollout has this many pods, updated pods and ready pods.
+    /// A new template, whose rollout has this many pods, updated pods and available pods.
     pub(super) fn template(self, image: &str, [all, updated, ready]: [i64; 3]) -> Model {
-        let status = json!({"replicas": all, "updatedReplicas": updated, "readyReplicas": ready});
+        let status = json!({"replicas": all, "updatedReplicas": updated, "availableReplicas": ready});
         let change = json!({"spec": {"template": {"spec": image}}, "status": status});
         self.with(|model| json_patch::merge(&mut model.deployment, &change))
     }
@@ -87,7 +87,7 @@ fn a_template_that_changes_at_zero_is_tried_with_one_pod() {
     assert_eq!((good.replicas, good.condition("Active").0), (0, "Idle"));
 
     let failing = unready(running(), waiting("ErrImagePull"));
-    let bad = tried().pods(std::slice::from_ref(&failing)).template("new", [1, 1, 0]).run(9);
+    let bad = tried().pods(std::slice::from_ref(&failing)).template("new", [1, 1, 0]).run(69);
     assert_eq!((bad.replicas, bad.condition("Active").0), (0, "StartFailed"));
     assert_eq!(bad.template("fixed", [0; 3]).pods(&[json!({})]).run(1).replicas, 1);
 
@@ -113,7 +113,9 @@ fn pods_that_may_fail_because_of_their_sidecar_are_replaced_without_one() {
     let one = |pod: &Value| Model::at(1, Activator).pods(std::slice::from_ref(pod));
     check([
         ("its image", one(&unpulled), "1: -pod web-0"),
-        ("its port", one(&crashing), "1: -pod web-0"),
+        ("its port", one(&crashing).template("new", [1, 1, 0]), "1: -pod web-0"),
+        ("a template that has worked with it", one(&crashing), ""),
+        ("no database", one(&crashing).template("new", [1, 1, 0]).with(|it| it.startup.lacks_dependency = true), ""),
         ("its probe", one(&with_probe(unready(running(), running()))), "16: -pod web-0"),
         ("a slow app", one(&unready(running(), running())), ""),
         ("the app's image", one(&unready(running(), waiting("ErrImagePull"))), ""),
@@ -126,6 +128,31 @@ fn pods_that_may_fail_because_of_their_sidecar_are_replaced_without_one() {
     for over in [fell_back.clone().template("new", [1; 3]), fell_back.with(|model| model.second += 3600)] {
         assert_eq!(over.run(1).condition("SidecarInjected").0, "Missing");
     }
+}
+
+#[test]
+fn a_crash_turns_the_sidecar_off_for_long_only_after_it_has_been_shown_to_help() {
+    let crashing = [unready(running(), waiting("CrashLoopBackOff"))];
+    let suspected = Model::at(1, Activator).pods(&crashing).template("new", [1, 1, 0]).run(3);
+    let is_off = |model: &Model| model.condition("SidecarInjected").0 == "FellBack";
+    assert!(is_off(&suspected));
+
+    let mut bare = crashing[0].clone();
+    bare["spec"] = json!({"containers": []});
+    assert!(!is_off(&suspected.clone().pods(&[bare]).run(1)), "the app crashes without it too");
+
+    let retried = suspected.run(120);
+    assert!(!is_off(&retried));
+    assert!(is_off(&retried.pods(&crashing).run(3).with(|model| model.second += 3000).run(1)));
+}
+
+#[test]
+fn a_denial_of_all_pods_is_not_blamed_on_a_sidecar_that_has_worked() {
+    let failure = json!([{"type": "ReplicaFailure", "reason": "FailedCreate", "message": "change freeze"}]);
+    let denied = Model::at(0, Activator).order(1, Activator).with(|it| it.deployment["status"]["conditions"] = failure);
+    let after = |seconds| (0..seconds).fold(denied.clone(), |model, _| model.with(|model| model.pods = [0; 2]).run(1));
+    assert_eq!(after(50).condition("SidecarInjected").0, "NoPods");
+    assert_eq!(after(70).condition("SidecarInjected").0, "FellBack");
 }
 
 #[test]

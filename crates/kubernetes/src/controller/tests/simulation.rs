@@ -121,7 +121,10 @@ impl Simulation {
 
     /// Passes an object through the webhook.
     fn admit(&self, kind: &str, object: Value, old: &Value) -> Value {
-        self.webhook.mutate(kind, name("web"), &object, old).unwrap().map_or(object, |(mutated, _)| mutated)
+        self.webhook
+            .mutate(kind, name("web"), (&object, old), Some(self.time()))
+            .unwrap()
+            .map_or(object, |(mutated, _)| mutated)
     }
 
     pub(super) fn update_service(&mut self, new: Value) {
@@ -204,7 +207,7 @@ impl Simulation {
         let live = || self.pods.values().filter(|pod| is_live(pod));
         let updated = live().filter(|pod| pod["metadata"]["labels"]["pod-template-hash"] == *revision).count();
         self.deployment["status"] =
-            json!({"replicas": live().count(), "updatedReplicas": updated, "readyReplicas": self.serving().len()});
+            json!({"replicas": live().count(), "updatedReplicas": updated, "availableReplicas": self.serving().len()});
         store(&self.context().caches.workloads[0].1, name("web"), Some(&self.deployment));
     }
 
@@ -339,7 +342,7 @@ impl Simulation {
         let symptoms = &Symptoms::default();
         self.carry_out(inputs, |latest| fallback::plan(inputs, latest, symptoms));
         let observed = Observed { inputs, latest: &self.latest(&scaled.name), replicas, symptoms };
-        let plan = status::plan(observed, resolution.refusals(), Ok(routing), Ok(scaling)).unwrap();
+        let plan = status::plan(observed, resolution, Ok(routing), Ok(scaling)).unwrap();
         plan.writes.into_iter().for_each(|write| self.write(&scaled.name, write));
     }
 
@@ -426,6 +429,7 @@ impl Simulation {
             trouble: None,
             paused: false,
             needs: Arc::default(),
+            held_by: None,
             probes: true,
         };
         let mut ready = inputs.view(None, Default::default()).pods;

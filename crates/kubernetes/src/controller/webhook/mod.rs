@@ -5,6 +5,8 @@ mod certificate;
 
 use super::context::Context;
 use super::objects::ServiceInfo;
+use super::overruled::Overruled;
+use super::stateful::Storage;
 use super::{adopt, ports, refusals};
 use crate::api::Labels;
 use crate::api::status::ScaledPort;
@@ -15,7 +17,7 @@ use crate::cluster::errors::without_values;
 use crate::cluster::pod::PodInfo;
 use crate::cluster::scaled::Scaled;
 use crate::inject::{Injection, Injector, Secrets, resources};
-use crate::names::{ACTIVATOR, INJECTED_ANNOTATION, SELECTOR_ANNOTATION};
+use crate::names::{ACTIVATOR, INJECTED_ANNOTATION, OVERRULED_ANNOTATION, SELECTOR_ANNOTATION};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response, StatusCode};
@@ -24,6 +26,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::DynamicObject;
 use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview};
 use plumbing::internal::accept::{self, Limits};
@@ -98,7 +101,9 @@ impl Webhook {
         let name = Name::new(request.namespace.as_deref().unwrap_or_default(), request.name.as_str());
         let object = serde_json::to_value(&request.object)?;
         let old = request.old_object.as_ref().map_or(&Value::Null, |old| &old.data);
-        let mutated = self.mutate(&request.kind.kind, name, &object, old);
+        // `kubectl diff` and GitOps tools would show a time in a dry run as drift.
+        let time = (!request.dry_run).then(Timestamp::now);
+        let mutated = self.mutate(&request.kind.kind, name, (&object, old), time);
         let mut response = AdmissionResponse::from(&request);
         match mutated {
             Ok(Some((mutated, warning))) => {
@@ -114,11 +119,18 @@ impl Webhook {
         Ok(serde_json::to_vec(&response.into_review())?)
     }
 
-    pub(super) fn mutate(&self, kind: &str, name: Name, object: &Value, old: &Value) -> Result<Mutation, BoxError> {
+    /// `time` is `None` in a dry run.
+    pub(super) fn mutate(
+        &self,
+        kind: &str,
+        name: Name,
+        (object, old): (&Value, &Value),
+        time: Option<Timestamp>,
+    ) -> Result<Mutation, BoxError> {
         match kind {
             "Pod" => self.pod(name, object),
             "Service" => self.service(name, object),
-            "Deployment" | "StatefulSet" => Ok(self.workload(kind, &name, object, old)),
+            "Deployment" | "StatefulSet" => Ok(self.workload(kind, &name, (object, old), time)),
             _ => Ok(None),
         }
     }
@@ -217,7 +229,7 @@ impl Webhook {
     }
 
     /// Keeps the replicas when a manifest would lower them, as it does to 1 by leaving them out.
-    fn workload(&self, kind: &str, name: &Name, object: &Value, old: &Value) -> Mutation {
+    fn workload(&self, kind: &str, name: &Name, (object, old): (&Value, &Value), time: Option<Timestamp>) -> Mutation {
         let context = &self.context;
         let running = old["spec"]["replicas"].as_i64()?;
         let is_scaling = |scaled: &Arc<Scaled>| {
@@ -225,13 +237,30 @@ impl Webhook {
             !(scaled.deleting || scaled.pause.is_some() || is_left_to_others || context.cluster.is_uninstalling())
         };
         let scaled = context.cluster.holders(Key::workload(&name.namespace, kind, &name.name)).find(is_scaling)?;
-        if object["spec"]["replicas"].as_i64()? >= running {
+        let asked_for = object["spec"]["replicas"].as_i64()?;
+        // A new policy would also take the claims of the pods that are still stopping after a scale-down of ours.
+        let existing =
+            if Storage::of(&object["spec"]).deletes_claims { self.span(&scaled, &object["spec"]) } else { 0 };
+        let kept = running.max(existing);
+        if asked_for >= kept {
             return None;
         }
         let mut mutated = object.clone();
-        mutated["spec"]["replicas"] = running.into();
-        let warning = format!("spec.replicas stays {running}, because ScaledService {} sets it", scaled.name.name);
-        Some((mutated, Some(warning)))
+        mutated["spec"]["replicas"] = kept.into();
+        if let Some(time) = time.filter(|_| asked_for < running) {
+            let overruled = Overruled { replicas: asked_for.try_into().ok()?, time };
+            mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = json!(overruled).to_string().into();
+        }
+        let cause = format!("spec.replicas stays {kept}, because ScaledService {} sets it", scaled.name.name);
+        Some((mutated, Some(format!("{cause}; to choose the number, set pausedReplicas or paused there"))))
+    }
+
+    /// The replicas that include every pod of a StatefulSet, also those that are stopping.
+    fn span(&self, scaled: &Scaled, spec: &Value) -> i64 {
+        let first = spec["ordinals"]["start"].as_i64().unwrap_or(0);
+        let pods = self.context.cluster.pods_of(scaled);
+        let ordinals = pods.iter().filter_map(|pod| pod.name.name.rsplit_once('-')?.1.parse::<u32>().ok());
+        ordinals.max().map_or(0, |last| i64::from(last) - first + 1)
     }
 }
 

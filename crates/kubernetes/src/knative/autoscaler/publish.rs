@@ -132,7 +132,7 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
     pods.sort_by_key(|pod| pod.created);
     let proxied_since = family.sks().and_then(|sks| sks.status.through_activators_since()).map(clock::from_wall);
     let direct_since = previous.filter(|view| view.path == Path::Direct).map_or(now, |view| view.path_since);
-    let trouble = view::stall(&pods, resolved.bounds.progress_deadline, Timestamp::now()).map(|stall| {
+    let trouble = view::stall(&pods, resolved.bounds.progress_deadline, false, Timestamp::now()).map(|stall| {
         let (kind, text) = match stall {
             Stall::Failed(kind, text) => (kind, text),
             Stall::Unschedulable(text) => (TroubleKind::StartTimeout, text),

@@ -79,7 +79,7 @@ fn a_new_template_is_tried_with_its_database_and_one_that_cannot_start_is_named(
 
     let tried = ns.status("web")["template"].take();
     ns.patch("deployments/web", json!({"spec": {"template": {"metadata": {"annotations": {"edit": "1"}}}}}));
-    until("the template has passed", || ns.status("web")["template"] != tried);
+    until("the template has passed", || ns.status("web")["template"]["hash"] != tried["hash"]);
     assert_eq!(ns.status("web")["template"]["failure"], Value::Null);
     ns.until_event("db", "Scaled", "1 (needs)");
     ns.until_pods("web", 0);
@@ -93,4 +93,29 @@ fn a_new_template_is_tried_with_its_database_and_one_that_cannot_start_is_named(
 
     ns.patch("scaledservices/db", json!({"spec": {"needs": [{"selector": {}, "ready": true}]}}));
     assert_contains(&ns.until_reason("db", "Ready", "InvalidSpec"), "spec.needs[0].ready: db and web would wait");
+}
+
+#[test]
+fn a_pod_and_a_person_hold_a_database() {
+    let ns = Namespace::new("holds");
+    ns.apply(&App::new("db").worker().stateful().yaml());
+    ns.deploy(&awaiting_db());
+    ns.until_reason("db", "Active", "Idle");
+
+    let mut job = object("v1", "Pod", "job", pod_spec(json!({})));
+    job["metadata"]["annotations"] = json!({"zeroscale.dev/needs": "db, bd"});
+    ns.create("pods", &job).unwrap();
+    ns.until_pods("db", 1);
+    assert_contains(&ns.why("db"), "needed by pod job");
+    ns.until_event("job", "UnknownNeed", "no ScaledService bd");
+    ns.kubectl("delete pod job");
+    ns.until_pods("db", 0);
+
+    let wake = |arguments: &str| try_sh(&format!("zeroscale wake --kube -n {} {arguments}", ns.0), b"");
+    assert_contains(&wake("db --for 1h").unwrap(), "db is awake until");
+    assert!(ns.pods("db").iter().any(is_ready) && ns.pods("web").is_empty());
+    wake("db --for 0s").unwrap();
+    ns.until_pods("db", 0);
+    ns.patch("scaledservices/db", json!({"spec": {"pausedReplicas": 0}}));
+    assert_contains(&wake("db").unwrap_err(), "paused at zero");
 }

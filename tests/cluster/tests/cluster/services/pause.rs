@@ -22,3 +22,14 @@ fn a_pause_holds_the_replicas_and_rejects_requests_at_zero() {
     ns.patch("scaledservices/web", json!({"spec": {"pausedReplicas": null}}));
     until("zero", || ns.get("deployments/web")["spec"]["replicas"] == 0);
 }
+
+#[test]
+fn a_release_that_sets_zero_and_then_pauses_stops_the_pods() {
+    let ns = Namespace::new("stop");
+    let app = ns.deploy_two_pods();
+    let warning = ns.kubectl("patch deployment web -p '{\"spec\": {\"replicas\": 0}}' 2>&1");
+    assert_contains(&warning, "pausedReplicas");
+    ns.apply(&app.scaled(json!({"paused": true})).scaled.to_string());
+    ns.until_pods("web", 0);
+    assert_contains(&ns.kubectl("get scaledservice web"), " Paused ");
+}

@@ -12,7 +12,7 @@ fn verdict(ns: &Namespace) -> Result<String, String> {
 #[test]
 fn a_template_that_changes_at_zero_is_tried_before_any_request() {
     let ns = Namespace::new("trial");
-    ns.deploy(&App::new("web"));
+    ns.deploy(&App::new("web").workload(json!({"progressDeadlineSeconds": 10})));
     let set = |container| ns.patch("deployments/web", json!({"spec": {"template": {"spec": pod_spec(container)}}}));
     set(json!({"image": "localhost/missing:1"}));
     assert_contains(&verdict(&ns).unwrap_err(), "ErrImageNeverPull");
@@ -31,7 +31,8 @@ fn a_chart_from_helm_create_upgrades_at_any_scale_and_a_broken_release_is_caught
     let ns = Namespace::with("helm", json!({"zeroscale.dev/inject": "enabled"}));
     let folder = sh("mktemp -d");
     let chart = format!("{}/web", folder.trim());
-    sh(&format!("helm create {chart} && sed -i '/^  replicas:/d' {chart}/templates/deployment.yaml"));
+    let edit = "s/^  replicas:.*/  progressDeadlineSeconds: 60/";
+    sh(&format!("helm create {chart} && sed -i '{edit}' {chart}/templates/deployment.yaml"));
     let scaled = App::new("web").scaled(json!({"scaling": {"minScale": "MIN"}})).scaled.to_string();
     std::fs::write(format!("{chart}/templates/scaled.yaml"), scaled.replace(r#""MIN""#, " {{ .Values.minScale }} "))
         .unwrap();

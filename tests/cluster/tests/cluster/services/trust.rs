@@ -184,6 +184,7 @@ fn the_autoscalers_token_changes_only_what_they_own() {
         ("PATCH", &at("services/web"), json!({"spec": {"type": "NodePort"}}), false),
         ("PATCH", &at("scaledservices/missing"), json!({"spec": {"containerConcurrency": 1}}), false),
         ("PATCH", &slice, annotate("other"), false),
+        ("PATCH", &format!("/api/v1/namespaces/{}", ns.0), annotate("zeroscale.dev/drained"), false),
         ("POST", &path(SYSTEM, "networkpolicies"), open, false),
     ] {
         match call(method, path, &body) {

@@ -2,6 +2,7 @@ mod api;
 mod load;
 mod namespace;
 mod readers;
+mod state;
 mod system;
 
 pub(crate) use api::*;

@@ -1,0 +1,95 @@
+//! What scaling down costs a workload with state. No I/O.
+
+use super::checks::Warning;
+use super::inputs::Inputs;
+use crate::api::Pause;
+use crate::api::condition::Reason;
+use crate::api::spec::Scaling;
+use serde_json::Value;
+
+/// Volumes that hold nothing once their pod is gone.
+const TRANSIENT_VOLUMES: [&str; 7] =
+    ["configMap", "downwardAPI", "emptyDir", "ephemeral", "image", "projected", "secret"];
+
+/// Where a workload's pods keep their data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Storage {
+    /// Kubernetes deletes the claims of each pod that is scaled away.
+    pub(super) deletes_claims: bool,
+    /// A volume has a claim that belongs to its pod.
+    has_ephemeral_claim: bool,
+    /// A volume outlasts its pod.
+    is_persistent: bool,
+}
+
+impl Storage {
+    /// `spec` is that of a Deployment or StatefulSet.
+    pub(super) fn of(spec: &Value) -> Storage {
+        let has_claims = spec["volumeClaimTemplates"].as_array().is_some_and(|claims| !claims.is_empty());
+        let volumes = || spec["template"]["spec"]["volumes"].as_array().into_iter().flatten();
+        let is_transient = |volume: &Value| TRANSIENT_VOLUMES.iter().any(|kind| volume[kind].is_object());
+        Storage {
+            deletes_claims: has_claims && spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
+            has_ephemeral_claim: volumes().any(|volume| volume["ephemeral"].is_object()),
+            is_persistent: has_claims || !volumes().all(is_transient),
+        }
+    }
+}
+
+/// Whether fewer replicas would delete claims, or might because the StatefulSet has not been listed yet.
+pub(super) fn risks_claims(inputs: &Inputs<'_>) -> bool {
+    match (&inputs.workload.info, &inputs.scaled.status.binding) {
+        (Some(info), _) => info.storage.deletes_claims,
+        (None, Some(binding)) => inputs.is_stateful() && binding.target.api_version == "apps/v1",
+        (None, None) => false,
+    }
+}
+
+/// The pods that a needed StatefulSet runs with, if they are several and its owner has not chosen another number.
+pub(super) fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
+    let scaled = inputs.scaled;
+    let scaling = &scaled.spec.scaling;
+    // A dependant's ScaledService may be replaced, which must not make the number start over.
+    let is_needed = inputs.is_dependency || (scaled.status.members.is_some() && scaled.route().is_none());
+    if !inputs.is_stateful() || !is_needed || scaling.activation_scale > 1 {
+        return None;
+    }
+    let known = scaled.status.members.unwrap_or(scaled.status.binding.as_ref()?.original_replicas);
+    let scales_by_load = scaled.route().is_some() || inputs.health.is_some() || !scaled.spec.triggers.is_empty();
+    let members = match scaled.pause {
+        Some(Pause::Current) if current > 0 && !scales_by_load => current,
+        // Nothing but its owner adds pods to such a workload.
+        None if !scales_by_load && current > scaling.min_scale.into() => known.max(current),
+        _ => known,
+    };
+    let has_own_maximum = scaling.max_scale > 0 && scaling.max_scale != Scaling::default().max_scale;
+    Some(if has_own_maximum { members.min(scaling.max_scale.into()) } else { members }).filter(|count| *count > 0)
+}
+
+pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
+    let scaled = inputs.scaled;
+    let Some((binding, info)) = scaled.status.binding.as_ref().zip(inputs.workload.info.as_ref()) else {
+        return Vec::new();
+    };
+    let target = &binding.target;
+    let Storage { deletes_claims, has_ephemeral_claim, is_persistent } = info.storage;
+    let mut warnings = Vec::new();
+    if deletes_claims {
+        let effect = match scaled.spec.is_scaled_by_keda() {
+            true => "so KEDA deletes its volume claims whenever it removes pods",
+            false => "so it is never scaled down, which would delete its volume claims",
+        };
+        let cause = format!("{target} has persistentVolumeClaimRetentionPolicy.whenScaled: Delete");
+        warnings.push((Reason::DeletesClaims, format!("{cause}, {effect}; set the policy to Retain")));
+    }
+    let may_sleep = scaled.spec.scaling.min_scale == 0;
+    if may_sleep && has_ephemeral_claim {
+        let problem = "has an ephemeral volume, whose claim and data are deleted with each pod";
+        warnings.push((Reason::EphemeralData, format!("{target} {problem}; set scaling.minScale to keep a pod")));
+    } else if may_sleep && !is_persistent && (inputs.is_stateful() || inputs.is_dependency && scaled.route().is_none())
+    {
+        let problem = "has no persistent volume, so what it stores is lost whenever it sleeps";
+        warnings.push((Reason::EphemeralData, format!("{target} {problem}; add one, or set scaling.minScale")));
+    }
+    warnings
+}

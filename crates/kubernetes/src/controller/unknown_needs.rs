@@ -1,0 +1,38 @@
+//! Warns the pods whose annotation names a ScaledService that does not exist.
+
+use super::context::Context;
+use super::events::{event, record};
+use super::slices::reference;
+use crate::cluster::Name;
+use crate::cluster::cache::Key;
+use crate::cluster::pod::PodInfo;
+use crate::names::NEEDS_ANNOTATION;
+use kube::runtime::events::EventType;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const POLL: Duration = Duration::from_secs(3);
+
+pub(super) async fn run(context: Arc<Context>) {
+    let mut warned = HashSet::new();
+    loop {
+        sleep(POLL).await;
+        let pods = context.cluster.pods.find(Key::new(NEEDS_ANNOTATION));
+        let before = std::mem::take(&mut warned);
+        for pod in pods.iter().filter(|_| context.is_leading()) {
+            let Some(name) = unknown(&context, pod) else { continue };
+            warned.insert(pod.uid.clone());
+            if !before.contains(&pod.uid) {
+                let note = format!("{NEEDS_ANNOTATION}: the namespace has no ScaledService {name}");
+                record(&context, &reference(pod), &event(EventType::Warning, "UnknownNeed", "Reconcile", &note)).await;
+            }
+        }
+    }
+}
+
+fn unknown<'a>(context: &Context, pod: &'a PodInfo) -> Option<&'a str> {
+    let exists = |name: &str| context.cluster.scaled.get(&Name::new(pod.name.namespace.clone(), name)).is_some();
+    pod.needs.iter().map(|name| &**name).find(|name| !exists(name))
+}
