@@ -16,6 +16,8 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_secs(1);
+/// How long a failure must last.
+const CONFIRMATION: Duration = Duration::from_secs(3);
 
 /// How a wait has ended well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +58,13 @@ pub async fn await_verdict(
     let mut reader = Reader { client, namespace, given_up_before: HashMap::new() };
     let mut reported = String::new();
     loop {
-        let awaited = match reader.with_dependencies(name).await {
+        let mut verdict = reader.with_dependencies(name).await;
+        // Just after a rollback, a Deployment can still show the failed rollout's condition.
+        if matches!(verdict, Ok(Verdict::Failed(_))) {
+            tokio::time::sleep(CONFIRMATION).await;
+            verdict = reader.with_dependencies(name).await;
+        }
+        let awaited = match verdict {
             Ok(Verdict::Passed(success)) => return Ok(success),
             Ok(Verdict::Failed(cause) | Verdict::NotTried(cause)) => return Err(cause),
             Ok(Verdict::Open(awaited) | Verdict::GivenUp(awaited, _)) => awaited,

@@ -143,7 +143,10 @@ impl Twins<'_> {
             try_sh(&format!("{command} -n {} --timeout 150s", ns.0), b"")
         };
         let (ours, plain) = std::thread::scope(|scope| {
-            let plain = scope.spawn(|| in_namespace(self.plain, "kubectl rollout status deployment/web"));
+            // Just after a rollback, kubectl can still read the failed rollout's condition.
+            let command = "kubectl rollout status deployment/web";
+            let again = move || try_sh(&format!("sleep 3; {command} -n {} --timeout 150s", self.plain.0), b"");
+            let plain = scope.spawn(move || in_namespace(self.plain, command).or_else(|_| again()));
             (in_namespace(self.ours, "zeroscale rollout-status web"), plain.join().unwrap())
         });
         assert_eq!(ours.is_ok(), plain.is_ok(), "seed {}: {ours:?}, but {plain:?}", self.seed);
