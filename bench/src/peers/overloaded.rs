@@ -13,7 +13,8 @@ const REQUEST_SECONDS: f64 = 0.2;
 
 /// Starts `peer` at `port`, and its app at the next port.
 pub(crate) fn start(peer: Peer, port: u16, folder: &Path) -> anyhow::Result<Running> {
-    let (address, app) = (local(port), local(port + 1));
+    let address = local(port);
+    let app = local(port + 1);
     [address, app].into_iter().try_for_each(process::is_free)?;
     let source = format!(
         "import time\ndef app(environ, start):\n    time.sleep({REQUEST_SECONDS})\n    \
@@ -49,7 +50,8 @@ pub(crate) fn start(peer: Peer, port: u16, folder: &Path) -> anyhow::Result<Runn
 
 /// The tuned settings know the app's capacity and the clients' timeout: each peer queues requests for a second at most.
 fn proxy(peer: Peer, port: u16, folder: &Path) -> anyhow::Result<Command> {
-    let (address, app) = (local(port), local(port + 1));
+    let address = local(port);
+    let app = local(port + 1);
     let file = folder.join(format!("overload-{port}.conf"));
     let mut command = Command::new(find(peer.word()).context("it is missing")?);
     let text = match peer {
