@@ -118,7 +118,11 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
 #[tokio::test]
 async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
     let (tell, mut seen) = tokio::sync::mpsc::unbounded_channel();
-    let app = listen(move |stream| std::future::ready(tell.send(stream).unwrap())).await;
+    let app = listen(move |stream| {
+        tell.send(stream).unwrap();
+        std::future::ready(())
+    })
+    .await;
     let sidecar = TestSidecar::with(app, 1, |_, options| options.hold_slot = true).await;
     let free_slots = async |wait_ms| {
         let header = plumbing::message::headers::AWAIT_SLOT;

@@ -273,7 +273,9 @@ impl Scraper {
         });
         let responses = result.as_ref().ok().and_then(|(_, responses)| *responses);
         let report = result.and_then(|(stat, _)| answer::judge(&stat, name.as_deref(), self.settings.compat));
-        if let Some(responses) = responses.filter(|_| report.is_ok()) {
+        if let Some(responses) = responses
+            && report.is_ok()
+        {
             self.autoscaler.record_responses(&waiting.revision, responses, clock::now());
         }
         let fault = report.as_ref().err().copied();

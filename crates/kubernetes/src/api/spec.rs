@@ -287,6 +287,14 @@ pub(crate) struct Scaling {
     pub(crate) doze: Doze,
 }
 
+impl Scaling {
+    /// How many of a StatefulSet's members may run. The default of `maxScale` is not the owner's word.
+    pub(crate) fn allows_of(&self, members: i64) -> i64 {
+        let has_own_maximum = self.max_scale > 0 && self.max_scale != Scaling::default().max_scale;
+        if has_own_maximum { members.min(self.max_scale.into()) } else { members }
+    }
+}
+
 impl Default for Scaling {
     fn default() -> Scaling {
         Scaling {

@@ -100,7 +100,8 @@ impl Entry for Scaled {
             // Only the activators see the requests of all ports.
             scaled.settings.revision.scale.target_burst_capacity = -1.0;
         }
-        if let Some(members @ 2..) = scaled.status.members.and_then(|members| i32::try_from(members).ok()) {
+        let members = scaled.status.members.map(|members| scaled.spec.scaling.allows_of(members));
+        if let Some(members @ 2..) = members.and_then(|members| i32::try_from(members).ok()) {
             let revision = &mut scaled.settings.revision;
             revision.scale.activation_scale = members;
             // The members go all at once. Any lower rate would keep them for ever.

@@ -60,8 +60,10 @@ fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInf
         // Another pod shows that the two get along.
         None if inputs.pods.live().any(|other| other.ready && other.sidecar.is_some()) => None,
         None if sidecar.is_suspect(proven(inputs).is_some()) => {
-            let has_other_cause = inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs);
-            let failure = pod.failure.as_ref().filter(|_| !has_other_cause)?;
+            if inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs) {
+                return None;
+            }
+            let failure = pod.failure.as_ref()?;
             Some(Blame::Crash(format!("{failure}, perhaps on one of the sidecar's ports")))
         }
         None if is_overdue && is_stuck(symptoms, pod) => {
@@ -74,8 +76,10 @@ fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInf
 /// What suggests that pods without the sidecar could be created.
 fn blame_denial(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Option<Blame> {
     let scaled = inputs.scaled;
-    let injects = scaled.route().is_some() && scaled.spec.sidecar && !scaled.bypasses_sidecar();
-    let message = symptoms.replica_failure.as_ref().filter(|_| injects)?;
+    if scaled.route().is_none() || !scaled.spec.sidecar || scaled.bypasses_sidecar() {
+        return None;
+    }
+    let message = symptoms.replica_failure.as_ref()?;
     let points_to_sidecar = [SIDECAR, "quota", "per Pod", "per Container"].iter().any(|word| message.contains(word));
     let is_lasting = latest.age(latest.progress.lacking_since) >= DENIED_MAX;
     (points_to_sidecar || is_lasting || proven(inputs).is_none()).then(|| Blame::Denial(message.clone()))
@@ -137,7 +141,9 @@ fn has_outdated_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Plan {
     let mut plan = Plan::default();
     let has_helped = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.is_none();
-    if let Some(fallback) = stored(inputs, latest).filter(|_| inputs.pods.live().any(has_helped)) {
+    if let Some(fallback) = stored(inputs, latest)
+        && inputs.pods.live().any(has_helped)
+    {
         let hash = fallback.hash.clone();
         plan.remember(|progress, _| progress.fallback_helped = Some(hash));
     }

@@ -30,7 +30,10 @@ pub(super) async fn run(context: Arc<Context>) {
         let injected = terminating.into_iter().filter(|it| pods(&it.name).iter().any(|pod| pod.sidecar.is_some()));
         draining.extend(injected.map(|namespace| namespace.name));
         let drained: Vec<_> = draining.extract_if(|namespace| pods(namespace).is_empty()).collect();
-        for namespace in drained.iter().filter(|_| context.is_leading()) {
+        if !context.is_leading() {
+            continue;
+        }
+        for namespace in &drained {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {DRAINED_ANNOTATION: "true"}}}));
             let api = Api::<Namespace>::all(context.cluster.client.clone());
             if let Err(error) = found(api.patch(namespace, &patch_params(), &patch).await) {

@@ -41,7 +41,8 @@ fn wanted_after(
 ) -> Option<(i64, &'static str)> {
     let (wanted, reason) = wanted_without_state(inputs, latest, current, order, for_needs)?;
     let is_ours_to_choose = inputs.scaled.pause.is_none() && !inputs.workload.has_hpa;
-    let (wanted, reason) = match stateful::members(inputs, current) {
+    let members = stateful::members(inputs, current).map(|members| inputs.scaled.spec.scaling.allows_of(members));
+    let (wanted, reason) = match members {
         Some(members) if is_ours_to_choose && (1..members).contains(&wanted) => (members, "members"),
         _ => (wanted, reason),
     };

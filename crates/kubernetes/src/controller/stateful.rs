@@ -2,9 +2,8 @@
 
 use super::checks::Warning;
 use super::inputs::Inputs;
-use crate::api::Pause;
 use crate::api::condition::Reason;
-use crate::api::spec::Scaling;
+use crate::api::{Pause, Signals};
 use serde_json::Value;
 
 /// Volumes that hold nothing once their pod is gone.
@@ -45,7 +44,7 @@ pub(super) fn risks_claims(inputs: &Inputs<'_>) -> bool {
     }
 }
 
-/// The pods that a needed StatefulSet runs with, if they are several and its owner has not chosen another number.
+/// For the status: the members of a needed StatefulSet, unless its owner has set an activation scale.
 pub(super) fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
     let scaled = inputs.scaled;
     let scaling = &scaled.spec.scaling;
@@ -55,15 +54,16 @@ pub(super) fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
         return None;
     }
     let known = scaled.status.members.unwrap_or(scaled.status.binding.as_ref()?.original_replicas);
-    let scales_by_load = scaled.route().is_some() || inputs.health.is_some() || !scaled.spec.triggers.is_empty();
+    let has_no_signals = |signals: &Signals| signals.triggers.is_empty() && signals.spec.resources.is_empty();
+    let is_plain_worker = matches!(&scaled.settings.signals, Ok(Some(signals)) if has_no_signals(signals));
+    let scales_by_load = !is_plain_worker || inputs.workload.has_hpa;
     let members = match scaled.pause {
         Some(Pause::Current) if current > 0 && !scales_by_load => current,
         // Nothing but its owner adds pods to such a workload.
         None if !scales_by_load && current > scaling.min_scale.into() => known.max(current),
         _ => known,
     };
-    let has_own_maximum = scaling.max_scale > 0 && scaling.max_scale != Scaling::default().max_scale;
-    Some(if has_own_maximum { members.min(scaling.max_scale.into()) } else { members }).filter(|count| *count > 0)
+    (members > 0).then_some(members)
 }
 
 pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {

@@ -112,9 +112,13 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     let pods = current_pods(inputs, workload);
     let trial = trial(workload, stored.as_ref());
     let is_denied = pods.is_empty() && latest.age(latest.progress.lacking_since) >= CREATE_WAIT;
-    let denial = symptoms.replica_failure.clone().filter(|_| is_denied && trial != Trial::Passed);
-    let overdue = || overdue(inputs, latest, workload, &pods).filter(|_| trial != Trial::Passed);
-    if let Some(failure) = failure(inputs, latest, &pods).or(denial).or_else(overdue) {
+    // Neither a quota nor a full cluster counts against a template that has passed.
+    let obstacle = match trial {
+        Trial::Passed => None,
+        _ if is_denied => symptoms.replica_failure.clone(),
+        _ => overdue(inputs, latest, workload, &pods),
+    };
+    if let Some(failure) = failure(inputs, latest, &pods).or(obstacle) {
         let earlier = stored.as_ref().filter(|tried| tried.hash == workload.template);
         return Some(failed(workload, earlier, latest, failure, &pods));
     }
@@ -135,7 +139,7 @@ fn failed(
 ) -> TriedTemplate {
     let stored_since = earlier.and_then(|tried| tried.failing_since.as_ref()?.parse().ok());
     let has_worked = earlier.is_some_and(|tried| !tried.untried && tried.failure.is_none());
-    let created = pods.iter().filter_map(|pod| pod.created).min().filter(|_| !has_worked);
+    let created = if has_worked { None } else { pods.iter().filter_map(|pod| pod.created).min() };
     let since = stored_since.or(created).unwrap_or(latest.time);
     let given_up_at = match earlier.and_then(GivenUp::of) {
         Some(given_up) if !given_up.pause_left(latest).is_zero() => Some(given_up.at),

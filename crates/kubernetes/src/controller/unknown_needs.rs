@@ -19,9 +19,11 @@ pub(super) async fn run(context: Arc<Context>) {
     let mut warned = HashSet::new();
     loop {
         sleep(POLL).await;
-        let pods = context.cluster.pods.find(Key::new(NEEDS_ANNOTATION));
+        if !context.is_leading() {
+            continue;
+        }
         let before = std::mem::take(&mut warned);
-        for pod in pods.iter().filter(|_| context.is_leading()) {
+        for pod in &context.cluster.pods.find(Key::new(NEEDS_ANNOTATION)) {
             let Some(name) = unknown(&context, pod) else { continue };
             warned.insert(pod.uid.clone());
             if !before.contains(&pod.uid) {

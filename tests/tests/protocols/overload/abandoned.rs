@@ -48,7 +48,7 @@ fn cases() -> impl Iterator<Item = (Entry, Leaving)> {
     ENTRIES.into_iter().flat_map(|entry| LEAVINGS.map(|leaving| (entry, leaving))).filter(is_http1_at_app)
 }
 
-/// An app that responds when it is told to. It reports each request's arrival, and the end of its input.
+/// An app that responds when its gate opens. It reports each request's arrival, and the end of its input.
 struct SlowApp {
     address: SocketAddr,
     events: mpsc::UnboundedReceiver<&'static str>,

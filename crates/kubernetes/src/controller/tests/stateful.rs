@@ -98,7 +98,9 @@ fn a_needed_set_runs_with_all_members_unless_its_owner_says_otherwise() {
     let woken = |model: Model| model.run(5).order(0, Activator).run(5).order(1, Activator).run(5).replicas;
     assert_eq!(needed().timeline(), "");
     assert_eq!(woken(needed()), 3);
-    assert_eq!(woken(needed().spec(json!({"scaling": {"maxScale": 1}}))), 1);
+    let limited = needed().spec(json!({"scaling": {"maxScale": 1}})).run(5);
+    assert_eq!(woken(limited.clone()), 1);
+    assert_eq!(woken(limited.spec(json!({"scaling": {"maxScale": 10}}))), 3);
     assert_eq!(needed().spec(json!({"scaling": {"activationScale": 2}})).order(2, Activator).run(5).replicas, 2);
     assert_eq!(woken(needed().scaled_by_hand(12)), 12, "grown by a manifest");
     assert_eq!(woken(needed().paused().scaled_by_hand(2).run(3).spec(json!({"paused": false}))), 2, "shrunk");
