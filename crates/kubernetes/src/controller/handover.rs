@@ -192,7 +192,10 @@ impl Handover<'_> {
         if may_wait && latest.elapsed(progress.released_since) < PROXY_DELAY {
             return false;
         }
-        plan.remember(|progress, _| *progress = Progress::default());
+        // A pass can still follow the deletion, from a cache that is behind. It must know of the owner's stop.
+        let (settled_at, undone) =
+            if inputs.scaled.deleting { (progress.settled_at, progress.undone) } else { (None, None) };
+        plan.remember(move |progress, _| *progress = Progress { settled_at, undone, ..Progress::default() });
         true
     }
 
