@@ -51,6 +51,7 @@ mod slices;
 pub(crate) mod start;
 mod stateful;
 mod status;
+mod storage;
 mod sweep;
 mod template;
 #[cfg(test)]

@@ -5,19 +5,11 @@
 
 use super::inputs::Inputs;
 use super::progress::Latest;
-use k8s_openapi::jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use super::workload::Overruled;
 use std::time::Duration;
 
 /// Writes this far apart still count as one release.
 const SAME_RELEASE: Duration = Duration::from_secs(60);
-
-/// The webhook writes it to an annotation, because any replica may be the one that is called.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Overruled {
-    pub(super) replicas: u32,
-    pub(super) time: Timestamp,
-}
 
 /// The replicas that the owner has lately asked for in vain.
 pub(super) fn pending(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled> {

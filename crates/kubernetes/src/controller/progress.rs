@@ -1,6 +1,6 @@
 //! What the controller remembers of a service between passes.
 
-use super::overruled::Overruled;
+use super::workload::Overruled;
 use crate::cluster::pod::PodInfo;
 use k8s_openapi::jiff::Timestamp;
 use policy::internal::Order;

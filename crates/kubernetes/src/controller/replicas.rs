@@ -2,11 +2,11 @@
 
 use super::events::{EventReason, publish};
 use super::inputs::Inputs;
-use super::overruled::{self, Overruled};
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL, Write};
 use super::progress::{Latest, Progress};
 use super::selection::Selection;
-use super::{adopted_pods, ports, stateful, template};
+use super::workload::Overruled;
+use super::{adopted_pods, overruled, ports, stateful, template};
 use crate::api::Pause;
 use crate::cluster::pod::{IDLE_COST, PodInfo};
 use crate::doze::Record;

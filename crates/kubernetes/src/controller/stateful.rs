@@ -1,39 +1,9 @@
 //! What scaling down costs a workload with state. No I/O.
 
-use super::checks::Warning;
 use super::inputs::Inputs;
+use super::storage::Storage;
 use crate::api::condition::Reason;
 use crate::api::{Pause, Signals};
-use serde_json::Value;
-
-/// Volumes that hold nothing once their pod is gone.
-const TRANSIENT_VOLUMES: [&str; 7] =
-    ["configMap", "downwardAPI", "emptyDir", "ephemeral", "image", "projected", "secret"];
-
-/// Where a workload's pods keep their data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Storage {
-    /// Kubernetes deletes the claims of each pod that is scaled away.
-    pub(super) deletes_claims: bool,
-    /// A volume has a claim that belongs to its pod.
-    has_ephemeral_claim: bool,
-    /// A volume outlasts its pod.
-    is_persistent: bool,
-}
-
-impl Storage {
-    /// `spec` is that of a Deployment or StatefulSet.
-    pub(super) fn of(spec: &Value) -> Storage {
-        let has_claims = spec["volumeClaimTemplates"].as_array().is_some_and(|claims| !claims.is_empty());
-        let volumes = || spec["template"]["spec"]["volumes"].as_array().into_iter().flatten();
-        let is_transient = |volume: &Value| TRANSIENT_VOLUMES.iter().any(|kind| volume[kind].is_object());
-        Storage {
-            deletes_claims: has_claims && spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
-            has_ephemeral_claim: volumes().any(|volume| volume["ephemeral"].is_object()),
-            is_persistent: has_claims || !volumes().all(is_transient),
-        }
-    }
-}
 
 /// Whether fewer replicas would delete claims, or might because the StatefulSet has not been listed yet.
 pub(super) fn risks_claims(inputs: &Inputs<'_>) -> bool {
@@ -66,7 +36,7 @@ pub(super) fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
     (members > 0).then_some(members)
 }
 
-pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<Warning> {
+pub(super) fn warnings(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {
     let scaled = inputs.scaled;
     let Some((binding, info)) = scaled.status.binding.as_ref().zip(inputs.workload.info.as_ref()) else {
         return Vec::new();

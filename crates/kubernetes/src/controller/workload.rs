@@ -1,7 +1,6 @@
 //! What is kept of Deployments and StatefulSets. Of other kinds only the scale is known.
 
-use super::overruled::Overruled;
-use super::stateful::Storage;
+use super::storage::Storage;
 use crate::api::Labels;
 use crate::api::spec::PortRef;
 use crate::cluster::cache::{Entry, Key};
@@ -11,8 +10,10 @@ use crate::names::OVERRULED_ANNOTATION;
 use crate::vendors;
 use crate::vendors::facts::{Marks, PodFacts};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -54,6 +55,14 @@ pub(super) struct Applier {
     pub(super) manager: String,
     /// The value that it has set, while it owns the field.
     pub(super) replicas: Option<i64>,
+}
+
+/// Replicas that the owner has asked for in vain.
+/// The webhook writes it to an annotation, because any replica may be the one that is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Overruled {
+    pub(super) replicas: u32,
+    pub(super) time: Timestamp,
 }
 
 /// How far the template has come.

@@ -5,8 +5,8 @@ mod certificate;
 
 use super::context::Context;
 use super::objects::ServiceInfo;
-use super::overruled::Overruled;
-use super::stateful::Storage;
+use super::storage::Storage;
+use super::workload::Overruled;
 use super::{adopt, ports, refusals};
 use crate::api::Labels;
 use crate::api::status::ScaledPort;
