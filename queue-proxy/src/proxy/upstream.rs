@@ -20,6 +20,7 @@ use policy::internal::retry::{Attempts, Repeat};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio_util::either::Either;
 
 type Outcome = Result<Response<Received>, Rejection>;
 
@@ -32,13 +33,11 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
             Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
     }
     let request = Request::from_parts(parts, ctx.telemetry.reads(body));
-    async move {
-        if ctx.sidecar.options.hold_slot {
-            let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
-            return Box::pin(send_detached(ctx, request, delivery, deadlines)).await;
-        }
-        deliver(ctx, request, &mut delivery).await
+    if ctx.sidecar.options.hold_slot {
+        let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
+        return Either::Left(Box::pin(send_detached(ctx, request, delivery, deadlines)));
     }
+    Either::Right(deliver(ctx, request, delivery))
 }
 
 /// Sends a fast request that no idle connection has served. Only the general client
@@ -47,21 +46,20 @@ pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastReq
     let interim = request.interim();
     let (parts, body) = request.into_general();
     let body = if body.is_empty() { Body::empty() } else { Body::full(body) };
-    let mut delivery =
-        Delivery { attempts, ..delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
+    let delivery = Delivery { attempts, ..delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
     let request = Request::from_parts(parts, body);
-    deliver(ctx, request, &mut delivery).await
+    deliver(ctx, request, delivery).await
 }
 
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
 fn deliver(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
-    delivery: &mut Delivery,
+    mut delivery: Delivery,
 ) -> impl Future<Output = Outcome> {
     async move {
         let RequestContext { sidecar, downstream, .. } = *ctx;
-        let at_app = AtApp { ctx, call: delivery };
+        let at_app = AtApp { ctx, call: &mut delivery };
         let result = {
             let sending = pin!(app_exit::send(sidecar, downstream.worker.pool(), request, at_app.call));
             at_app.ctx.within_deadlines(sending).await
