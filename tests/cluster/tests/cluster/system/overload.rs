@@ -34,7 +34,7 @@ fn twice_the_capacity_is_served_at_capacity_and_a_failing_pod_costs_little() {
 
     let goodput = 2.0 * served(&ns, 2 * CAPACITY, 20);
     ns.exec("curl -sS web/break");
-    let lost = 1.0 - served(&ns, CAPACITY / 2, count(30, 120) as u32);
+    let lost = 1.0 - served(&ns, CAPACITY / 2, count(60, 120) as u32);
     println!("figure: goodput at twice the capacity {goodput:.2}; lost to one failing pod of three {lost:.3}");
     assert!(goodput >= 0.85 && lost > 0.0 && lost <= 0.05);
 }
