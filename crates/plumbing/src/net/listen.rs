@@ -72,8 +72,10 @@ mod tests {
     #[tokio::test]
     async fn an_address_alone_is_just_that() {
         let address: SocketAddr = "127.0.0.9:0".parse().unwrap();
-        let port = listen(address).unwrap().local_addr().unwrap().port();
-        assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_err());
+        let listener = listen(address).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        // Another test may have the same port on 127.0.0.1.
+        assert!(TcpStream::connect((Ipv4Addr::new(127, 0, 9, 9), port)).await.is_err());
     }
 
     #[test]
