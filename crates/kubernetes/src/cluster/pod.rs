@@ -59,6 +59,8 @@ pub(crate) struct PodInfo {
     pub(crate) exited: Option<Timestamp>,
     /// The ScaledServices that its annotation names.
     pub(crate) needs: Box<[Box<str>]>,
+    /// The annotation has more names than `needs` can hold.
+    pub(crate) has_too_many_needs: bool,
     pub(crate) created: Option<Timestamp>,
     /// When a kubelet took it on.
     pub(crate) started: Option<Timestamp>,
@@ -93,6 +95,7 @@ impl Entry for PodInfo {
         }
         let condition = |kind| status.conditions.iter().flatten().find(|condition| condition.type_ == kind);
         let annotation = |key| meta.annotations.as_ref()?.get(key).cloned();
+        let needs = annotation(names::NEEDS_ANNOTATION).unwrap_or_default();
         let uid = meta.uid.clone().unwrap_or_default();
         let is_true = |kind| condition(kind).map(|condition| condition.status == "True");
         let ready = is_true("Ready") == Some(true);
@@ -127,7 +130,8 @@ impl Entry for PodInfo {
             finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
             has_failed: status.phase.as_deref() == Some("Failed"),
             exited: statuses().filter_map(|container| Some(last_exit(container)?.finished_at.as_ref()?.0)).max(),
-            needs: annotation(names::NEEDS_ANNOTATION).map(|text| needed_names(&text)).unwrap_or_default(),
+            has_too_many_needs: needed_names(&needs).nth(NEEDS_MAX).is_some(),
+            needs: needed_names(&needs).take(NEEDS_MAX).map(Box::from).collect(),
             deletion_cost: annotation(DELETION_COST),
             failure: statuses().find_map(failure),
             unschedulable: condition("PodScheduled")
@@ -248,9 +252,9 @@ fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
 }
 
 /// Takes `db, cache`, one name a line, and a list in YAML or JSON.
-fn needed_names(text: &str) -> Box<[Box<str>]> {
+fn needed_names(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|it: char| it.is_whitespace() || ",[]\"'".contains(it));
-    words.filter(|word| !["", "-"].contains(word)).take(NEEDS_MAX).map(Box::from).collect()
+    words.filter(|word| !["", "-"].contains(word))
 }
 
 fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {

@@ -1,4 +1,4 @@
-//! Warns the pods whose annotation names a ScaledService that does not exist.
+//! Warns the pods whose annotation names a ScaledService that does not exist, or too many.
 
 use super::context::Context;
 use super::events::{event, record};
@@ -8,6 +8,7 @@ use crate::cluster::cache::Key;
 use crate::cluster::pod::PodInfo;
 use crate::names::NEEDS_ANNOTATION;
 use kube::runtime::events::EventType;
+use policy::internal::needs::NEEDS_MAX;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,17 +25,21 @@ pub(super) async fn run(context: Arc<Context>) {
         }
         let before = std::mem::take(&mut warned);
         for pod in &context.cluster.pods.find(Key::new(NEEDS_ANNOTATION)) {
-            let Some(name) = unknown(&context, pod) else { continue };
+            let Some(problem) = problem(&context, pod) else { continue };
             warned.insert(pod.uid.clone());
             if !before.contains(&pod.uid) {
-                let note = format!("{NEEDS_ANNOTATION}: the namespace has no ScaledService {name}");
+                let note = format!("{NEEDS_ANNOTATION}: {problem}");
                 record(&context, &reference(pod), &event(EventType::Warning, "UnknownNeed", "Reconcile", &note)).await;
             }
         }
     }
 }
 
-fn unknown<'a>(context: &Context, pod: &'a PodInfo) -> Option<&'a str> {
+fn problem(context: &Context, pod: &PodInfo) -> Option<String> {
+    if pod.has_too_many_needs {
+        return Some(format!("only the first {NEEDS_MAX} names count"));
+    }
     let exists = |name: &str| context.cluster.scaled.get(&Name::new(pod.name.namespace.clone(), name)).is_some();
-    pod.needs.iter().map(|name| &**name).find(|name| !exists(name))
+    let unknown = pod.needs.iter().find(|name| !exists(name))?;
+    Some(format!("the namespace has no ScaledService {unknown}"))
 }
