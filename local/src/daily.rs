@@ -112,6 +112,13 @@ async fn find(admin: Option<&str>, path: &str, name: Option<&str>) -> anyhow::Re
     }
 }
 
+impl WakeFlags {
+    /// Only a cluster has names with a dot or a namespace.
+    pub(crate) fn usage_error(&self) -> Option<String> {
+        if self.kube { None } else { name(&self.name).err() }
+    }
+}
+
 pub(crate) async fn wake(flags: &WakeFlags) -> anyhow::Result<()> {
     if !flags.kube {
         let name = name(&flags.name).map_err(|error| anyhow!(error))?;

@@ -87,6 +87,10 @@ fn main() -> ExitCode {
         Command::Up(flags) => up::main(&flags),
         Command::Check(flags) => up::check(&flags),
         Command::Logs(flags) => exit_code(on_runtime(daily::logs(&flags))),
+        Command::Wake(flags) if let Some(error) = flags.usage_error() => {
+            report!("{error}");
+            ExitCode::from(EXIT_USAGE)
+        }
         Command::Wake(flags) => exit_code(on_runtime(daily::wake(&flags))),
         Command::Sleep(flags) => exit_code(on_runtime(daily::sleep(&flags))),
         Command::Restart(flags) => exit_code(on_runtime(daily::act(Action::Restart, &flags))),
