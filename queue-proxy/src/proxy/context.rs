@@ -8,6 +8,7 @@ use plumbing::admission::limiter::Permit;
 use plumbing::body::deadline::Deadlines;
 use plumbing::internal::WaitingClient;
 use plumbing::server::downstream::Downstream;
+use policy::internal::is_server_error;
 use policy::moment::Moment;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -66,14 +67,14 @@ impl RequestContext<'_> {
         }
     }
 
-    /// The head of the app's response has arrived.
+    /// The head of the app's response has arrived. `grpc_status` reads that of a call which failed in its head.
     #[inline]
-    pub(super) fn responded(&mut self, status: u16, at: Moment) {
+    pub(super) fn responded(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
         self.client_stayed();
         self.telemetry.answered_at(status, at);
         if let Some(responses) = &self.sidecar.responses
-            && status < 500
             && self.slot.in_flight.is_some()
+            && !is_server_error(status, grpc_status())
         {
             responses.responded(self.moment, at);
         }

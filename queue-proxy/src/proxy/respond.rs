@@ -36,7 +36,8 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
         lease::take_from_response(sidecar, &mut parts.headers);
     }
-    ctx.responded(parts.status.as_u16(), clock::at(now));
+    let grpc_status = || if parts.version == Version::HTTP_2 { grpc_status::code(&parts.headers) } else { None };
+    ctx.responded(parts.status.as_u16(), grpc_status, clock::at(now));
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
         return reject(ctx, Rejection::Refused(refusal));
@@ -74,7 +75,7 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
 pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
     let status = response.status().as_u16();
     let now = response.came_at();
-    ctx.responded(status, clock::at(now));
+    ctx.responded(status, || None, clock::at(now));
     let RequestContext { slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))
