@@ -72,7 +72,14 @@ pub struct Config {
     /// Without it, the activator logs the request that wakes a revision.
     #[doc(hidden)]
     pub on_first_request: Option<FirstRequestListener>,
+    /// Set where the apps run as our own user.
+    #[doc(hidden)]
+    pub may_be_app: Option<SocketTest>,
 }
+
+/// Whether an app may hold the socket with this inode.
+#[doc(hidden)]
+pub type SocketTest = Arc<dyn Fn(u32) -> bool + Send + Sync>;
 
 /// Gets a description of each revision's first request after idleness. It runs on the request path.
 #[doc(hidden)]
@@ -167,6 +174,7 @@ impl Config {
             auth_servers,
             pod_roots: None,
             on_first_request: None,
+            may_be_app: None,
         }
     }
 }

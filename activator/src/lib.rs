@@ -150,6 +150,8 @@ struct Shared {
     released: released::Inputs,
     hasher: guards::passwords::Hasher,
     rates: guards::limits::Rates,
+    /// The warning of a proxy that is not listed has been logged.
+    warned_of_proxy: AtomicBool,
     /// See [`Activator::list_services`].
     directory: parking_lot::Mutex<Arc<[(String, String)]>>,
     /// See [`Activator::set_successors`].
@@ -209,6 +211,7 @@ impl Activator {
             released: released::Inputs::default(),
             hasher: guards::passwords::Hasher::default(),
             rates: guards::limits::Rates::default(),
+            warned_of_proxy: AtomicBool::new(false),
             directory: Default::default(),
             successors: ArcSwap::default(),
             sockets: keeper::Client::default(),

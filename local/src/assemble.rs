@@ -14,9 +14,10 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use parking_lot::Mutex;
 use platform::internal::Platform;
 use platform::internal::cgroup;
-use platform::internal::process::{self, Control};
+use platform::internal::process::{self, Callers, Control};
 use platform::process::{ReaperCommand, Sink};
 use plumbing::config::http1::Http1;
+use plumbing::internal::Secret;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::{clock, critical};
@@ -106,6 +107,8 @@ pub(crate) fn start(
     config.max_pods = settings.max_pods;
     config.lease_ports = settings.compat == Compat::Better;
     config.rest_after_exit = settings.compat == Compat::Better;
+    let secret = Secret::random().context("the system has no random numbers")?;
+    config.sidecar_secret = Some(secret.clone());
     let logs = Arc::<Mutex<Logs>>::default();
     let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
@@ -118,6 +121,7 @@ pub(crate) fn start(
         stats: sink.clone(),
         settings: settings.clone(),
         activities: activities.clone(),
+        secret,
     };
     let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
 
@@ -201,6 +205,8 @@ fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
         config.routes = Some(routes);
         config.ingress = settings;
     }
+    let callers = Callers::default();
+    config.may_be_app = Some(Arc::new(move |socket| callers.may_be_app(socket)));
     config.client_timeouts = settings.client_timeouts;
     config.held_per_revision_max = settings.held_max;
     config.held_max = settings.held_all_max;

@@ -6,7 +6,7 @@ use observe::Observer;
 use platform::internal::process::{self, SidecarRequest};
 use platform::process::Seat;
 use plumbing::client::AppProtocol;
-use plumbing::internal::ClientTimeouts;
+use plumbing::internal::{ClientTimeouts, Secret};
 use plumbing::message::trust::Trust;
 use plumbing::net::listen::listen;
 use plumbing::runtime::shutdown::Shutdown;
@@ -32,6 +32,8 @@ pub(crate) struct Sidecars {
     pub(crate) stats: StatSink,
     pub(crate) settings: Settings,
     pub(crate) activities: Activities,
+    /// Only requests with it are served.
+    pub(crate) secret: Secret,
 }
 
 impl Sidecars {
@@ -53,6 +55,7 @@ impl Sidecars {
         let config = self.config(request);
         let mut options = Options::default();
         options.embedded = true;
+        options.peer_secret = Some(self.secret.clone());
         options.progress_timeout = request.app.spec.progress_timeout;
         options.activity = Some(self.activities.open(&request.pod, lease_port));
         options.app_exited.clone_from(&request.exited);

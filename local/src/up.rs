@@ -2,13 +2,15 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | reading the files and containers | [`watch`], [`yaml`], [`manifest`] |
+//! | reading the files and containers | [`watch`], [`yaml`], [`manifest`], [`named_files`] |
 //! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
 //! | the short form, and a container's labels | [`apps`], [`env_file`], [`containers`](mod@containers), [`flat`] |
-//! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`guards`], [`mistakes`] |
+//! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`mistakes`] |
+//! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`running`], [`ports`] |
 
+mod access;
 mod annotations;
 mod apps;
 mod containers;
@@ -22,6 +24,7 @@ mod ledger;
 mod manifest;
 mod mistakes;
 mod name;
+mod named_files;
 mod needs;
 mod ports;
 mod probe;
@@ -31,6 +34,7 @@ mod running;
 #[cfg(test)]
 mod schema;
 mod service;
+mod stray_guards;
 mod template;
 mod traffic;
 mod triggers;
@@ -64,7 +68,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 pub(crate) const NOTES: &str = "\
-Each service answers at http://NAME.localhost:PORT. The files are read again when they change, and on SIGHUP.
+Each service answers this machine at http://NAME.localhost:PORT, and other machines at its `hosts` and its `port`.
+The files are read again when they change, and on SIGHUP.
 The flags for scaling, pods and requests are defaults, which a service's own settings override.
 
 Exit codes: 0 after SIGTERM, 1 on failure or for an invalid file, 64 for invalid usage, 130 after Ctrl-C.";
@@ -199,7 +204,8 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     ingress.trust = settings.trust.clone();
     let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
 
-    let defaults = flags.defaults();
+    let mut defaults = flags.defaults();
+    defaults.listen = sockets.main_address(flags.instance.listen)?;
     let mut projects = flags.projects().await?;
     projects.iter_mut().try_for_each(Projects::lock).map_err(anyhow::Error::msg)?;
     let mut files = watch::Files::new(flags.files.clone(), containers(projects.as_ref()), defaults.clone());

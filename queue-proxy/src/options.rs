@@ -47,8 +47,10 @@ pub struct Options {
     pub(crate) app_fallbacks: Vec<IpAddr>,
     /// What a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
     pub(crate) drain_secret: Option<Secret>,
-    /// What a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`).
-    pub(crate) peer_secret: Option<Secret>,
+    /// What a trusted peer must send with internal headers (`ZEROSCALE_PEER_SECRET`). An embedded sidecar refuses
+    /// every request without it.
+    #[doc(hidden)]
+    pub peer_secret: Option<Secret>,
 }
 
 impl Options {

@@ -3,6 +3,7 @@
 
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
+use input::internal::is_unprintable;
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
@@ -134,7 +135,23 @@ impl Drop for AccessLog {
         self.push([",\"bytes\":", number.format(self.bytes)]);
         self.push([",\"duration_ms\":", number.format(duration.as_millis() as u64)]);
         self.thousandths(duration.subsec_micros());
+        if !self.line.is_ascii() {
+            self.line = escape_unprintable(&self.line);
+        }
         self.push(["}\n"]);
         log_writer::stdout().push(&self.line);
     }
+}
+
+/// JSON may hold the control characters beyond ASCII as they are, but a terminal would obey them.
+#[cold]
+fn escape_unprintable(json: &[u8]) -> Vec<u8> {
+    let mut escaped = String::with_capacity(json.len());
+    for character in String::from_utf8_lossy(json).chars() {
+        match is_unprintable(character) {
+            true => escaped += &format!("\\u{:04x}", u32::from(character)),
+            false => escaped.push(character),
+        }
+    }
+    escaped.into_bytes()
 }

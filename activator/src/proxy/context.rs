@@ -36,8 +36,9 @@ pub(super) struct Session {
     pub(super) arrived_at: Moment,
     /// Our own responses become a gRPC status.
     pub(super) is_grpc: bool,
-    /// It came with forwarding headers, or by HTTP/1.0, which nginx forwards in.
+    /// It came with forwarding headers, or as nginx forwards by default.
     pub(super) forwarded: bool,
+    pub(super) is_http10: bool,
     /// Nothing in it shows a remote client. Set only if it must wait.
     pub(super) seems_local: bool,
     /// The memory of its head, as far as the codec has not charged it.
@@ -72,6 +73,7 @@ impl Session {
             arrived_at: clock::at(arrived),
             is_grpc: false,
             forwarded: false,
+            is_http10: false,
             seems_local: false,
             head_bytes: 0,
             upload: None,

@@ -1,4 +1,4 @@
-//! Lists the services for a client on this machine whose request matches none. Others learn no names.
+//! Lists the services for their owner, whose request matches none. Others learn no names.
 
 use super::context::Session;
 use super::probes::escape_html;
@@ -16,7 +16,7 @@ pub(super) fn refuse(session: &mut Session, head: &impl RequestHead, mut refusal
     let services = session.activator.shared.directory.lock().clone();
     let is_listed = refusal.status == StatusCode::NOT_FOUND && !services.is_empty() && {
         client::note_origin(session, head);
-        client::is_local(session)
+        client::is_owner(session)
     };
     if is_listed {
         let urls: String = services.iter().map(|(_, url)| format!("\n  {url}")).collect();

@@ -21,6 +21,7 @@ use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
 use routes::internal::{AllowedOrigins, BasicAuth, Cors, Guards, HttpsRedirect};
 use std::net::IpAddr;
+use std::sync::atomic::Ordering;
 
 type Check<T = ()> = Result<T, Box<Response<Body>>>;
 
@@ -58,6 +59,9 @@ pub(super) fn check(
     {
         return Err(Box::new(reject::counted(session, ReasonCode::AddressDenied)));
     }
+    if (spec.allow.is_some() || spec.deny.is_some()) && client::is_unlisted_local_proxy(session, head) {
+        warn_of_proxy(session);
+    }
     // Set early, so that a script may also read a refusal.
     let is_preflight = spec.cors.as_ref().is_some_and(|cors| allow_origin(session, cors, head));
     if sender == Sender::Client {
@@ -81,6 +85,17 @@ pub(super) fn check(
         }
     }
     Ok(if spec.external_auth.is_some() { Next::Authenticate } else { Next::Admit })
+}
+
+#[cold]
+fn warn_of_proxy(session: &Session) {
+    if !session.activator.shared.warned_of_proxy.swap(true, Ordering::Relaxed) {
+        tracing::warn!(
+            proxy = %session.downstream.ip(),
+            "a proxy on this machine is not trusted, so `allow` and `deny` see its address and admit all its clients; \
+             list it in --trusted-proxies or ZEROSCALE_TRUSTED_PROXIES"
+        );
+    }
 }
 
 fn is_encrypted(session: &Session, head: &impl RequestHead) -> bool {

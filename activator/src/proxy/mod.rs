@@ -7,6 +7,7 @@ mod abandon;
 mod access_log;
 mod additional;
 mod admit;
+mod audience;
 mod auth;
 mod client;
 mod context;

@@ -180,7 +180,7 @@ fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Insta
 }
 
 fn start_failure(ctx: &RequestContext) -> Option<Refusal> {
-    ctx.revision.start_failure(|| client::is_local(&ctx.session))
+    ctx.revision.start_failure(|| client::is_owner(&ctx.session))
 }
 
 fn timed_out(ctx @ RequestContext { session, revision, .. }: &RequestContext, reason: ReasonCode) -> Refusal {

@@ -5,7 +5,7 @@ use super::probes::Probe;
 use super::route_probe::RouteProbe;
 use super::{memory, reject, respond};
 use crate::Activator;
-use http::header::{CONTENT_TYPE, EXPECT};
+use http::header::{CONNECTION, CONTENT_TYPE, EXPECT};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version};
 use hyper::body::Body as _;
@@ -55,10 +55,11 @@ pub(super) fn general(
     }
     let is_grpc = !activator.shared.behavior.knative_responses && grpc_status::is_call(&parts.headers);
     let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
-    let forwarded = flags.have(HeaderFlags::ORIGIN) || parts.version == Version::HTTP_10;
+    let is_http10 = parts.version == Version::HTTP_10;
+    let forwarded = flags.have(HeaderFlags::ORIGIN) || is_http10 && is_as_from_nginx(&parts);
     let session = Session::new(activator, downstream, telemetry, Instant::now());
     let head_bytes = memory::own_head_bytes(internal::memory_of_fields(&parts.headers) + parts.target().len());
-    let mut session = Box::new(Session { is_grpc, forwarded, head_bytes, ..session });
+    let mut session = Box::new(Session { is_grpc, forwarded, is_http10, head_bytes, ..session });
     if let Some(target) = scrape::discovered_target(&parts, flags)
         && session.activator.shared.listener.service_port() == Some(target.port())
     {
@@ -83,6 +84,12 @@ pub(super) fn general(
     let body = upload.is_some().then(|| ReplayBody::within(body, &session.activator.shared.budgets.bytes));
     session.upload = upload;
     Ok((session, Box::new(InboundRequest { parts, idempotent, body, interim, upgrade })))
+}
+
+/// Whether an HTTP/1.0 request has the `Connection` that nginx sends. A client such as `ab` sends none, or `keep-alive`.
+#[cold]
+fn is_as_from_nginx(parts: &Parts) -> bool {
+    parts.headers.get(CONNECTION).is_some_and(|value| !value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
 }
 
 /// Prometheus scrapes the pods themselves too. Forwarding this scrape would only keep the service awake.

@@ -2,7 +2,7 @@
 
 use super::context::Session;
 use super::guard::{self, Next, Sender};
-use super::{directory, edge, loops, respond, wake_rules};
+use super::{audience, directory, edge, loops, respond, wake_rules};
 use crate::Listener;
 use crate::revision::Revision;
 use crate::routing::ingress::PortTable;
@@ -129,7 +129,8 @@ fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut 
             let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
             session.log = log;
             session.forwarded = session.forwarded || forwarded;
-            let (rule, prefix) = port.find(head, session.downstream.server_name())?;
+            let found = port.find(head, session.downstream.server_name())?;
+            let (rule, prefix) = audience::narrow(session, port, head, found)?;
             session.log.iter_mut().for_each(|log| log.field("route", rule.route.name.as_bytes()));
             if rule.spec().sends_scheme {
                 edge::send_scheme(head);

@@ -215,7 +215,10 @@ impl Revision {
             return readiness.listed(view, self.selector());
         }
         // The platform has probed these pods, and all their sidecars are ours.
-        let ready = view.ready_pods().map(|pod| Pod::new(pod.name.clone(), pod.address, Condition::new(true)));
+        let ready = view.ready_pods().map(|pod| {
+            let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
+            Pod::with_secret(pod.name.clone(), pod.address, Condition::new(true), secret)
+        });
         let limit = Some(view.spec.container_concurrency).filter(|limit| *limit > 0);
         self.selector()(Share { pods: ready.collect(), limit }, view);
     }
@@ -339,9 +342,9 @@ impl Revision {
     }
 
     /// The refusal to give while pods cannot be started.
-    pub(crate) fn start_failure(&self, client_is_local: impl FnOnce() -> bool) -> Option<Refusal> {
+    pub(crate) fn start_failure(&self, client_is_owner: impl FnOnce() -> bool) -> Option<Refusal> {
         // A local cause names the command and its output; a cluster's is written for callers.
-        self.start_failures.refusal(|| self.port.is_some() || client_is_local())
+        self.start_failures.refusal(|| self.port.is_some() || client_is_owner())
     }
 
     /// Lets one request at a time queue despite a start failure, to trigger another start.

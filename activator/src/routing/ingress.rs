@@ -13,7 +13,7 @@ use plumbing::message::view::RequestHead;
 use plumbing::net::tls::CertifiedKey;
 use plumbing::server::refusal::Refusal;
 use routes::Host;
-use routes::internal::{Listener, Port};
+use routes::internal::{Audience, Listener, Port};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -81,6 +81,15 @@ impl PortTable {
         let distance = |rule| listener.covering(host).position(|rules| rules.contains(rule));
         let is_own = !found.0.spec().is_default && distance(found.0)? <= distance(guarded)?;
         is_own.then_some(found)
+    }
+
+    /// The rule that [`PortTable::find`] would have found without those for clients on this machine.
+    pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
+        let host = bare_host(head.host());
+        let host = host.trim_end_matches('.');
+        let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
+        let mut found = listener.covering(host).filter_map(|rules| rules.find(head, head.path_and_query().0));
+        found.find(|(rule, _)| rule.spec().audience != Audience::ThisMachine).ok_or_else(no_route)
     }
 
     /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.

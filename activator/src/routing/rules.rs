@@ -13,11 +13,14 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// A rule with the state of its split, which survives changes to other routes.
 pub(crate) struct LiveRule {
     pub(crate) route: Arc<Route>,
     pub(crate) guards: Option<Arc<LiveGuards>>,
+    /// The refusal of a client outside its audience has been logged.
+    pub(crate) has_logged_refusal: AtomicBool,
     index: usize,
     split: Split,
 }
@@ -26,7 +29,8 @@ impl LiveRule {
     pub(super) fn all_of(route: &Arc<Route>, registry: &mut Registry) -> Vec<Arc<LiveRule>> {
         let mut live = |index, rule: &Rule| {
             let guards = rule.guards.as_ref().map(|guards| registry.get(&route.name, guards));
-            LiveRule { route: route.clone(), guards, index, split: Split::new(rule.backends.len()) }
+            let split = Split::new(rule.backends.len());
+            LiveRule { route: route.clone(), guards, has_logged_refusal: AtomicBool::new(false), index, split }
         };
         route.rules.iter().enumerate().map(|(index, rule)| Arc::new(live(index, rule))).collect()
     }

@@ -46,11 +46,24 @@ pub struct Errors(RefCell<Vec<String>>);
 impl Errors {
     /// Ignores a repeated error, and any beyond the first 20.
     pub fn add(&self, error: impl Display) {
+        if self.is_full() {
+            return;
+        }
         let mut all = self.0.borrow_mut();
         let error = printable(&error.to_string().chars().take(ERROR_LENGTH_MAX).collect::<String>());
-        if all.len() < ERRORS_MAX && !all.contains(&error) {
+        if !all.contains(&error) {
             all.push(error);
         }
+    }
+
+    /// True if a further error would not be shown, so that its text need not be worked out.
+    pub fn is_full(&self) -> bool {
+        self.0.borrow().len() >= ERRORS_MAX
+    }
+
+    /// True if an error starts with this place.
+    pub fn has_at(&self, place: &str) -> bool {
+        self.0.borrow().iter().any(|error| error.strip_prefix(place).is_some_and(|rest| rest.starts_with(": ")))
     }
 
     /// Returns `value` if there were no errors.

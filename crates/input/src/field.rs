@@ -38,6 +38,11 @@ impl<'a> Field<'a> {
         self.errors.add(self.located(problem));
     }
 
+    /// True if an error about this very field has been reported.
+    pub fn has_error(&self) -> bool {
+        self.errors.has_at(&self.place())
+    }
+
     fn located(&self, problem: impl Display) -> Error {
         let field = if self.path.is_empty() { "the document" } else { self.path.trim_start_matches('.') };
         let file = self.file.display().to_string();
@@ -123,6 +128,9 @@ impl<'a> Field<'a> {
 
     /// Reports this field, whose key is `key`, and suggests one of `known`.
     pub fn unknown<'k>(&self, key: &str, known: impl Iterator<Item = &'k str>) {
+        if self.errors.is_full() {
+            return;
+        }
         match crate::closest(key, known) {
             Some(known) => self.error(format_args!("unknown field; did you mean {known}?")),
             None => self.error("unknown field"),
@@ -162,6 +170,9 @@ impl<'a> Field<'a> {
     pub fn embedded<T>(&self, read: impl FnOnce(&Field<'_>) -> Option<T>) -> Option<T> {
         let Value::Text(text) = self.value else { return self.exists().then(|| read(self)).flatten() };
         let mut documents = Dialect::Bounded.trees(text).map_err(|error| self.error(error.problem)).ok()?;
+        if documents.len() > 1 {
+            return self.invalid("must be one YAML document; remove the `---`");
+        }
         documents.iter_mut().for_each(|document| document.visit(&|node| node.line = self.line));
         read(&self.child("", documents.first()))
     }

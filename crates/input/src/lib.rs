@@ -16,5 +16,6 @@ pub mod internal {
     pub use crate::dialect::Dialect;
     pub use crate::error::{Error, Errors};
     pub use crate::field::Field;
+    pub use crate::message::is_unprintable;
     pub use crate::stream::without_utf16;
 }

@@ -3,13 +3,19 @@
 /// Escapes control characters, so that an app's or a file's text cannot send commands to a terminal.
 pub fn printable(text: &str) -> String {
     text.chars().fold(String::new(), |mut shown, character| {
-        if character.is_control() && character != '\t' {
+        if is_unprintable(character) {
             shown.extend(character.escape_default());
         } else {
             shown.push(character);
         }
         shown
     })
+}
+
+/// True for a control character other than a tab, and for one that breaks a line or reorders the text after it.
+pub fn is_unprintable(character: char) -> bool {
+    character.is_control() && character != '\t'
+        || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// The known name that `name` is probably a misspelling of.
@@ -36,5 +42,6 @@ mod tests {
     #[test]
     fn only_control_characters_are_escaped() {
         assert_eq!(printable("süß\t\x1b[2J\n"), "süß\t\\u{1b}[2J\\n");
+        assert_eq!(printable("\u{9b}שלום\u{202e}"), "\\u{9b}שלום\\u{202e}");
     }
 }

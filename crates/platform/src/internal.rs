@@ -27,6 +27,7 @@ pub mod file {
 }
 
 pub mod process {
+    pub use crate::process::callers::Callers;
     pub use crate::process::config::{App, Check, Config, Links, SidecarRequest, Startup, WorkerProbe};
     pub use crate::process::container::ContainerCgroup;
     pub use crate::process::container::existing::{Container, ContainerRequest, ContainerState, Endpoint};

@@ -26,6 +26,7 @@ pub use service::{Affinity, ServiceRules, StaticResponse, WaitingPage};
 pub mod internal {
     pub use crate::config::{Listener, Port, RouteConfig};
     pub use crate::guards::cors::{AllowedOrigins, Cors, Wildcard};
+    pub use crate::guards::names::{is_controllers_access_check, names_access_check};
     pub use crate::guards::spec::GuardsSpec;
     pub use crate::guards::users::Users;
     pub use crate::guards::{
@@ -35,7 +36,7 @@ pub mod internal {
     pub use crate::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
     pub use crate::pattern::{Pattern, Subject};
     pub use crate::released::{export, import};
-    pub use crate::rule::{Match, Rewrite, Route, Rule};
+    pub use crate::rule::{Audience, Match, Rewrite, Route, Rule};
     pub use crate::template::{Template, Variable};
     pub use crate::text::{List, Size, Text};
 }

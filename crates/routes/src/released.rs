@@ -146,6 +146,7 @@ fn export_rule(current: &rule::Rule) -> Rule {
     let rule::Rule { matches, filters, redirect, backends, request_timeout, backend_timeout, .. } = current.clone();
     let is_whole = current.guards.is_none()
         && current.rewrite.is_none()
+        && matches!(current.audience, rule::Audience::Any | rule::Audience::Public)
         && matches.iter().all(|conditions| conditions.patterns.is_empty());
     let export = |rule::Match { path, method, headers, query, .. }| Match { path, method, headers, query };
     let matches = matches.into_iter().map(export).collect();

@@ -57,6 +57,21 @@ pub struct Rule {
     pub is_default: bool,
     /// The app gets `X-Scheme` and `X-Forwarded-Scheme`, as from ingress-nginx.
     pub sends_scheme: bool,
+    pub audience: Audience,
+}
+
+/// The clients that a rule is for, where a service has several addresses on one machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Audience {
+    /// The platform makes no difference between its clients.
+    #[default]
+    Any,
+    /// Every client, at an address that the owner has published.
+    Public,
+    /// Clients on this machine. Other clients are routed as if the rule were not there.
+    ThisMachine,
+    /// The other services on this machine. `skips_guards`: the service has guards at its other addresses.
+    Siblings { skips_guards: bool },
 }
 
 /// A new target, made of the request's parts and of the groups of a pattern.

@@ -161,7 +161,8 @@ impl Lifecycle {
         let endpoint = self.named.port.map(|port| network.endpoint(port).ok_or_else(|| unreachable(container, port)));
         let endpoint = endpoint.transpose()?;
         if let Some(check) = &container.health {
-            let step = format!("pass its health check `{}`", input::printable(&check.command.join(" ")));
+            // Compose has put the values of variables into the check's command, so it may hold a password.
+            let step = "pass its health check".to_owned();
             self.report(ContainerState::Starting(step.clone()));
             let is_required = started.conditions.contains(&Condition::Healthy);
             let health = Health { engine: self.engine(), container, check, ip: network.ip, is_required };

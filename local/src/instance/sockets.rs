@@ -37,8 +37,12 @@ impl Sockets {
 
     /// The first socket that was passed in, or else one bound to `--listen`.
     pub(crate) fn main(&mut self, address: SocketAddr) -> anyhow::Result<TcpListener> {
-        let passed = self.passed.first().map(std::net::TcpListener::local_addr).transpose()?;
-        self.on(passed.unwrap_or(address)).with_context(|| format!("cannot listen on {address} (--listen)"))
+        self.on(self.main_address(address)?).with_context(|| format!("cannot listen on {address} (--listen)"))
+    }
+
+    /// Where [`Sockets::main`] listens.
+    pub(crate) fn main_address(&self, address: SocketAddr) -> io::Result<SocketAddr> {
+        self.passed.first().map_or(Ok(address), std::net::TcpListener::local_addr)
     }
 
     /// Opens [`Sockets::main`] for a later [`Sockets::on`], and returns its address.

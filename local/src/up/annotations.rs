@@ -57,7 +57,7 @@ pub(super) fn short_names() -> impl Iterator<Item = &'static str> {
 
 /// Where a service's settings are written.
 pub(super) enum Own<'a> {
-    /// Ours may be in either place, and the template's win.
+    /// Ours may be in either place, and the template's win. The guards of both apply.
     Annotations { service: Field<'a>, template: Field<'a> },
     /// An entry of `apps`.
     Keys(Field<'a>),
@@ -115,20 +115,12 @@ impl<'a> Own<'a> {
         all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
     }
 
-    /// True if the guards are there without a value, or under a misspelled name.
-    pub(super) fn has_mistyped_guards(&self) -> bool {
-        let (mappings, prefix) = match self {
-            Own::Annotations { service, template } => (vec![service, template], PREFIX),
-            Own::Keys(app) => (vec![app], ""),
-            Own::Labels(labels) => (vec![labels], PREFIX),
-        };
-        mappings.into_iter().flat_map(Field::entries).any(|(key, field)| match key.strip_prefix(prefix) {
-            Some("guards") => !field.exists(),
-            Some(name) if short_names().any(|known| known == name) => false,
-            Some(name) if settings::ALL.iter().any(|setting| setting.name == name) => false,
-            Some(name) => input::closest(name, ["guards"]).is_some() || ["allow", "deny", "basicAuth"].contains(&name),
-            None => false,
-        })
+    /// The places where guards may be written, with the one that has the say first.
+    pub(super) fn guard_fields(&self) -> Vec<Field<'a>> {
+        match self {
+            Own::Annotations { service, template } => vec![template.get(GUARDS), service.get(GUARDS)],
+            Own::Keys(_) | Own::Labels(_) => vec![self.get(GUARDS)],
+        }
     }
 
     /// The wake rules and affinity, written as for the ingress.

@@ -1,7 +1,6 @@
 //! Reads the short form: an entry of the `apps` mapping.
 
 use super::annotations::{NEEDS, Own};
-use super::env_file;
 use super::flat;
 use super::mistakes::{self, Places};
 use super::name;
@@ -51,7 +50,7 @@ pub(super) fn read(name: &str, app: &Field<'_>, folder: &Path, context: &mut Con
         ..flat::template(&own, context.defaults, one_pod)
     };
     read_probe(app, &mut template, context.dependencies.contains(name));
-    if template.is_too_large() {
+    if template::is_too_large(&template.command, &template.env) {
         app.error("its command and environment are larger than 32 KiB");
     }
     context.mistakes.extend(mistakes::find(&template, &places, true));
@@ -59,6 +58,7 @@ pub(super) fn read(name: &str, app: &Field<'_>, folder: &Path, context: &mut Con
         name: name::checked(name, app, NAME_MAX),
         needs: needs::read(&own.get(NEEDS)),
         memory_request: own.get(flat::MEMORY_REQUEST),
+        written: app.clone(),
         own,
         template,
     };
@@ -150,15 +150,12 @@ fn variables_in_files(field: &Field<'_>, folder: &Path, context: &mut Context<'_
     let mut all = Vec::new();
     for field in if field.is_list() { field.items() } else { vec![field.clone()] } {
         let Some(path) = field.text().map(|text| path(text, folder)) else { continue };
-        context.other_files.push(path.clone());
-        let read = yaml::bytes(&path).and_then(|bytes| env_file::parse(&input::file::unicode(&bytes)?));
-        let read = read.map_err(|problem| field.error(format_args!("{}: {problem}", path.display())));
-        for (name, value) in read.unwrap_or_default() {
-            match template::variable_problem(&name) {
-                // The file is often shared with other ways of running the app.
-                Some(problem) => context.notes.push(format!("{}: {problem}; that line is ignored", field.place())),
-                None => all.push((name, value.replace('$', "$$"))),
-            }
+        let Ok(file) = context.files.environment(&path).map_err(|error| field.error(error)) else { continue };
+        let place = field.place();
+        context.notes.extend(file.ignored.iter().map(|problem| format!("{place}: {problem}; that line is ignored")));
+        all.extend_from_slice(&file.variables);
+        if template::is_too_large(&[], &all) {
+            break;
         }
     }
     all

@@ -36,8 +36,7 @@ impl<'a> Containers<'a> {
     pub(super) fn new(all: &'a [Arc<Container>], has_several_projects: bool) -> Containers<'a> {
         let node = |value| Node { line: 0, value };
         let document = |container: &Arc<Container>| {
-            let ours = container.labels.iter().filter(|(key, _)| is_ours(key));
-            let labels = ours.map(|(key, value)| (key.clone(), node(Value::Text(value.clone()))));
+            let labels = container.labels.iter().map(|(key, value)| (key.clone(), node(Value::Text(value.clone()))));
             let place = format!("{}/{}", container.project, container.service);
             (place.into(), node(Value::Map(vec![("labels".to_owned(), node(Value::Map(labels.collect())))])))
         };
@@ -48,6 +47,16 @@ impl<'a> Containers<'a> {
     pub(super) fn each<'b>(&'b self, errors: &'b Errors) -> impl Iterator<Item = (&'b Container, Field<'b>)> {
         let labels = self.documents.iter().map(|(place, node)| Field::root(node, place, errors).get("labels"));
         self.all.iter().map(|container| &**container).zip(labels)
+    }
+
+    /// The names of their services, and the values of their labels.
+    pub(super) fn text(&self) -> String {
+        let mut lines = Vec::new();
+        for container in self.all {
+            lines.push(self.name(&container.project, &container.service));
+            lines.extend(container.labels.values().cloned());
+        }
+        lines.join("\n")
     }
 
     /// Compose allows capitals, `_` and `.`, which a host name does not.
@@ -124,6 +133,7 @@ impl<'a> Containers<'a> {
             name: name::checked(&name, labels, NAME_MAX),
             needs: self.needs(container, labels),
             memory_request: own.get(flat::MEMORY_REQUEST),
+            written: labels.clone(),
             own,
             template,
         };
@@ -167,7 +177,7 @@ fn is_ours(label: &str) -> bool {
 fn check_keys(labels: &Field<'_>) {
     let ours = flat::keys().chain([CONTAINER_PORT]).map(|key| format!("{PREFIX}{key}"));
     let known = BTreeSet::from_iter(ours.chain(settings::ALL.iter().map(|setting| setting.annotation.to_owned())));
-    for (key, field) in labels.entries().filter(|(key, _)| !known.contains(*key)) {
+    for (key, field) in labels.entries().filter(|(key, _)| is_ours(key) && !known.contains(*key)) {
         field.unknown(key, known.iter().map(String::as_str));
     }
 }

@@ -19,6 +19,7 @@ pub(super) struct Defaults {
     pub(super) max_pods: u32,
     pub(super) sleep_after: Option<Duration>,
     pub(super) readiness_timeout: Duration,
+    /// The address of `--listen`, or of the socket that replaces it.
     pub(super) listen: SocketAddr,
     /// `--compose` names more than one.
     pub(super) has_several_projects: bool,

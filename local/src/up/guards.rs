@@ -1,51 +1,63 @@
-//! A Service's guards. An edit that is refused changes nothing else, but access that it takes away is gone.
+//! Reads a service's guards. Those that cannot be carried out are an error, and close the service.
 
-use super::yaml::{self, Field};
-use routes::internal::{Guards, GuardsSpec, UserSource, Users};
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use super::annotations::Own;
+use super::named_files::NamedFiles;
+use super::yaml::{Errors, Field};
+use routes::internal::{Guards, GuardsSpec, UserSource};
+use std::path::Path;
 use std::sync::Arc;
 
-/// By service.
-pub(super) type Checks = BTreeMap<String, Arc<Guards>>;
-
-/// Reads the annotation. Guards that are invalid are reported, and come back closed.
-pub(super) fn read(field: &Field<'_>, folder: &Path) -> Option<Arc<Guards>> {
-    if !field.exists() {
-        return None;
+/// The guards of all places together. Relative paths start at `folder`.
+pub(super) fn read(own: &Own<'_>, folder: &Path, files: &mut NamedFiles) -> Option<Arc<Guards>> {
+    let mut all: Option<Guards> = None;
+    for field in own.guard_fields().iter().filter(|field| field.exists()) {
+        let guards = read_field(field, folder, files).unwrap_or(Guards { closed: true, ..Guards::default() });
+        if let Some(check) = all.as_ref().and_then(|all| all.conflict(&guards)) {
+            field.error(format_args!("{check}: the template's guards have another; keep only one of the two"));
+        }
+        all = Some(all.map_or_else(|| guards.clone(), |all| all.and(&guards)));
     }
-    let spec: Option<GuardsSpec> = field.embedded(|field| field.clone().required().typed(|_, _| None));
-    let Some(mut guards) = spec.and_then(|spec| spec.resolve().map_err(|error| field.error(error)).ok()) else {
-        return Some(Guards::closed());
-    };
+    all.map(Arc::new)
+}
+
+fn read_field(field: &Field<'_>, folder: &Path, files: &mut NamedFiles) -> Option<Guards> {
+    let spec: GuardsSpec = field.embedded(|field| field.clone().required().typed(|_, _| None))?;
+    let mut guards = spec.resolve().map_err(|error| field.error(error)).ok()?;
     if let Some(auth) = &mut guards.basic_auth {
         let UserSource::File(path) = &mut auth.source else {
-            field.error("basicAuth.secret: there are Secrets only on Kubernetes; set file");
-            return Some(Guards::closed());
+            return field.invalid("basicAuth.secret: there are Secrets only on Kubernetes; set file");
         };
         *path = folder.join(&*path);
-        auth.users = users(path).map_err(|error| field.error(format_args!("basicAuth.file: {error}"))).ok();
+        auth.users = files.users(path).map_err(|error| field.error(format_args!("basicAuth.file: {error}"))).ok();
     }
-    Some(Arc::new(guards))
+    Some(guards)
 }
 
-pub(super) fn password_file(guards: &Guards) -> Option<&PathBuf> {
-    match &guards.basic_auth.as_ref()?.source {
-        UserSource::File(path) => Some(path),
+/// The guards of a service with several documents. `place` is that of the later one.
+pub(super) fn of_documents(
+    later: Option<Arc<Guards>>,
+    earlier: Option<Arc<Guards>>,
+    place: &str,
+    errors: &Errors,
+) -> Option<Arc<Guards>> {
+    if let Some(check) = later.as_ref().zip(earlier.as_ref()).and_then(|(later, earlier)| later.conflict(earlier)) {
+        errors.add(format_args!("{place}: the guards of its earlier document have another {check}; keep only one"));
+    }
+    both(later, earlier)
+}
+
+/// See [`Guards::and`].
+pub(super) fn both(one: Option<Arc<Guards>>, other: Option<Arc<Guards>>) -> Option<Arc<Guards>> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(Arc::new(one.and(&other))),
+        (one, other) => one.or(other),
+    }
+}
+
+/// With the users that their password file has now.
+pub(super) fn with_current_users(guards: &Arc<Guards>, files: &mut NamedFiles) -> Arc<Guards> {
+    guards.with_users(|source| match source {
+        UserSource::File(path) => files.users(path).ok(),
         _ => None,
-    }
-}
-
-/// What the running services get after a refused edit: its access checks where it has any, and
-/// otherwise their own, with the users that their files have now.
-pub(super) fn after_refusal(running: Checks, refused: Checks) -> Checks {
-    let reread = |guards: Arc<Guards>| guards.with_users(|_| users(password_file(&guards)?).ok());
-    let mut checks: Checks = running.into_iter().map(|(service, guards)| (service, reread(guards))).collect();
-    checks.extend(refused.into_iter().filter(|(_, guards)| guards.controls_access()));
-    checks
-}
-
-fn users(path: &Path) -> Result<Arc<Users>, String> {
-    let users = yaml::bytes(path).and_then(|bytes| Users::parse(&input::file::unicode(&bytes)?));
-    users.map(Arc::new).map_err(|error| format!("{}: {error}", path.display()))
+    })
 }

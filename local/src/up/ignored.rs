@@ -5,7 +5,8 @@ use super::yaml::{self, Field};
 const NO_SANDBOX: &str = "the app is an ordinary process of the user who runs zeroscale";
 const NO_IDENTITY: &str = "the app has only the credentials of the user who runs zeroscale";
 const NO_DNS: &str = "the app resolves names as this machine does";
-const NO_ISOLATION: &str = "every client of --listen can reach the service; set zeroscale.dev/guards";
+const NO_ISOLATION: &str =
+    "every client on this machine can reach the service, and others only by its hosts and its port";
 
 /// Fields of the pod. Those that only choose a node or an image are left out.
 const POD: [(&str, &str); 7] = [

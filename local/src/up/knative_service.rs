@@ -52,6 +52,7 @@ pub(super) fn read(document: &Field<'_>, folder: &Path, context: &mut Context<'_
         name: label(&metadata.get("name").required(), NAME_MAX),
         needs: needs::read(&own.get(NEEDS)),
         memory_request: container.get("resources").get("requests").get("memory"),
+        written: document.clone(),
         own,
         template,
     };

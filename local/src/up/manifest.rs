@@ -1,20 +1,24 @@
 //! Reads all files and containers into one [`Manifest`]. A file has Knative Services, lists of them, and
 //! documents with `apps` or `ingress`.
 
-use super::annotations::{NEEDS, Own};
+use super::access::{Access, Published, Reading};
+use super::annotations::{GUARDS, NEEDS, Own};
 use super::apps;
 use super::containers::Containers;
 use super::defaults::Defaults;
-use super::guards::Checks;
+use super::guards;
 use super::knative_service;
 use super::mistakes::Mistake;
+use super::named_files::NamedFiles;
 use super::needs;
-use super::service::{Context, Service, hosts, port};
+use super::service::{Context, Service, Source, hosts, port};
+use super::stray_guards::{self, Strays};
 use super::template::Template;
 use super::triggers::{self, Sources};
 use super::yaml::{self, Errors, Field};
 use crate::compose::Described;
 use input::yaml::Node;
+use routes::internal::Guards;
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -38,6 +42,7 @@ pub(super) struct Manifest {
 
 pub(super) struct Listener {
     pub(super) place: String,
+    source: Source,
     pub(super) public_port: Option<u16>,
     /// `None` without TLS.
     pub(super) certificates: Option<Vec<(Host, Arc<Certificate>)>>,
@@ -47,26 +52,32 @@ struct Reader<'a> {
     manifest: Manifest,
     context: Context<'a>,
     errors: &'a Errors,
+    /// The certificates and keys that were named.
+    tls_files: Vec<PathBuf>,
 }
 
 /// One version of the files and the containers.
 pub(super) struct Edit {
     pub(super) manifest: Result<Manifest, Vec<String>>,
-    /// The guards of the services that could be read, even if the manifest is invalid.
-    pub(super) guards: Checks,
+    /// It is there even if the manifest is invalid.
+    pub(super) reading: Reading,
 }
 
-/// Also returns the certificate, key and environment files that the result depends on.
-pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults) -> (Edit, Vec<PathBuf>) {
+/// The other files that an [`Edit`] depends on.
+#[derive(Default)]
+pub(super) struct Depends {
+    pub(super) passwords: Vec<PathBuf>,
+    /// Certificates, keys and environment files.
+    pub(super) others: Vec<PathBuf>,
+}
+
+pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults) -> (Edit, Depends) {
     let errors = Errors::default();
-    let trees: Vec<_> =
-        files.iter().map(|file| yaml::read(file).map_err(|error| errors.add(error)).unwrap_or_default()).collect();
+    let (texts, trees): (Vec<_>, Vec<_>) = files.iter().map(|file| yaml::read(file, &errors)).unzip();
     let mut documents = Vec::new();
     for (file, trees) in files.iter().zip(&trees) {
-        let folder: PathBuf =
-            std::path::absolute(file).ok().and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_default();
         let found = trees.iter().flat_map(|tree| unlisted(Field::root(tree, file, &errors)));
-        documents.extend(found.map(|document| (document, folder.clone())));
+        documents.extend(found.map(|document| (document, file)));
     }
     let listed = described.as_deref().map_err(|error| errors.add(error)).unwrap_or_default();
     let containers = Containers::new(listed, defaults.has_several_projects);
@@ -76,23 +87,36 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
         dependencies: dependencies(files.iter().zip(&trees), &containers),
         notes: Vec::new(),
         mistakes: Vec::new(),
-        other_files: Vec::new(),
+        files: NamedFiles::default(),
+        source: Source::Containers,
     };
-    let mut reader = Reader { manifest: Manifest::default(), context, errors: &errors };
-    let others: Vec<_> = documents.iter().filter(|(document, folder)| !reader.document(document, folder)).collect();
+    let mut reader = Reader { manifest: Manifest::default(), context, errors: &errors, tls_files: Vec::new() };
+    let others: Vec<_> = documents.iter().filter(|(document, file)| !reader.document(document, file)).collect();
+    reader.context.source = Source::Containers;
     for (container, labels) in containers.each(&errors) {
         let service = containers.read(container, &labels, &mut reader.context);
         reader.add(service);
     }
-    others.into_iter().for_each(|(document, _)| reader.note_if_unused(document));
-    let Reader { manifest, context: Context { notes, mistakes, other_files, .. }, .. } = reader;
+    for (document, _) in others {
+        reader.note_if_unused(document);
+        reader.heed_metadata(document);
+    }
+    let Reader { manifest, context: Context { notes, mistakes, files: named, .. }, tls_files, .. } = reader;
     let mut manifest = Manifest { notes, mistakes, ..manifest };
     manifest.check_conflicts(&errors);
+    manifest.check_foreign_guards(&errors);
     // Without the containers, the needs that name them would be reported too.
     if described.is_ok() {
         manifest.check_needs(defaults, &errors);
     }
-    (Edit { guards: manifest.guards(), manifest: errors.or(manifest) }, other_files)
+    let texts = files.iter().cloned().map(Source::File).zip(texts).filter(|(_, text)| !text.is_empty());
+    let of_containers = described.is_ok().then(|| (Source::Containers, containers.text()));
+    let reading = Reading { access: manifest.access(), texts: texts.chain(of_containers).collect() };
+    let depends = Depends {
+        passwords: named.password_paths().cloned().collect(),
+        others: named.environment_paths().cloned().chain(tls_files).collect(),
+    };
+    (Edit { reading, manifest: errors.or(manifest) }, depends)
 }
 
 /// The names that any service needs. A worker is read differently if it is among them, so they are found first.
@@ -117,7 +141,10 @@ fn dependencies<'a>(
 /// The items of a list, or the document itself.
 fn unlisted(document: Field<'_>) -> Vec<Field<'_>> {
     match document.get("kind").text() {
-        Some("List" | "ServiceList") => document.get("items").items().into_iter().flat_map(unlisted).collect(),
+        Some("List" | "ServiceList") => {
+            stray_guards::of_entry("metadata", &document.get("metadata"));
+            document.get("items").items().into_iter().flat_map(unlisted).collect()
+        }
         _ => vec![document],
     }
 }
@@ -139,7 +166,10 @@ fn meant_for_other(document: &Field<'_>) -> Option<&'static str> {
 
 impl Reader<'_> {
     /// Returns false for a document of another kind.
-    fn document(&mut self, document: &Field<'_>, folder: &Path) -> bool {
+    fn document(&mut self, document: &Field<'_>, file: &Path) -> bool {
+        self.context.source = Source::File(file.to_owned());
+        let absolute = std::path::absolute(file).unwrap_or_default();
+        let folder = absolute.parent().unwrap_or(Path::new(""));
         let kind = document.get("kind");
         let version = document.get("apiVersion");
         let is_ours = document.entries().any(|(key, _)| ["apps", "ingress"].contains(&key));
@@ -163,22 +193,57 @@ impl Reader<'_> {
     }
 
     fn apps_and_ingress(&mut self, document: &Field<'_>, folder: &Path) {
+        let mut strays = Vec::new();
         for (key, field) in document.entries() {
             match key {
                 "apps" => {
-                    for (name, app) in field.required().entries() {
-                        let service = apps::read(name, &app, folder, &mut self.context);
-                        self.add(service);
-                    }
-                }
-                "ingress" => {
-                    let listeners = field.required().only("listeners").get("listeners");
-                    listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
+                    self.apps(&field.required(), folder);
+                    continue;
                 }
                 // As in a Compose file, such a key holds anchors for the others.
-                _ if key.starts_with("x-") => {}
+                _ if key.starts_with("x-") => continue,
+                "ingress" => {
+                    let listeners = field.clone().required().only("listeners").get("listeners");
+                    listeners.items().into_iter().for_each(|listener| self.listener(listener, folder));
+                }
                 _ => field.unknown(key, ["apps", "ingress"].into_iter()),
             }
+            strays.push(stray_guards::of_entry(key, &field));
+        }
+        // Guards outside the apps may be meant for any of them.
+        for (name, _) in document.get("apps").entries() {
+            strays.iter().for_each(|strays| self.heed(name, strays));
+        }
+    }
+
+    fn apps(&mut self, apps: &Field<'_>, folder: &Path) {
+        let mut previous = "";
+        for (name, app) in apps.entries() {
+            let has_command = app.is_mapping() && app.get("command").exists();
+            if !has_command && stray_guards::is_check(name, &app) {
+                // The guards of the previous app have lost their indentation.
+                self.heed(previous, &stray_guards::of_entry(name, &app));
+                continue;
+            }
+            let service = apps::read(name, &app, folder, &mut self.context);
+            self.add(service);
+            previous = name;
+        }
+    }
+
+    fn heed(&mut self, name: &str, strays: &Strays) {
+        if let Some(service) = self.manifest.services.get_mut(name) {
+            service.heed(strays);
+        }
+    }
+
+    /// Looks for access checks on a document of another kind, such as an Ingress, that names a service.
+    fn heed_metadata(&mut self, document: &Field<'_>) {
+        let mut names = BTreeSet::from_iter(stray_guards::values(document));
+        names.retain(|name| self.manifest.services.contains_key(*name));
+        if !names.is_empty() {
+            let strays = stray_guards::of_entry("metadata", &document.get("metadata"));
+            names.into_iter().for_each(|name| self.heed(name, &strays));
         }
     }
 
@@ -189,6 +254,8 @@ impl Reader<'_> {
                 self.errors.add(format_args!("{}: {name} is already defined at {}", service.place, earlier.place));
             }
             service.templates.splice(..0, earlier.templates);
+            service.guards = guards::of_documents(service.guards.take(), earlier.guards, &service.place, self.errors);
+            service.foreign_checks.extend(earlier.foreign_checks);
         }
         self.manifest.services.insert(name, service);
     }
@@ -212,7 +279,8 @@ impl Reader<'_> {
         let field = listener.get("port").required();
         let public_port = port(&listener.get("publicPort"));
         let Some(port) = port(&field) else { return };
-        let listener = Listener { place: field.place(), public_port, certificates };
+        let source = self.context.source.clone();
+        let listener = Listener { place: field.place(), source, public_port, certificates };
         if self.manifest.listeners.insert(port, listener).is_some() {
             field.error("another listener has this port");
         }
@@ -223,7 +291,7 @@ impl Reader<'_> {
         let [chain, key] = ["certificate", "key"].map(|name| {
             let field = entry.get(name).required();
             let path = folder.join(field.text()?);
-            self.context.other_files.push(path.clone());
+            self.tls_files.push(path.clone());
             let bytes = yaml::bytes(&path).map_err(|error| field.error(format_args!("{}: {error}", path.display())));
             Some((path, bytes.ok()?))
         });
@@ -241,8 +309,41 @@ impl Manifest {
         self.services.iter().filter(|(_, service)| !service.worker)
     }
 
-    pub(super) fn guards(&self) -> Checks {
-        self.services.iter().filter_map(|(name, service)| Some((name.clone(), service.guards.clone()?))).collect()
+    pub(super) fn access(&self) -> Access {
+        let mut access = Access::default();
+        for (name, service) in &self.services {
+            let mut published = Published {
+                source: service.source.clone(),
+                hosts: Vec::new(),
+                port: None,
+                guards: service.guards.clone(),
+            };
+            if !service.worker {
+                published.hosts.clone_from(&service.hosts);
+                published.port = service.port.as_ref().map(|(port, _)| *port);
+            }
+            access.services.insert(name.clone(), published);
+        }
+        access.listeners = self.listeners.iter().map(|(port, listener)| (*port, listener.source.clone())).collect();
+        access
+    }
+
+    /// A service that is not published is closed to other machines, which is what any such check is for.
+    fn check_foreign_guards(&mut self, errors: &Errors) {
+        for (name, service) in &mut self.services {
+            let is_published = !service.hosts.is_empty() || service.port.is_some();
+            let is_guarded = service.guards.as_ref().is_some_and(|guards| guards.controls_access());
+            for check in &service.foreign_checks {
+                let place = &check.place;
+                if is_published && !(check.is_visibility && is_guarded) {
+                    let advice = format!("replace it with {GUARDS}, or remove the service's hosts and port");
+                    errors.add(format_args!("{place}: has no effect here, and {name} is published; {advice}"));
+                    service.guards = Some(Guards::closed());
+                } else if !check.is_visibility {
+                    self.notes.push(format!("{place}: is ignored; set {GUARDS} before you publish {name}"));
+                }
+            }
+        }
     }
 
     fn check_needs(&mut self, defaults: &Defaults, errors: &Errors) {
@@ -262,7 +363,7 @@ impl Manifest {
         let mut ports: BTreeSet<u16> = self.listeners.keys().copied().collect();
         let mut owners = BTreeMap::new();
         let mut url_bytes = 0;
-        for (name, service) in self.servers() {
+        for (count, (name, service)) in self.servers().enumerate() {
             if let Some((port, place)) = service.port.as_ref().filter(|(port, _)| !ports.insert(*port)) {
                 errors.add(format_args!("{place}: another service or listener has port {port}"));
             }
@@ -279,7 +380,8 @@ impl Manifest {
             }
             url_bytes += name.len() + URL_BYTES;
             if url_bytes > URL_BYTES_MAX {
-                return errors.add(format_args!("{}: too many services; their URLs exceed 92 KiB", service.place));
+                let problem = format!("too many services; the URLs of more than {count} with such names exceed 92 KiB");
+                return errors.add(format_args!("{}: {problem}", service.place));
             }
         }
     }

@@ -48,6 +48,10 @@ pub(super) fn check(all: &BTreeMap<&str, &[Entry]>, defaults: &Defaults, errors:
     let deadlocks = graph.deadlocks();
     for (from, (name, entries)) in all.iter().enumerate() {
         for (index, entry) in entries.iter().enumerate() {
+            // The hint for an unknown name compares it with all services.
+            if errors.is_full() {
+                return;
+            }
             let other = &entry.service;
             let problem = match edge(entry) {
                 None => unknown(other, all.keys().copied()),

@@ -3,6 +3,7 @@
 //! Each service also has an internal port on loopback, for its siblings. `NAME.localhost` would not
 //! do, because the C library may not resolve it, and a client may send another `Host`.
 
+use super::access::{Access, Published};
 use super::ledger::Traffic;
 use super::manifest::{Manifest, local_host};
 use super::revision;
@@ -11,7 +12,7 @@ use crate::instance::overview::Share;
 use crate::instance::sockets::Sockets;
 use activator::Activator;
 use plumbing::net::listen::listen;
-use routes::internal::{Guards, Listener, Port, Route, RouteConfig, Rule};
+use routes::internal::{Audience, Guards, Listener, Port, Route, RouteConfig, Rule};
 use routes::{Backend, Filters, Host, Target};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -99,33 +100,36 @@ impl Ports {
         format!("{scheme}://{service}.localhost:{port}")
     }
 
-    /// For the manifest that was last opened.
-    pub(super) fn routes(&self, manifest: &Manifest, traffic: &Traffic, version: u64) -> RouteConfig {
+    /// For the manifest that was last opened, of which `access` may publish less.
+    pub(super) fn routes(&self, manifest: &Manifest, access: &Access, traffic: &Traffic, version: u64) -> RouteConfig {
         let mut config = RouteConfig { version, ..RouteConfig::default() };
         let mut by_host = Vec::new();
-        for ((name, service), shares) in manifest.servers().filter_map(|it| Some((it, traffic.get(it.0)?))) {
-            let weights = shares.iter().map(|share| (share, share.percent));
-            let guards = service.guards.as_ref();
-            let split = route(name, weights.clone(), guards);
-            let hosts = service.hosts.iter().cloned().chain([local_host(name, None)]);
-            by_host.extend(hosts.map(|host| (host, split.clone())));
+        let mut by_port = BTreeMap::new();
+        // A port stays open while its service is removed or unpublished.
+        for number in self.internal.values() {
+            by_port
+                .insert(*number, vec![(Host::Any, route("", &[], None, Audience::Siblings { skips_guards: false }))]);
+        }
+        for (number, _) in manifest.services.values().flat_map(|service| &service.port) {
+            by_port.insert(*number, Vec::new());
+        }
+        for (name, service) in manifest.servers() {
+            let Some((shares, published)) = traffic.get(name).zip(access.services.get(name)) else { continue };
+            let guards = published.guards.as_ref();
+            let public = route(name, shares, guards, Audience::Public);
+            by_host.extend(named_routes(name, shares, published, &public));
+            by_port.extend(published.port.map(|number| (number, vec![(Host::Any, public)])));
+            let internal = route(name, shares, None, Audience::Siblings { skips_guards: guards.is_some() });
+            by_port.extend(self.internal.get(name).map(|number| (*number, vec![(Host::Any, internal)])));
             for share in shares {
-                by_host.extend(
-                    share.tag.as_deref().map(|tag| (local_host(name, Some(tag)), route(name, [(share, 1)], guards))),
-                );
                 config.services.extend(service.rules.clone().map(|rules| (revision::id(&share.revision), rules)));
             }
-            let internal = guards.map_or_else(|| split.clone(), |_| route(name, weights, None));
-            let public = service.port.as_ref().map(|(number, _)| (number, split));
-            for (number, route) in public.into_iter().chain(self.internal.get(name).zip(Some(internal))) {
-                config.ports.insert(*number, Arc::new(port(*number, vec![(Host::Any, route)])));
-            }
         }
-        for number in self.internal.values() {
-            config.ports.entry(*number).or_insert_with(|| Arc::new(port(*number, Vec::new())));
-        }
+        config.ports.extend(by_port.into_iter().map(|(number, routes)| (number, Arc::new(port(number, routes)))));
         for (number, listener) in &manifest.listeners {
-            let mut port = port(listener.public_port.unwrap_or(*number), by_host.clone());
+            let is_served = access.listeners.contains_key(number) || *number == self.main.port();
+            let routes = if is_served { by_host.clone() } else { Vec::new() };
+            let mut port = port(listener.public_port.unwrap_or(*number), routes);
             port.tls = listener.certificates.is_some();
             port.certificates = listener.certificates.clone().unwrap_or_default();
             config.ports.insert(*number, Arc::new(port));
@@ -135,20 +139,33 @@ impl Ports {
     }
 }
 
+/// The routes for the names that we give a service, and `public` for its hosts. Of two for one name the first counts.
+fn named_routes(name: &str, shares: &[Share], published: &Published, public: &Arc<Route>) -> Vec<(Host, Arc<Route>)> {
+    let mut targets = vec![(local_host(name, None), shares.to_vec())];
+    for share in shares.iter().filter(|share| share.tag.is_some()) {
+        targets.push((local_host(name, share.tag.as_deref()), vec![Share { percent: 100, ..share.clone() }]));
+    }
+    let mut routes = Vec::new();
+    for (host, shares) in targets {
+        let audience = if published.hosts.contains(&host) { Audience::Public } else { Audience::ThisMachine };
+        routes.push((host, route(name, &shares, published.guards.as_ref(), audience)));
+    }
+    routes.extend(published.hosts.iter().map(|host| (host.clone(), public.clone())));
+    routes
+}
+
 fn port(public_port: u16, routes: Vec<(Host, Arc<Route>)>) -> Port {
     Port { public_port, listeners: vec![Listener { host: Host::Any, routes }], ..Port::default() }
 }
 
-fn route<'a>(
-    name: &str,
-    shares: impl IntoIterator<Item = (&'a Share, u32)>,
-    guards: Option<&Arc<Guards>>,
-) -> Arc<Route> {
-    let backends = shares.into_iter().filter(|(_, weight)| *weight > 0).map(|(share, weight)| Backend {
+/// Without shares, its requests get 404.
+fn route(name: &str, shares: &[Share], guards: Option<&Arc<Guards>>, audience: Audience) -> Arc<Route> {
+    let backends = shares.iter().filter(|share| share.percent > 0).map(|share| Backend {
         target: Target::Revision(revision::id(&share.revision)),
-        weight,
+        weight: share.percent,
         filters: Filters::default(),
     });
-    let rules = vec![Rule { backends: backends.collect(), guards: guards.cloned(), ..Rule::default() }];
-    Arc::new(Route { name: name.into(), rules, probe_hash: None })
+    let is_default = shares.is_empty();
+    let rule = Rule { backends: backends.collect(), guards: guards.cloned(), audience, is_default, ..Rule::default() };
+    Arc::new(Route { name: name.into(), rules: vec![rule], probe_hash: None })
 }

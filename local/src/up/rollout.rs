@@ -4,10 +4,11 @@
 //! revisions cannot run together, the old one is on standby meanwhile: its pods drain and its requests
 //! are held. They then move to the new revision, or if that fails, the old one starts again for them.
 
+use super::access::{Access, Reading};
 use super::defaults::Defaults;
-use super::guards::{self, Checks};
 use super::ledger::{self, Ledger, Traffic};
 use super::manifest::{Edit, Manifest};
+use super::named_files::NamedFiles;
 use super::ports::Ports;
 use super::revision;
 use super::running::{Desired, Running};
@@ -37,6 +38,10 @@ pub(super) struct Rollout {
     state: State,
     ports: Ports,
     manifest: Manifest,
+    /// What the latest edit publishes of the manifest's services, even if it was refused.
+    latest: Access,
+    /// What the routes publish.
+    access: Access,
     ledger: Ledger,
     /// What the routes say.
     serving: Traffic,
@@ -96,6 +101,8 @@ impl Rollout {
             state,
             ports,
             manifest: Manifest::default(),
+            latest: Access::default(),
+            access: Access::default(),
             ledger,
             serving: Traffic::new(),
             pending: BTreeMap::new(),
@@ -122,7 +129,7 @@ impl Rollout {
                     self.rejected = applied.err().unwrap_or_default();
                     self.rejected.iter().for_each(|error| error!("{error}; the running services are unchanged"));
                     if !self.rejected.is_empty() {
-                        self.restrict(edit.guards).await;
+                        self.restrict(edit.reading).await;
                     }
                     self.describe();
                 }
@@ -153,6 +160,8 @@ impl Rollout {
         let mistakes =
             manifest.mistakes.iter().filter(|mistake| !mistake.is_about_program).map(|mistake| &mistake.text);
         manifest.notes.iter().chain(mistakes).for_each(|note| warn!("{}", input::printable(note)));
+        self.latest = manifest.access();
+        self.access = self.latest.clone();
         self.manifest = manifest;
         // A name is saved before anybody sees it.
         if std::mem::replace(&mut self.ledger, ledger) != self.ledger {
@@ -168,22 +177,22 @@ impl Rollout {
         Ok(())
     }
 
-    /// Applies the access checks of a refused edit, and the password files as they are now.
-    async fn restrict(&mut self, refused: Checks) {
-        let running = self.manifest.guards();
-        let checks = tokio::task::spawn_blocking(|| guards::after_refusal(running, refused)).await.unwrap_or_default();
-        for (name, guards) in checks {
-            let Some(service) = self.manifest.services.get_mut(&name) else { continue };
-            if service.guards.as_ref() == Some(&guards) {
-                continue;
-            }
-            if guards.refuses_all() {
-                error!(service = name, "its guards cannot be carried out, so its requests get 503");
-            } else {
-                warn!(service = name, "its guards have changed, although the rest of the edit is refused");
-            }
-            service.guards = Some(guards);
-        }
+    /// Serves only what both the manifest and a refused edit publish, with the password files as they are now.
+    async fn restrict(&mut self, refused: Reading) {
+        let mut accepted = self.manifest.access();
+        let latest = self.latest.clone();
+        let computed = tokio::task::spawn_blocking(move || {
+            let mut latest = latest.after(&refused);
+            let mut files = NamedFiles::default();
+            accepted.update_users(&mut files);
+            latest.update_users(&mut files);
+            (accepted.and(&latest), latest)
+        });
+        // This fails only during the shutdown.
+        let Ok((access, latest)) = computed.await else { return };
+        log_restrictions(&self.access, &access);
+        self.access = access;
+        self.latest = latest;
         self.publish();
     }
 
@@ -378,7 +387,7 @@ impl Rollout {
     /// Returns the version of the routes.
     fn publish(&mut self) -> u64 {
         let version = self.routes.borrow().version + 1;
-        self.routes.send_replace(Arc::new(self.ports.routes(&self.manifest, &self.serving, version)));
+        self.routes.send_replace(Arc::new(self.ports.routes(&self.manifest, &self.access, &self.serving, version)));
         let urls = self.manifest.servers().map(|(name, _)| (name.clone(), self.ports.url(name)));
         self.actions.activator.list_services(urls.collect());
         self.retire_at = Some(Instant::now() + RETIRE_EVERY);
@@ -415,6 +424,27 @@ impl Rollout {
         kept += awaited.filter(|need| unused.remove(&*need.revision.name)).count();
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
+    }
+}
+
+fn log_restrictions(before: &Access, now: &Access) {
+    const DESPITE: &str = "although the rest of the edit is refused";
+    for ((service, before), now) in before.services.iter().zip(now.services.values()) {
+        let withdrawn = before.addresses_without(now);
+        if !withdrawn.is_empty() {
+            warn!(service, "it is no longer published at {}, {DESPITE}", withdrawn.join(", "));
+        }
+        if now.guards == before.guards {
+            continue;
+        }
+        if now.guards.as_ref().is_some_and(|guards| guards.refuses_all()) {
+            error!(service, "its guards cannot be carried out, so its requests get 503");
+        } else {
+            warn!(service, "its guards have changed, {DESPITE}");
+        }
+    }
+    for port in before.listeners.keys().filter(|port| !now.listeners.contains_key(port)) {
+        warn!(port, "the listener serves nothing any more, {DESPITE}");
     }
 }
 

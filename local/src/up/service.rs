@@ -1,12 +1,14 @@
 //! One service of the manifest, and the checks that apply however it was written.
 
-use super::annotations::{GUARDS, HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
+use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
 use super::defaults::Defaults;
 use super::guards;
 use super::mistakes::Mistake;
 use super::name::Name;
+use super::named_files::NamedFiles;
 use super::needs;
 use super::revision;
+use super::stray_guards::{self, Foreign, Strays};
 use super::template::Template;
 use super::traffic::Target;
 use super::triggers::{self, Sources, Triggers};
@@ -19,18 +21,28 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// Where a service or a listener is described.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    File(PathBuf),
+    #[default]
+    Containers,
+}
+
 pub(super) struct Service {
     /// Where its name is written, as the start of an error.
     pub(super) place: String,
+    pub(super) source: Source,
     /// The last is the latest. Those before it have names.
     pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
     pub(super) traffic: Vec<Target>,
-    /// Beside `NAME.localhost`.
+    /// The names that it is published under.
     pub(super) hosts: Vec<Host>,
     pub(super) port: Option<(u16, String)>,
     pub(super) rules: Option<Arc<ServiceRules>>,
     /// They do not apply to its siblings' requests.
     pub(super) guards: Option<Arc<Guards>>,
+    pub(super) foreign_checks: Vec<Foreign>,
     /// It has no route and no URL.
     pub(super) worker: bool,
     pub(super) triggers: Option<Arc<Triggers>>,
@@ -47,14 +59,17 @@ pub(super) struct Context<'a> {
     pub(super) dependencies: BTreeSet<String>,
     pub(super) notes: Vec<String>,
     pub(super) mistakes: Vec<Mistake>,
-    /// The certificate, key and environment files that were named.
-    pub(super) other_files: Vec<PathBuf>,
+    pub(super) files: NamedFiles,
+    /// What is being read.
+    pub(super) source: Source,
 }
 
 /// A Knative Service, an entry of `apps` or a container, as far as its own reader takes it.
 pub(super) struct Draft<'a> {
     /// `None` if it is invalid.
     pub(super) name: Option<Name>,
+    /// All that is written for it.
+    pub(super) written: Field<'a>,
     pub(super) own: Own<'a>,
     pub(super) template: Template,
     pub(super) memory_request: Field<'a>,
@@ -64,8 +79,8 @@ pub(super) struct Draft<'a> {
 impl Draft<'_> {
     /// Returns the name, and a service whose traffic goes to its one unnamed template. Relative paths start
     /// at `folder`.
-    pub(super) fn finish(self, folder: &Path, context: &Context<'_>) -> Option<(String, Service)> {
-        let Draft { name, own, mut template, memory_request, needs } = self;
+    pub(super) fn finish(self, folder: &Path, context: &mut Context<'_>) -> Option<(String, Service)> {
+        let Draft { name, written, own, mut template, memory_request, needs } = self;
         let text = name.as_ref().map_or("", |(name, _)| name);
         let is_dependency = context.dependencies.contains(text);
         let triggers = context.sources.of(text, &own, &memory_request, &template);
@@ -88,9 +103,9 @@ impl Draft<'_> {
             fields.filter(yaml::is_set).for_each(|field| field.error("a worker serves no requests"));
         }
         let (name, place) = name?;
-        let guards = guards::read(&own.get(GUARDS), folder);
-        let service = Service {
+        let mut service = Service {
             place,
+            source: context.source.clone(),
             templates: vec![(None, Arc::new(template))],
             traffic: Target::all_to_latest(),
             hosts: hosts(&own.get(HOSTS)),
@@ -100,13 +115,23 @@ impl Draft<'_> {
             triggers: triggers.map(Arc::new),
             needs,
             is_dependency,
-            guards: if own.has_mistyped_guards() { Some(Guards::closed()) } else { guards },
+            guards: guards::read(&own, folder, &mut context.files),
+            foreign_checks: Vec::new(),
         };
+        service.heed(&stray_guards::of_service(&written, &own));
         Some((name, service))
     }
 }
 
 impl Service {
+    /// Takes account of access checks that may be meant for it.
+    pub(super) fn heed(&mut self, strays: &Strays) {
+        self.foreign_checks.extend_from_slice(&strays.foreign);
+        if strays.has_ours {
+            self.guards = Some(Guards::closed());
+        }
+    }
+
     /// Whether both can be documents of one Service, because their templates have different names.
     pub(super) fn may_follow(&self, earlier: &Service) -> bool {
         let revision = |(name, _): &(Option<Name>, _)| name.as_ref().map(|(name, _)| name.clone());

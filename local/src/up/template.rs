@@ -81,11 +81,6 @@ impl Template {
         ALL.iter().filter_map(|setting| Some((*setting, self.settings.get(setting.name)?)))
     }
 
-    pub(super) fn is_too_large(&self) -> bool {
-        let texts = self.command.iter().chain(self.env.iter().flat_map(|(name, value)| [name, value]));
-        texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX
-    }
-
     /// What it runs, in words.
     pub(super) fn summary(&self) -> String {
         match &self.container {
@@ -111,6 +106,11 @@ impl Template {
         };
         without_scaling(self) == without_scaling(saved)
     }
+}
+
+pub(super) fn is_too_large(command: &[String], env: &[(String, String)]) -> bool {
+    let texts = command.iter().chain(env.iter().flat_map(|(name, value)| [name, value]));
+    texts.map(|text| text.len() + size_of::<u64>()).sum::<usize>() > BYTES_MAX
 }
 
 /// `folder` is the file's, and `concurrency` the default limit. `notes` gets the fields that have no effect.
@@ -184,7 +184,7 @@ pub(super) fn read(
         }),
         ..Template::default()
     };
-    if template.is_too_large() {
+    if is_too_large(&template.command, &template.env) {
         container.error("its command, args and env are larger than 32 KiB");
     }
     template

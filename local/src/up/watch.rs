@@ -1,7 +1,7 @@
 //! Reads the files and the containers again when they change, and on SIGHUP.
 
+use super::access::{Access, Reading};
 use super::defaults::Defaults;
-use super::guards;
 use super::manifest::{self, Edit};
 use crate::compose::Described;
 use crate::instance::overview::Overview;
@@ -24,11 +24,14 @@ pub(super) struct Files {
     watch: Watch,
     /// All that were ever named, because a refused edit leaves earlier ones in use.
     password_files: BTreeSet<PathBuf>,
+    /// What the last valid version publishes.
+    published: Access,
 }
 
 impl Files {
     pub(super) fn new(paths: Vec<PathBuf>, containers: watch::Receiver<Described>, defaults: Defaults) -> Files {
-        Files { watch: Watch::on(paths.clone()), paths, containers, defaults, password_files: BTreeSet::new() }
+        let watch = Watch::on(paths.clone());
+        Files { watch, paths, containers, defaults, password_files: BTreeSet::new(), published: Access::default() }
     }
 
     pub(super) async fn read(&mut self) -> Edit {
@@ -36,13 +39,24 @@ impl Files {
         let defaults = self.defaults.clone();
         let containers = self.containers.borrow_and_update().clone();
         let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &containers, &defaults)).await;
-        let (edit, other_files) = match read {
+        let (edit, depends) = match read {
             Ok(read) => read,
-            Err(error) => return Edit { manifest: Err(vec![error.to_string()]), guards: Default::default() },
+            Err(error) => return Edit { manifest: Err(vec![error.to_string()]), reading: Reading::default() },
         };
-        self.password_files.extend(edit.guards.values().filter_map(|guards| guards::password_file(guards)).cloned());
-        self.watch.set(self.paths.iter().chain(&self.password_files).cloned().chain(other_files).collect());
+        self.password_files.extend(depends.passwords);
+        self.watch.set(self.paths.iter().chain(&self.password_files).cloned().chain(depends.others).collect());
+        if edit.manifest.is_ok() {
+            self.published = edit.reading.access.clone();
+        }
         edit
+    }
+
+    /// True if the edit removes a running service, or is refused but would unpublish one that it lacks.
+    fn removes(&self, edit: &Edit, overview: &watch::Receiver<Overview>) -> bool {
+        match &edit.manifest {
+            Ok(new) => overview.borrow().services.keys().any(|name| !new.services.contains_key(name)),
+            Err(_) => self.published.loses_service(&edit.reading),
+        }
     }
 
     /// Sends each new version to `edits`. `overview` tells which services run.
@@ -52,10 +66,6 @@ impl Files {
         mut hangup: Signal,
         edits: mpsc::Sender<Edit>,
     ) {
-        let removes = |edit: &Edit| {
-            (edit.manifest.as_ref())
-                .is_ok_and(|new| overview.borrow().services.keys().any(|name| !new.services.contains_key(name)))
-        };
         loop {
             let is_asked = tokio::select! {
                 () = self.watch.touched() => false,
@@ -65,7 +75,10 @@ impl Files {
             };
             self.watch.settle().await;
             let mut edit = self.read().await;
-            while !is_asked && removes(&edit) && timeout(REMOVAL_DELAY, self.watch.touched()).await.is_ok() {
+            while !is_asked
+                && self.removes(&edit, &overview)
+                && timeout(REMOVAL_DELAY, self.watch.touched()).await.is_ok()
+            {
                 self.watch.settle().await;
                 edit = self.read().await;
             }

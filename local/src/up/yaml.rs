@@ -18,13 +18,27 @@ pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     input::file::read(path, MIB_MAX)
 }
 
-/// The documents of a file that are not empty.
-pub(super) fn read(path: &Path) -> Result<Vec<Node>, Error> {
+/// [`bytes`] in any encoding of Unicode.
+pub(super) fn text(path: &Path) -> Result<String, String> {
+    input::file::unicode(&bytes(path)?)
+}
+
+/// The text of a file, which is empty if it cannot be read, and its documents that are not empty.
+pub(super) fn read(path: &Path, errors: &Errors) -> (String, Vec<Node>) {
     let file = path.display().to_string();
-    match bytes(path).and_then(|bytes| input::file::unicode(&bytes)) {
-        Ok(text) if text.trim().is_empty() => Err(Error { file, problem: "it is empty".into(), ..Error::default() }),
-        Ok(text) => Dialect::Bounded.trees(&text).map_err(|error| Error { file, ..error }),
-        Err(problem) => Err(Error { file, problem, ..Error::default() }),
+    let text = match text(path) {
+        Ok(text) if text.trim().is_empty() => Err("it is empty".to_owned()),
+        other => other,
+    };
+    match text {
+        Ok(text) => {
+            let documents = Dialect::Bounded.trees(&text).map_err(|error| errors.add(Error { file, ..error }));
+            (text, documents.unwrap_or_default())
+        }
+        Err(problem) => {
+            errors.add(Error { file, problem, ..Error::default() });
+            Default::default()
+        }
     }
 }
 

@@ -4,11 +4,14 @@
 use crate::lease;
 use crate::sidecar::Sidecar;
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
-use http::{Method, Request, Response, StatusCode};
-use hyper::body::Incoming;
+use http::header::{ALLOW, CONTENT_TYPE, HeaderValue, ORIGIN};
+use http::request::Parts;
+use http::{Method, Response, StatusCode};
 use plumbing::body::Body;
+use plumbing::message::browser;
+use plumbing::message::reason_code::ReasonCode;
 use plumbing::runtime::shutdown::Shutdown;
+use plumbing::server::refusal::Refusal;
 use plumbing::server::side;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,20 +27,30 @@ const FOR: &str = "for";
 
 /// Serves until `shutdown` drains.
 pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown: Shutdown) {
+    let port = listener.local_addr().map_or(0, |address| address.port());
     side::serve(listener, shutdown, move |request| {
-        let answer = answer(&sidecar, &request);
+        let head = request.into_parts().0;
+        let answer = match is_from_web_page(&head, port) {
+            true => Refusal::new(ReasonCode::InternalPort).response(),
+            false => answer(&sidecar, &head),
+        };
         async move { answer }
     })
     .await;
 }
 
-fn answer(sidecar: &Sidecar, request: &Request<Incoming>) -> Response<Body> {
-    if request.uri().path() != LEASE {
+/// A browser sends `Origin` with every POST, and no app does.
+fn is_from_web_page(head: &Parts, port: u16) -> bool {
+    head.headers.contains_key(ORIGIN) || browser::is_rebound(head, port) || browser::is_cross_origin(head, port)
+}
+
+fn answer(sidecar: &Sidecar, head: &Parts) -> Response<Body> {
+    if head.uri.path() != LEASE {
         return side::not_found();
     }
-    match *request.method() {
+    match head.method {
         Method::GET | Method::HEAD => {}
-        Method::POST => match parse_duration(request.uri().query().unwrap_or_default()) {
+        Method::POST => match parse_duration(head.uri.query().unwrap_or_default()) {
             Ok(span) => sidecar.lease(span),
             Err(error) => return text(StatusCode::BAD_REQUEST, error),
         },

@@ -36,6 +36,9 @@ use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {
+    if receive::bypasses_activator(sidecar, request.headers()) {
+        return Refusal::new(ReasonCode::InternalPort).closing().response();
+    }
     let (mut ctx, mut request, expected) = receive::receive(sidecar, downstream, request);
     if let Some(probe) = &request.head.probe {
         let response = probes::respond(sidecar, downstream, probe, &request.parts.headers).await;

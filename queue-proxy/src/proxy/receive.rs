@@ -39,6 +39,12 @@ pub(super) struct InboundRequest {
     pub(super) interim: Option<Interim>,
 }
 
+/// An embedded sidecar's port is open to the whole machine, and a request that came straight to it has met no guard.
+#[inline]
+pub(super) fn bypasses_activator(sidecar: &Sidecar, fields: &HeaderMap) -> bool {
+    sidecar.options.embedded && sidecar.options.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(fields))
+}
+
 pub(super) fn receive<'a>(
     sidecar: &'a Arc<Sidecar>,
     downstream: &'a Downstream,

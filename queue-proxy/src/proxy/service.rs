@@ -56,8 +56,10 @@ impl HttpService for ProxyService {
 
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let rules = self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))?;
+        let is_embedded = self.0.options.embedded;
+        let rules = if is_embedded { rules.without_peer() } else { rules };
         Some(match &self.0.options.peer_secret {
-            _ if self.0.options.embedded => rules.without_peer(),
+            Some(secret) if is_embedded => rules.only_with_secret(secret),
             Some(secret) => rules.with_secret(secret),
             None => rules,
         })

@@ -5,6 +5,7 @@ use super::container::command::RunCommand;
 use super::container::existing::Container;
 use super::output::Output;
 use http::{HeaderName, HeaderValue};
+use plumbing::internal::Secret;
 use policy::internal::{Dependency, ServiceSpec};
 use policy::moment::Moment;
 use policy::revision::RevisionId;
@@ -42,6 +43,8 @@ pub struct Config {
     pub lease_ports: bool,
     /// Does not restart a server that exits with 0 until [`super::control::Control::resume`] asks for it.
     pub rest_after_exit: bool,
+    /// What the sidecars demand of every request. The snapshots give it to the activator.
+    pub sidecar_secret: Option<Secret>,
 }
 
 impl Config {
@@ -58,6 +61,7 @@ impl Config {
             wait_for_forwarders: true,
             lease_ports: false,
             rest_after_exit: false,
+            sidecar_secret: None,
         }
     }
 }

@@ -2,16 +2,18 @@
 
 use super::config::{App, Check};
 use super::reaper::Exit;
+use input::internal::is_unprintable;
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 
 /// The longest command line in a message, in bytes.
 const COMMAND_LIMIT: usize = 120;
 
-/// The program and its arguments, joined by spaces and truncated.
-pub(super) fn command_line(program: &OsStr, args: &[OsString]) -> String {
+/// The program and its arguments, joined by spaces and truncated. They must be as the user wrote them, because a
+/// variable that has been expanded may be a secret.
+pub(super) fn command_line(command: &[OsString]) -> String {
+    let Some((program, args)) = command.split_first() else { return String::new() };
     let mut line = program.to_string_lossy().into_owned();
     for arg in args {
         if line.len() > COMMAND_LIMIT {
@@ -24,7 +26,7 @@ pub(super) fn command_line(program: &OsStr, args: &[OsString]) -> String {
         line.truncate(line.floor_char_boundary(COMMAND_LIMIT));
         line.push('…');
     }
-    line.replace(char::is_control, " ")
+    line.replace(|character| character == '\t' || is_unprintable(character), " ")
 }
 
 /// How a process ended: "exited with code 1".
@@ -70,8 +72,7 @@ pub(super) fn check(check: &Check, port: u16) -> String {
 
 /// Like [`check`], for a command alone.
 pub(super) fn exec_probe(command: &[OsString]) -> String {
-    let line = command.split_first().map(|(program, args)| command_line(program, args));
-    format!("pass the probe `{}`", line.unwrap_or_default())
+    format!("pass the probe `{}`", command_line(command))
 }
 
 /// What to do about an app that opened `listeners` instead of `port` on loopback.
@@ -112,10 +113,9 @@ mod tests {
 
     #[test]
     fn long_commands_are_cut_between_characters() {
-        let args = vec![OsString::from("ü".repeat(200)), OsString::from("never seen")];
-        let line = command_line(OsStr::new("sh"), &args);
+        let line = command_line(&["sh".into(), "ü".repeat(200).into(), "never seen".into()]);
         assert!(line.starts_with("sh ü") && line.ends_with('…') && line.len() < 130, "{line}");
-        assert_eq!(command_line(OsStr::new("a"), &["b\nc".into()]), "a b c");
+        assert_eq!(command_line(&["a".into(), "b\nc".into()]), "a b c");
     }
 
     #[test]

@@ -89,7 +89,8 @@ async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, (app, sidecar): (Soc
         Check::Http { path, .. } if spec.doze_warm.is_empty() => vec![path.clone()],
         _ => spec.doze_warm.clone(),
     };
-    let warm_up = WarmUp { address: sidecar, host: app.to_string(), secret: None, paths };
+    let secret = pod.shared.config.sidecar_secret.clone();
+    let warm_up = WarmUp { address: sidecar, host: app.to_string(), secret, paths };
     let mut repeated = None::<Instant>;
     loop {
         let Reclaimed { before, is_paged_out, problems } = cgroup.reclaim(false).await;

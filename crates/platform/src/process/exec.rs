@@ -69,7 +69,7 @@ impl Exec {
         match self.reaper.spawn(launch).await.ended().await {
             End::Exited(Exit::Code(0)) => Ok(()),
             End::Exited(exit) => Err(format!("it {}", describe::exit(exit))),
-            End::Failed(text) => Err(text.to_string()),
+            End::Failed(cause) => Err(format!("it cannot run: {cause}")),
         }
     }
 }

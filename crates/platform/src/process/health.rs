@@ -6,6 +6,7 @@ use super::owner::Owner;
 use super::pod::{PodEvent, PodTask};
 use super::probe::{Miss, Probe};
 use http::header::{HeaderName, HeaderValue, USER_AGENT};
+use plumbing::internal::{SECRET, Secret};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,9 +44,8 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
         {
             return warn!(pod = %pod.name, cause, "replacing the pod");
         }
-        let Err(miss) =
-            check(Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec }, sidecar).await
-        else {
+        let probe = Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec };
+        let Err(miss) = check(probe, sidecar, pod.shared.config.sidecar_secret.as_ref()).await else {
             last_passed = Instant::now();
             if unready_since.take().is_some() {
                 info!(pod = %pod.name, "pod ready again");
@@ -68,7 +68,7 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
     }
 }
 
-async fn check(probe: Probe<'_>, sidecar: SocketAddr) -> Result<(), Miss> {
+async fn check(probe: Probe<'_>, sidecar: SocketAddr, secret: Option<&Secret>) -> Result<(), Miss> {
     // A port that NAT forwards has no listener, so only a connection can check it.
     if !is_bound(probe.app) {
         Probe { check: &Check::Tcp, ..probe }.once().await?;
@@ -78,10 +78,11 @@ async fn check(probe: Probe<'_>, sidecar: SocketAddr) -> Result<(), Miss> {
         // The sidecar probes its app, because a direct probe would wait behind the sidecar's idle connection if
         // the app serves one at a time. With any other user agent it would forward the probe, and count it.
         Check::Http { path, .. } => {
-            let headers = vec![
+            let mut headers = vec![
                 (USER_AGENT, HeaderValue::from_static("kube-probe/zeroscale")),
                 (HeaderName::from_static("k-network-probe"), HeaderValue::from_static("queue")),
             ];
+            headers.extend(secret.map(|secret| (SECRET, secret.value().clone())));
             Probe { app: sidecar, check: &Check::Http { path: path.clone(), headers }, ..probe }.once().await.map(drop)
         }
         Check::Grpc(_) | Check::Exec(_) => probe.once().await.map(drop),

@@ -63,8 +63,30 @@ impl Tree {
 }
 
 pub(super) fn has_socket(pid: u32, inode: u32) -> bool {
+    links_to_socket(entries(pid, "fd"), inode)
+}
+
+/// Whether a descendant of this process has the socket. Unlike a [`Tree`], it reads all that there is.
+pub(super) fn a_descendant_has_socket(inode: u32) -> bool {
+    let mut pids = children(std::process::id());
+    while let Some(pid) = pids.pop() {
+        if links_to_socket(all_entries(pid, "fd"), inode) {
+            return true;
+        }
+        pids.extend(children(pid));
+    }
+    false
+}
+
+fn children(pid: u32) -> Vec<u32> {
+    let lists: String =
+        all_entries(pid, "task").flat_map(|thread| fs::read_to_string(thread.join("children"))).collect();
+    lists.split_whitespace().flat_map(str::parse).collect()
+}
+
+fn links_to_socket(descriptors: impl Iterator<Item = PathBuf>, inode: u32) -> bool {
     let link = PathBuf::from(format!("socket:[{inode}]"));
-    entries(pid, "fd").flat_map(fs::read_link).any(|open| open == link)
+    descriptors.flat_map(fs::read_link).any(|open| open == link)
 }
 
 /// The name of a process's program, which the kernel cuts at 15 bytes.
@@ -94,8 +116,12 @@ pub(super) fn all_pids() -> impl Iterator<Item = u32> {
 }
 
 fn entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {
+    all_entries(pid, folder).take(ENTRIES_MAX)
+}
+
+fn all_entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(format!("/proc/{pid}/{folder}")).into_iter().flatten();
-    entries.take(ENTRIES_MAX).flatten().map(|entry| entry.path())
+    entries.flatten().map(|entry| entry.path())
 }
 
 /// The address and descriptor link of a listening socket's row in /proc/net/tcp.

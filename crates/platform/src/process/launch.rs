@@ -33,7 +33,7 @@ pub(super) struct Launched {
     /// Where the app takes its busy lease.
     pub(super) lease: Option<Arc<TcpListener>>,
     pub(super) since: Instant,
-    /// The command line, for messages.
+    /// The command line before its expansion, for messages.
     pub(super) command: String,
     /// Set for a process that may doze. The error says why it has none.
     pub(super) cgroup: Option<Result<PodCgroup, String>>,
@@ -80,7 +80,7 @@ impl Launched {
         let env = environment(shared, app, number, lease_port);
         let line = CommandLine { port: number, expand: app.expand };
         let (program, args) = line.fill(&app.command, &env);
-        let command = describe::command_line(&program, &args);
+        let command = describe::command_line(&app.command);
         let (output, [stdout, stderr]) = Readers::open(shared, pod, app)?;
         let cgroup = (!app.spec.doze.is_zero() && !app.is_in_container()).then(|| PodCgroup::create(pod));
         let mut spawn = Spawn {
@@ -110,6 +110,14 @@ impl Launched {
     pub(super) async fn finish_output(&mut self) {
         let drained = async { while self.output.pumps.join_next().await.is_some() {} };
         let _ = timeout(OUTPUT_LIMIT, drained).await;
+    }
+
+    /// The message for a process or a container that was never started. An engine's cause names its container.
+    pub(super) fn cannot_run(&self, cause: &str) -> String {
+        match self.process {
+            Workload::Command { .. } => format!("cannot run `{}`: {cause}", self.command),
+            Workload::Container(_) => cause.to_owned(),
+        }
     }
 
     /// A message suffix that quotes the app's last line.

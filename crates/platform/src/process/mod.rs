@@ -6,6 +6,7 @@
 
 mod await_container;
 mod backoff;
+pub(crate) mod callers;
 pub(crate) mod cgroups;
 pub(crate) mod config;
 pub(crate) mod container;

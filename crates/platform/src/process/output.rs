@@ -33,7 +33,7 @@ pub struct Line<'a> {
     pub pod: &'a PodName,
     pub revision: &'a RevisionId,
     pub stream: Stream,
-    /// The text without its line ending. Invalid UTF-8 is replaced.
+    /// The text without its line ending. Invalid UTF-8 is replaced, and control characters are escaped.
     pub text: &'a str,
 }
 
@@ -147,7 +147,7 @@ impl Pump {
         if !bucket.allows(line.len()) {
             return;
         }
-        let text = String::from_utf8_lossy(line);
+        let text = input::printable(&String::from_utf8_lossy(line));
         self.last_line.set(&text);
         self.emit(self.stream, &text);
     }

@@ -350,7 +350,7 @@ impl PodTask {
     async fn crashed(&mut self, mut launched: Launched, end: End, was_ready: bool) {
         let kind = TroubleKind::StartFailed;
         let exit = match end {
-            End::Failed(text) => return self.failed(Failure { kind, text: text.to_string() }).await,
+            End::Failed(cause) => return self.failed(Failure { kind, text: launched.cannot_run(&cause) }).await,
             End::Exited(exit) => exit,
         };
         let ran = launched.since.elapsed();

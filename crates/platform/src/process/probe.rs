@@ -67,7 +67,9 @@ impl Probe<'_> {
             let outcome = match self.check {
                 Check::Tcp => return Ok(Some(stream)),
                 Check::Http { path, headers } => self.get(stream, path, headers).await,
-                Check::Grpc(service) => self.health(stream, service).await.map_err(Miss::Failed),
+                Check::Grpc(service) => {
+                    self.health(stream, service).await.map_err(|cause| Miss::Failed(input::printable(&cause)))
+                }
                 Check::Exec(command) => {
                     // The command may call an app that serves one connection at a time.
                     drop(stream);

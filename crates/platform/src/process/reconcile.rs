@@ -354,7 +354,7 @@ impl Reconciler {
             name: Arc::clone(&name),
             app: Arc::clone(&revision.app),
             shared: Arc::clone(&self.shared),
-            desired: revision.add(Arc::clone(&name), now),
+            desired: revision.add(Arc::clone(&name), self.shared.config.sidecar_secret.as_ref(), now),
             doze: revision.doze.subscribe(),
             reports: self.report_sender.clone(),
             failures: 0,

@@ -4,6 +4,7 @@ use super::config::App;
 use super::control::{Limit, Reply};
 use super::drain::Desired;
 use super::pod::{Failure, PodEvent};
+use plumbing::internal::Secret;
 use policy::internal::needs::start::Progress;
 use policy::internal::{Pod, PodState, ServiceView};
 use policy::moment::Moment;
@@ -230,9 +231,10 @@ impl Revision {
     }
 
     /// Adds a starting pod, and returns the channel for its task.
-    pub(super) fn add(&mut self, name: PodName, now: Moment) -> watch::Receiver<Desired> {
+    pub(super) fn add(&mut self, name: PodName, secret: Option<&Secret>, now: Moment) -> watch::Receiver<Desired> {
         let (desired, receiver) = watch::channel(Desired::Run);
-        let pod = Pod::new(name, NO_ADDRESS, PodState::Starting, now);
+        let secret = secret.and_then(|secret| secret.value().to_str().ok()).map(Arc::from);
+        let pod = Pod { secret, ..Pod::new(name, NO_ADDRESS, PodState::Starting, now) };
         self.pods.push(Entry { pod, desired, stale: false, failed_at: None });
         receiver
     }

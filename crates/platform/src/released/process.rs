@@ -190,6 +190,7 @@ pub fn start_controlled(
         wait_for_forwarders,
         lease_ports: false,
         rest_after_exit: false,
+        sidecar_secret: None,
     };
     let sidecars = bridge::relay(links.seats, |SidecarRequest { pod, app, upstream, reply, .. }| SeatRequest {
         pod,

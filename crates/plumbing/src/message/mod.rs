@@ -1,5 +1,7 @@
 //! Request and response heads: header rules, trust and reason codes.
 
+#[doc(hidden)]
+pub mod browser;
 pub mod flags;
 pub mod forwarded;
 pub mod head;

@@ -184,6 +184,9 @@ reason_codes! {
     BadToken = "bad_token", Dashboard, FORBIDDEN, KEEPS_HTTP_STATUS, NO_RETRY, "";
     /// The limit on viewers is reached.
     ViewersFull = "viewers_full", Dashboard, SERVICE_UNAVAILABLE, KEEPS_HTTP_STATUS, NO_RETRY, "";
+    /// The request may not use this port, which is for the services on this machine.
+    InternalPort = "internal_port", Refusal, FORBIDDEN, KEEPS_HTTP_STATUS, NO_RETRY,
+        "this port is internal, and takes no requests from web pages";
 }
 
 impl ReasonCode {

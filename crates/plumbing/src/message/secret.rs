@@ -1,6 +1,7 @@
 //! A pod's secret, by which its sidecar recognises the kubelet and the activators.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
+use ring::rand::{SystemRandom, generate};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -12,6 +13,12 @@ pub const SECRET: HeaderName = HeaderName::from_static("x-zeroscale-secret");
 pub struct Secret(Arc<HeaderValue>);
 
 impl Secret {
+    /// `None` if the system has no random numbers.
+    pub fn random() -> Option<Secret> {
+        let bytes: [u8; 16] = generate(&SystemRandom::new()).ok()?.expose();
+        format!("{:032x}", u128::from_be_bytes(bytes)).parse().ok()
+    }
+
     /// As the value of [`SECRET`].
     pub fn value(&self) -> &HeaderValue {
         &self.0

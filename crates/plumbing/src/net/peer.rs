@@ -49,18 +49,18 @@ impl Sockets {
         self.look_up(peer, local, |reply| Some(parse(reply))).unwrap_or(Guess::Unknown)
     }
 
-    /// The user whose process holds that end.
-    pub(crate) fn owner(&self, peer: SocketAddr, local: SocketAddr) -> Option<u32> {
-        self.look_up(peer, local, |reply| if parse(reply) == Guess::Here { word(reply, UID_AT) } else { None })
+    /// The inode of that end, and the user whose process holds it.
+    pub(crate) fn identify(&self, peer: SocketAddr, local: SocketAddr) -> Option<(u32, u32)> {
+        self.look_up(peer, local, |reply| {
+            if parse(reply) == Guess::Here { word(reply, INODE_AT).zip(word(reply, UID_AT)) } else { None }
+        })
     }
 
     /// The inode and the user of the socket that accepts connections to a loopback address.
     fn listener(&self, address: SocketAddr) -> Option<(u32, u32)> {
         // No connection comes from port 0, so the lookup falls through to the listeners.
         let nobody = SocketAddr::new(address.ip(), 0);
-        self.look_up(address, nobody, |reply| {
-            if parse(reply) == Guess::Here { word(reply, INODE_AT).zip(word(reply, UID_AT)) } else { None }
-        })
+        self.identify(address, nobody)
     }
 
     fn look_up<T>(&self, peer: SocketAddr, local: SocketAddr, read: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {

@@ -116,12 +116,12 @@ impl Downstream {
         self.peer.ip().to_canonical()
     }
 
-    /// True if the peer is a process of our own user on this machine.
+    /// The inode of the peer's socket, if the peer is a process of our own user on this machine.
     /// Makes system calls.
     #[doc(hidden)]
-    pub fn is_own_user(&self) -> bool {
-        let owner = self.local.and_then(|local| self.worker.sockets().owner(self.peer, local));
-        owner == Some(rustix::process::geteuid().as_raw())
+    pub fn socket_of_own_user(&self) -> Option<u32> {
+        let (inode, user) = self.worker.sockets().identify(self.peer, self.local?)?;
+        (user == rustix::process::geteuid().as_raw()).then_some(inode)
     }
 
     /// Asks the kernel whether a client on this machine has closed its socket.

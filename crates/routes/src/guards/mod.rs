@@ -1,6 +1,8 @@
 //! Guards: what a request must pass before it can wake a service or count as load.
 
+mod combine;
 pub(crate) mod cors;
+pub(crate) mod names;
 pub(crate) mod spec;
 pub(crate) mod users;
 
@@ -89,14 +91,23 @@ impl Ranges {
                 if range.addr() == range.addr().to_canonical() { None } else { range.prefix_len().checked_sub(96) };
             Ok(mapped.and_then(|length| IpNet::new(range.addr().to_canonical(), length).ok()).unwrap_or(range))
         };
-        let mut ranges = IpNet::aggregate(&entries.iter().map(parse).collect::<Result<_, String>>()?);
+        entries.iter().map(parse).collect::<Result<_, String>>().map(Ranges::merged)
+    }
+
+    fn merged(ranges: Vec<IpNet>) -> Ranges {
+        let mut ranges = IpNet::aggregate(&ranges);
         ranges.sort_unstable_by_key(IpNet::network);
-        Ok(Ranges(ranges.into()))
+        Ranges(ranges.into())
     }
 
     pub fn contains(&self, address: IpAddr) -> bool {
+        self.around(address).is_some()
+    }
+
+    /// The range that has this address.
+    fn around(&self, address: IpAddr) -> Option<&IpNet> {
         let after = self.0.partition_point(|range| range.network() <= address);
-        self.0[..after].last().is_some_and(|range| range.contains(&address))
+        self.0[..after].last().filter(|range| range.contains(&address))
     }
 }
 

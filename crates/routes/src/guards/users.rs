@@ -51,6 +51,13 @@ impl Users {
         if users.is_empty() { Err("there is no user".into()) } else { Ok(Users(users)) }
     }
 
+    /// The users that have the same hash in both lists. `None` if there is none.
+    pub(super) fn common(&self, other: &Users) -> Option<Users> {
+        let mut users = self.0.clone();
+        users.retain(|user, hash| other.0.get(user) == Some(hash));
+        (!users.is_empty()).then_some(Users(users))
+    }
+
     /// Blocks for up to a second. An unknown user takes as long as a known one.
     pub fn verify(&self, user: &[u8], password: &[u8]) -> bool {
         let own = self.0.get(user);

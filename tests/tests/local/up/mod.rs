@@ -5,6 +5,7 @@ mod containers;
 mod daily;
 mod doze;
 mod edits;
+mod exposure;
 mod files;
 mod guards;
 mod idleness;

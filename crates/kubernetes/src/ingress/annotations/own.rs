@@ -6,7 +6,7 @@ use crate::ingress::{Problem, Reason};
 use crate::names::GUARDS_ANNOTATION as GUARDS;
 use input::internal::{Errors, Field};
 use input::yaml::{Node, Value};
-use routes::internal::{Guards, GuardsSpec, UserSource};
+use routes::internal::{Guards, GuardsSpec, UserSource, names_access_check};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -24,9 +24,7 @@ pub(in crate::ingress) fn guards(annotations: &BTreeMap<String, String>, namespa
 
 fn may_control_access(key: &str) -> bool {
     key.strip_prefix("zeroscale.dev/").is_some_and(|name| {
-        ACCESS_FIELDS.contains(&name)
-            || input::closest(name, ACCESS_FIELDS).is_some()
-            || unsupported::controls_access(name)
+        ACCESS_FIELDS.contains(&name) || input::closest(name, ACCESS_FIELDS).is_some() || names_access_check(name)
     })
 }
 
@@ -43,7 +41,7 @@ pub(crate) fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> 
 
 /// The first of ingress-nginx's annotations that keeps clients out.
 pub(in crate::ingress) fn of_nginx(annotations: &BTreeMap<String, String>) -> Option<&str> {
-    let is_check = |name: &str, value: &str| unsupported::controls_access(name) && !unsupported::is_off(name, value);
+    let is_check = |name: &str, value: &str| names_access_check(name) && !unsupported::is_off(name, value);
     let found = annotations.iter().find(|(key, value)| key.strip_prefix(PREFIX).is_some_and(|it| is_check(it, value)));
     found.map(|(key, _)| key.as_str())
 }

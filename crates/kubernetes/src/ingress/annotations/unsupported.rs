@@ -3,6 +3,7 @@
 use super::reader::{PREFIX, Reader, flag};
 use super::snippets;
 use crate::ingress::{Problem, Reason};
+use routes::internal::{is_controllers_access_check, names_access_check};
 use std::collections::BTreeMap;
 
 /// They ask for what the ingress does anyway.
@@ -16,57 +17,6 @@ const AS_WE_DO: [(&str, &str); 7] = [
     ("service-upstream", "false"),
 ];
 
-/// Parts of the names of annotations that may keep clients out, in any controller and spelling.
-const ACCESS: [&str; 22] = [
-    "allow-list",
-    "allowlist",
-    "auth",
-    "blacklist",
-    "block",
-    "cidr",
-    "deny",
-    "firewall",
-    "jwt",
-    "middlewares",
-    "modsecurity",
-    "oidc",
-    "owasp",
-    "plugins",
-    "policies",
-    "security-groups",
-    "snippet",
-    "source-range",
-    "ssl-client",
-    "ssl-passthrough",
-    "waf",
-    "whitelist",
-];
-/// Names with such a part that keep nobody out.
-const HARMLESS: [&str; 9] = [
-    "auth-always-set-cookie",
-    "auth-cache-",
-    "auth-keepalive",
-    "auth-realm",
-    "auth-request-redirect",
-    "limit-",
-    "global-rate-limit",
-    "modsecurity-transaction-id",
-    "backend-security-group",
-];
-/// The domains of other ingress controllers' annotations.
-const CONTROLLERS: [&str; 11] = [
-    "apisix.apache.org",
-    "citrix.com",
-    "haproxy-ingress.github.io",
-    "haproxy.com",
-    "haproxy.org",
-    "higress.io",
-    "ingress.kubernetes.io",
-    "ingress.pomerium.io",
-    "konghq.com",
-    "nginx.com",
-    "nginx.org",
-];
 /// So many names fit an Event.
 const NAMES_PER_EVENT: usize = 12;
 
@@ -81,7 +31,7 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
     let mut ignored = Vec::new();
     let mut closes_hosts = false;
     for (name, _) in unread.into_iter().filter(|entry| !AS_WE_DO.contains(entry) && !is_off(entry.0, entry.1)) {
-        if !controls_access(name) {
+        if !names_access_check(name) {
             ignored.push(format!("{PREFIX}{name}"));
             continue;
         }
@@ -97,8 +47,8 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
         reader.close(name, cause);
     }
     for (key, value) in annotations.iter().filter(|(key, _)| !key.starts_with(PREFIX)) {
-        let Some((domain, name)) = key.split_once('/') else { continue };
-        if CONTROLLERS.iter().any(|it| domain.ends_with(it)) && controls_access(name) && !is_off(name, value.trim()) {
+        let Some((_, name)) = key.split_once('/') else { continue };
+        if is_controllers_access_check(key) && !is_off(name, value.trim()) {
             reader.problems.push(Problem::closing(key, "it is another controller's, and may control access"));
         }
     }
@@ -110,11 +60,6 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
     };
     reader.problems.extend(ignored.chunks(NAMES_PER_EVENT).map(warning));
     closes_hosts
-}
-
-pub(super) fn controls_access(name: &str) -> bool {
-    let name = name.to_ascii_lowercase().replace('_', "-");
-    ACCESS.iter().any(|part| name.contains(part)) && !HARMLESS.iter().any(|part| name.contains(part))
 }
 
 /// True for a feature that is switched off, and so needs no support.

@@ -2,7 +2,6 @@
 
 use super::protocol::Spawn;
 use super::{POD_VARIABLE, SYSTEMD_VARIABLES, raw};
-use crate::process::describe;
 use rustix::process::{Pid, getpid};
 use std::fs::File;
 use std::io;
@@ -11,7 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
 
-/// Starts the process as the leader of a new group. The error is a message for users.
+/// Starts the process as the leader of a new group. The error is the cause, for users. It does not
+/// quote the command, whose variables have been expanded.
 pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
     let mut command = Command::new(&spawn.program);
     for name in SYSTEMD_VARIABLES {
@@ -36,16 +36,15 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(
 }
 
 fn explain(spawn: &Spawn, error: &io::Error) -> String {
-    let command = describe::command_line(&spawn.program, &spawn.args);
     let cwd = spawn.cwd.as_deref();
     if let Some(cwd) = cwd.filter(|cwd| !cwd.is_dir()) {
-        return format!("cannot run `{command}`: no directory {}", cwd.display());
+        return format!("no directory {}", cwd.display());
     }
     let program = Path::new(&spawn.program);
     let is_path = program.components().count() > 1;
     let found = cwd.map_or_else(|| program.to_path_buf(), |cwd| cwd.join(program)).exists();
     if error.kind() == io::ErrorKind::NotFound && is_path && found {
-        return format!("cannot run `{command}`: the file exists, but its interpreter does not");
+        return "the file exists, but its interpreter does not".to_owned();
     }
-    format!("cannot run `{command}`: {error}")
+    error.to_string()
 }

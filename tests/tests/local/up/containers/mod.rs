@@ -9,6 +9,7 @@ use std::time::Duration;
 
 mod commands;
 mod compose;
+mod labels;
 mod readings;
 
 /// A test runs itself again beside an engine, once for each of its scenarios. This variable then names the scenario.
@@ -28,6 +29,11 @@ fn on_docker() {
 #[test]
 fn on_podman() {
     scenarios(Engine("podman"));
+}
+
+#[test]
+fn with_generated_labels() {
+    beside(Engine("docker"), "labels", labels::only_the_requests_that_the_model_allows_reach_a_container);
 }
 
 /// They run in turn, because each start of a container takes a core for a moment. As tests of their own they would

@@ -47,6 +47,8 @@ pub struct Rules {
     trusted_proxy: bool,
     /// What a trusted peer must also send with internal headers.
     pub(crate) secret: Option<Secret>,
+    /// Every request must have the secret.
+    demands_secret: bool,
     to: To,
 }
 
@@ -78,6 +80,13 @@ impl Rules {
         self
     }
 
+    /// Leaves every request without this secret to the general path.
+    #[doc(hidden)]
+    pub fn only_with_secret(mut self, secret: &Secret) -> Rules {
+        self.demands_secret = true;
+        self.with_secret(secret)
+    }
+
     /// For an activator, which forwards to pods.
     pub fn to_pods(peer: IpAddr, trust: &Trust) -> Rules {
         Rules::to(To::Pod, peer, trust)
@@ -91,6 +100,7 @@ impl Rules {
             trusted_peer: trust.peers.contains(peer),
             trusted_proxy: trust.proxies.contains(peer),
             secret: None,
+            demands_secret: false,
         }
     }
 }
@@ -398,8 +408,8 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
             count += 1;
         }
     };
-    // The general path removes the internal headers.
-    if rules.secret.is_some() && head.lacks_secret() {
+    // The general path removes the internal headers, or refuses the request.
+    if rules.secret.is_some() && !head.has_secret && (rules.demands_secret || head.has_internal_headers()) {
         return None;
     }
     let body_bytes = head.length.unwrap_or(0);
@@ -545,9 +555,8 @@ impl<'i> Head<'i> {
         })
     }
 
-    /// Whether it has internal headers without the secret that they need.
-    fn lacks_secret(&self) -> bool {
-        !self.has_secret && (self.proxied.is_some() || self.original_host.is_some() || self.offer.is_some())
+    fn has_internal_headers(&self) -> bool {
+        self.proxied.is_some() || self.original_host.is_some() || self.offer.is_some()
     }
 
     fn named(&self) -> Option<Box<Named>> {
