@@ -226,17 +226,18 @@ impl Trial {
 
     /// New revisions and routes take a moment. Once all requests go as in the model, they must go on doing so.
     async fn check(&mut self) {
-        let settled = poll(3 * TIMEOUT, async || self.first_difference().await, Option::is_none).await;
+        let requests = self.requests();
+        let settled = poll(3 * TIMEOUT, async || self.first_difference(&requests).await, Option::is_none).await;
         settled.expect(&self.story);
-        assert_eq!(self.first_difference().await, None, "{}", self.story);
+        assert_eq!(self.first_difference(&requests).await, None, "{}", self.story);
         self.check_web_pages().await;
         self.check_siblings().await;
     }
 
-    async fn first_difference(&mut self) -> Option<String> {
-        for request in self.requests() {
-            let expected = model::destination(self.setup, &self.accepted, &self.latest, &request);
-            let got = self.send(&request).await;
+    async fn first_difference(&mut self, requests: &[Request]) -> Option<String> {
+        for request in requests {
+            let expected = model::destination(self.setup, &self.accepted, &self.latest, request);
+            let got = self.send(request).await;
             let may_be_closed = got.is_none() && expected.is_some_and(|name| self.mistyped.contains(&name));
             if got.as_deref() != expected && !may_be_closed {
                 return Some(format!("{request:?} has reached {got:?}, and not {expected:?}"));
