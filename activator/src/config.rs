@@ -1,15 +1,15 @@
 //! The activator's settings.
 
 use crate::env::ingress::IngressSettings;
+use model::compat::Compat;
+use model::revision::RevisionId;
 use observe::Observer;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::Trust;
 use plumbing::net::tls::upstream::Roots;
 use plumbing::server::serve::Settings;
-use policy::compat::Compat;
 use policy::probing;
-use policy::revision::RevisionId;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;

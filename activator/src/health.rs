@@ -2,7 +2,7 @@
 //! failure restarts the process and loses its queue.
 
 use crate::stats::websocket::Reach;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;

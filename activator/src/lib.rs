@@ -11,11 +11,10 @@ pub mod env;
 mod exposition;
 mod guards;
 mod health;
-#[doc(hidden)]
-pub mod internal;
 pub mod keeper;
 mod latency;
-mod memory_limit;
+#[doc(hidden)]
+pub mod memory_limit;
 mod metrics;
 mod ports;
 mod probing;
@@ -38,6 +37,9 @@ pub use released::{Links, run};
 pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::world::Holding;
 use observe::Observer;
 use plumbing::message::head::Head;
 use plumbing::message::trust::Trust;
@@ -45,9 +47,6 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::downstream::Downstream;
 use plumbing::server::serve::Port;
 use plumbing::telemetry::stats::StatSink;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::world::Holding;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};

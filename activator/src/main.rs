@@ -13,6 +13,8 @@ use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use activator::{Activator, IngressSettings, Sockets};
 use futures::future::BoxFuture;
+use model::service::Snapshot;
+use model::world::Holding;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
 use platform::file;
@@ -34,8 +36,6 @@ use plumbing::telemetry::log_writer::FlushGuard;
 use plumbing::telemetry::metrics;
 use plumbing::telemetry::stats::{self, StatSource};
 use plumbing::{duration, telemetry};
-use policy::internal::Snapshot;
-use policy::world::Holding;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -113,8 +113,8 @@ fn read_settings() -> Result<(ProgramSettings, usize, Mode), ConfigErrors> {
         // Callers are the users' own clients, never an ingress that sets internal headers.
         settings.config.trust.peers = Ranges::nobody();
     }
-    let memory_limit = env.own("ZEROSCALE_MEMORY_MIB_MAX", activator::internal::parse_memory_limit);
-    let of_cgroup = || activator::internal::default_memory_limit(&settings.config, cgroup::memory_limit());
+    let memory_limit = env.own("ZEROSCALE_MEMORY_MIB_MAX", activator::memory_limit::parse);
+    let of_cgroup = || activator::memory_limit::default(&settings.config, cgroup::memory_limit());
     let memory_limit = memory_limit.unwrap_or_else(of_cgroup);
     settings.config.ingress = IngressSettings::read(&mut env);
     settings.config.client_timeouts = ClientTimeouts::read(&mut env);

@@ -12,11 +12,11 @@ use kubernetes::internal::{
     IngressOptions, Reader, auth_server_refusal, await_unlisted, publish_routes, publish_snapshots,
 };
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
+use model::stat::StatBatch;
 use plumbing::config::env::Env;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::{clock, critical};
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
-use policy::stat::StatBatch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

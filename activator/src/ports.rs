@@ -3,14 +3,14 @@
 use crate::proxy::service::Proxy;
 use crate::revision::Revision;
 use crate::{Activator, Listener, Scope, drain};
+use model::revision::RevisionId;
 use plumbing::internal::LINGER;
 use plumbing::net::listen::listen;
 use plumbing::net::tls::Acceptor;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::Port;
 use plumbing::server::worker::Workers;
-use policy::revision::RevisionId;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;

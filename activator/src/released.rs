@@ -6,13 +6,14 @@ pub(crate) mod env;
 use crate::config::Routes;
 use crate::{Activator, IngressSettings, Listener, Scope, Sockets, serve};
 use config::Config;
+use model::world::Holding;
 use platform::internal::bridge;
 use plumbing::net::tls::upstream::Roots;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Workers;
 use plumbing::telemetry::stats::StatSink;
-use policy::internal::Converter;
-use policy::world::{Frontends, Holding, Snapshot};
+use policy::released::convert::Converter;
+use policy::world::{Frontends, Snapshot};
 use routes::RouteConfig;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
@@ -96,7 +97,7 @@ pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers 
             let frontends = shared.released.frontends.get().map(|(all, _)| all.borrow().clone());
             converter.import(snapshot, &frontends.unwrap_or_default())
         });
-    let routes = bind.map(|bind| Routes::new(bridge::convert(routes.clone(), routes::internal::import), bind));
+    let routes = bind.map(|bind| Routes::new(bridge::convert(routes.clone(), routes::released::import), bind));
     let current = move || activator.with_inputs(routes.clone());
     serve::run_reconfigurable(current, sockets, serve::Links { world, workers }, shutdown).await;
 }

@@ -1,11 +1,11 @@
 //! Runs an activator: its background tasks, its listeners and its drain.
 
 use crate::{Activator, Sockets, drain, proxy, stats, sync};
+use model::service::Snapshot;
 use plumbing::runtime::critical;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::Workers;
-use policy::internal::Snapshot;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -4,8 +4,6 @@
 //! poke, and emits an order. [`diagnostics`] explains the decisions, and [`keda`] serves the load to KEDA.
 
 pub mod diagnostics;
-#[doc(hidden)]
-pub mod internal;
 pub mod keda;
 mod metrics;
 mod released;

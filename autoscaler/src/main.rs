@@ -18,6 +18,7 @@ mod transports;
 
 use autoscaler::Autoscaler;
 use autoscaler::scaler::state;
+use model::service::Snapshot;
 use plumbing::net::fds::Budget;
 use plumbing::net::{fds, listen};
 use plumbing::runtime::shutdown::Shutdown;
@@ -26,7 +27,6 @@ use plumbing::runtime::{clock, critical};
 use plumbing::telemetry;
 use plumbing::telemetry::log_writer::FlushGuard;
 use plumbing::telemetry::metrics;
-use policy::internal::Snapshot;
 use settings::{Action, Platform, Settings};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -117,7 +117,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         let listener = open("KEDA", flags::KEDA, address)?;
         critical::spawn(
             "KEDA port",
-            autoscaler::internal::serve_keda(listener, autoscaler.clone(), world, served, shutdown.clone()),
+            autoscaler::keda::server::serve(listener, autoscaler.clone(), world, served, shutdown.clone()),
         );
     }
     // No task has run yet: they share this thread.

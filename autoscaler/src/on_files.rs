@@ -1,11 +1,11 @@
 //! The program's wiring for the file platform.
 
-use crate::admin;
-use crate::flags;
 use crate::settings::Settings;
-use crate::{Running, open};
+use crate::{Running, admin, flags, open};
 use autoscaler::Autoscaler;
-use autoscaler::internal::{Intake, Links, serve_stats};
+use autoscaler::scaler::task::Links;
+use autoscaler::stats::grpc::accept as serve_stats;
+use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::websocket::Sinks;
 use autoscaler::stats::{forward, grpc, scrape, websocket};
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -63,7 +63,7 @@ pub(crate) fn start(
         false => Intake::Link(sinks.direct.clone()),
     };
     let links = Links { world: snapshots.world.clone(), orders, stats };
-    critical::spawn("decision", autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone()));
+    critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = settings.transports.scrape {
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }

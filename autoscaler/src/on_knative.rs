@@ -3,11 +3,10 @@
 //! Stats come by WebSocket and by scraping. The gRPC port stays closed: Knative's Service does not
 //! expose it, and Knative sets the sidecars' environment.
 
-use crate::flags;
 use crate::settings::Settings;
-use crate::{Running, admin, on_files, open, transports};
+use crate::{Running, admin, flags, on_files, open, transports};
 use autoscaler::Autoscaler;
-use autoscaler::internal::Links;
+use autoscaler::scaler::task::Links;
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
 use knative::config::MeshConfig;
@@ -85,9 +84,9 @@ pub(crate) async fn start(
     let _ = platform.profiles.set(Box::new(move |revision| learner.profile(revision)));
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::to_decisions(false, &owners, shutdown);
-    let (orders, unused) = mpsc::channel::<policy::internal::Order>(ORDERS_MAX);
+    let (orders, unused) = mpsc::channel::<model::service::Order>(ORDERS_MAX);
     let links = Links { world: platform.world.clone(), orders, stats };
-    let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
+    let deciding = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The decision loop ends when the receiver is dropped.
         let _open = unused;

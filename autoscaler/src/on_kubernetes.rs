@@ -3,12 +3,12 @@
 //! Stats come only over gRPC and only with a token: Knative's websocket port
 //! stays closed, and no pod is scraped.
 
-use crate::admin;
-use crate::flags;
 use crate::settings::Settings;
-use crate::{Running, open};
-use autoscaler::internal::{Intake, Links, serve_stats};
+use crate::{Running, admin, flags, open};
+use autoscaler::scaler::task::Links;
 use autoscaler::stats::grpc::Access;
+use autoscaler::stats::grpc::accept as serve_stats;
+use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
@@ -18,12 +18,12 @@ use kubernetes::internal::{ControllerOptions, DozeAgentOptions};
 use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
 use kubernetes::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
+use model::revision::RevisionId;
 use plumbing::config::env::Env;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::{clock, critical};
 use plumbing::telemetry::stats;
 use policy::collect::Silence;
-use policy::revision::RevisionId;
 use policy::signal::{Reading, SignalSpec};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -124,7 +124,7 @@ pub(crate) fn start(
     critical::spawn("stats port", serve_stats(reports, intake, settings.limits, access, shutdown.clone()));
     let (unused, stats) = stats::link();
     let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
-    let deciding = autoscaler::internal::run(autoscaler.clone(), links, shutdown.clone());
+    let deciding = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The decision loop ends when the last sender is dropped.
         let _open = unused;

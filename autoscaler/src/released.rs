@@ -1,14 +1,16 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
+use crate::scaler::task;
+use crate::stats::grpc::{self, intake};
 use crate::stats::grpc::{Access, Limits};
-use crate::{Autoscaler, internal, keda};
+use crate::{Autoscaler, keda};
+use model::moment::Moment;
+use model::stat::StatBatch;
 use parking_lot::Mutex;
 use platform::internal::bridge;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{StatSink, StatSource};
-use policy::internal::Converter;
-use policy::moment::Moment;
-use policy::stat::StatBatch;
+use policy::released::convert::Converter;
 use policy::world::{Frontends, Order, Snapshot};
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -27,10 +29,10 @@ pub struct Links {
 pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
     let converter = autoscaler.converter.clone();
     let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| import(&converter, snapshot));
-    internal::run(autoscaler, internal::Links { world, orders, stats }, shutdown).await;
+    task::run(autoscaler, task::Links { world, orders, stats }, shutdown).await;
 }
 
-fn import(converter: &Mutex<Converter>, snapshot: &Snapshot) -> policy::internal::Snapshot {
+fn import(converter: &Mutex<Converter>, snapshot: &Snapshot) -> model::service::Snapshot {
     converter.lock().import(snapshot, &Frontends::new())
 }
 
@@ -73,10 +75,10 @@ pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limit
 /// Like [`serve`], for the callers that `access` admits.
 pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
     let intake = match intake {
-        Intake::Link(sink) => internal::Intake::Link(sink),
-        Intake::Decisions(autoscaler, to) => internal::Intake::Decisions(autoscaler, bridge::relay(to, Order::from)),
+        Intake::Link(sink) => intake::Intake::Link(sink),
+        Intake::Decisions(autoscaler, to) => intake::Intake::Decisions(autoscaler, bridge::relay(to, Order::from)),
     };
-    internal::serve_stats(listener, intake, limits, access, shutdown).await;
+    grpc::accept(listener, intake, limits, access, shutdown).await;
 }
 
 /// Serves KEDA until `shutdown` drains. `autoscaler` must get the stats of all revisions in `world`.
@@ -87,5 +89,5 @@ pub async fn serve_keda(
     settings: keda::Settings,
     shutdown: Shutdown,
 ) {
-    internal::serve_keda(listener, autoscaler, bridge::import(world), settings, shutdown).await;
+    keda::server::serve(listener, autoscaler, bridge::import(world), settings, shutdown).await;
 }

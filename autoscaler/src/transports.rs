@@ -5,8 +5,8 @@ use crate::flags::{BUCKETS, MESH, SCRAPE, SCRAPE_MAX, SILENCE, WEBSOCKET, WEBSOC
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::scrape;
 use autoscaler::stats::websocket::Limits;
+use model::compat::Compat;
 use plumbing::config::env::Env;
-use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -121,7 +121,7 @@ pub(crate) fn positive(text: &str) -> Result<usize, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::revision::RevisionId;
+    use model::revision::RevisionId;
 
     fn given(compat: Compat, lines: &[(&str, &str)]) -> Result<Transports, String> {
         let mut env = Env::new(lines.iter().map(|(name, value)| (name.into(), value.into())));

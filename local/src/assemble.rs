@@ -11,10 +11,12 @@ use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
 use metrics_exporter_prometheus::PrometheusHandle;
+use model::compat::Compat;
+use model::service::Snapshot;
+use model::world::Holding;
 use parking_lot::Mutex;
-use platform::internal::Platform;
-use platform::internal::cgroup;
 use platform::internal::process::{self, Callers, Control};
+use platform::internal::{Platform, cgroup};
 use platform::process::{ReaperCommand, Sink};
 use plumbing::config::http1::Http1;
 use plumbing::internal::Secret;
@@ -24,9 +26,6 @@ use plumbing::runtime::{clock, critical};
 use plumbing::server::worker::Workers;
 use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
-use policy::compat::Compat;
-use policy::internal::Snapshot;
-use policy::world::Holding;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -130,9 +129,9 @@ pub(crate) fn start(
         silence: Silence::Idle,
         ..autoscaler::Config::default()
     });
-    let links = autoscaler::internal::Links { world: world.clone(), orders, stats: source };
+    let links = autoscaler::scaler::task::Links { world: world.clone(), orders, stats: source };
     let autoscaler_task =
-        critical::spawn("autoscaler", autoscaler::internal::run(autoscaler.clone(), links, control.clone()))
+        critical::spawn("autoscaler", autoscaler::scaler::task::run(autoscaler.clone(), links, control.clone()))
             .abort_handle();
 
     let front = Shutdown::new();
@@ -226,7 +225,7 @@ fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
 /// The apps share the machine, so without a cgroup's limit a quarter of it counts as ours.
 fn default_memory_limit(config: &Config) -> usize {
     let available = cgroup::memory_limit().unwrap_or_else(|| cgroup::machine_bytes() / 4);
-    activator::internal::default_memory_limit(config, Some(available))
+    activator::memory_limit::default(config, Some(available))
 }
 
 /// Time to send those rejections and close frames.

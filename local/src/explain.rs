@@ -8,7 +8,7 @@ use crate::record::files;
 use anyhow::{Context, bail};
 use autoscaler::diagnostics::explain::changes::Changes;
 use autoscaler::diagnostics::explain::{Fault, LINE_MAX, Replay, Step, Told};
-use policy::compat::Compat;
+use model::compat::Compat;
 use show::Printer;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};

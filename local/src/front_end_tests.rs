@@ -3,9 +3,9 @@
 use crate::cli::{Cli, Command};
 use autoscaler::diagnostics::explain::changes::Changes;
 use clap::Parser;
+use model::service::ServiceSpec;
+use model::settings::{self, ALL, Given, Kind, Platform, Setting};
 use platform::file::Source;
-use policy::internal::ServiceSpec;
-use policy::internal::settings::{self, ALL, Given, Kind, Platform, Setting};
 use serde_json::{Value, json};
 
 type Values = Vec<(&'static Setting, String)>;

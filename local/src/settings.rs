@@ -2,14 +2,14 @@
 
 use crate::instance::flags::{CompatFlag, InstanceFlags};
 pub(crate) use crate::run::service::from_flags;
+use model::compat::Compat;
+use model::service::ServiceSpec;
+use model::settings::{BUSY_CPU, Platform, QUIET_AFTER, Setting};
+use model::world::Routes;
 use platform::internal::process::App;
 use plumbing::client::AppProtocol;
 use plumbing::internal::ClientTimeouts;
 use plumbing::message::trust::{Ranges, Trust};
-use policy::compat::Compat;
-use policy::internal::ServiceSpec;
-use policy::internal::settings::{BUSY_CPU, Platform, QUIET_AFTER, Setting};
-use policy::world::Routes;
 use std::time::Duration;
 
 /// Longest service name: a revision's and a pod's are made from it and must

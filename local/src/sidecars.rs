@@ -2,6 +2,7 @@
 
 use crate::instance::activities::Activities;
 use crate::settings::Settings;
+use model::world::Protocol;
 use observe::Observer;
 use platform::internal::process::{self, SidecarRequest};
 use platform::process::Seat;
@@ -13,7 +14,6 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::StatSink;
 use policy::probe::Manner;
-use policy::world::Protocol;
 use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
 use std::io;
 use std::net::Ipv4Addr;

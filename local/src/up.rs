@@ -109,7 +109,7 @@ impl UpFlags {
     }
 
     #[cfg(all(test, feature = "kube"))]
-    pub(crate) fn spec_of(&self, service: &str) -> policy::internal::ServiceSpec {
+    pub(crate) fn spec_of(&self, service: &str) -> model::service::ServiceSpec {
         let defaults = self.defaults();
         let manifest = manifest::read(&self.files, &Ok(Vec::new()), &defaults)
             .0

@@ -178,7 +178,7 @@ fn skip(tag: u32, kind: WireType, bytes: &mut &[u8]) -> Result<(), DecodeError> 
 
 impl Numbers {
     /// The stat's timestamp, or `received` if it has none.
-    pub fn at(&self, received: policy::moment::Moment) -> policy::moment::Moment {
+    pub fn at(&self, received: model::moment::Moment) -> model::moment::Moment {
         Stat { timestamp: self.timestamp, ..Stat::default() }.at(received)
     }
 }

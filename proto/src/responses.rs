@@ -1,6 +1,6 @@
 //! The count of responses that follows a sidecar's stat: `zeroscale/v1/responses.proto`.
 
-use policy::internal::capacity;
+use policy::scaling::capacity;
 use prost::Message;
 
 include!("generated/responses.rs");

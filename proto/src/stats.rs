@@ -1,8 +1,8 @@
 //! Knative's stat messages (`metrics/stat.proto`), and conversions to and from `policy`'s types.
 
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::stat::{Stat as Observed, StatBatch};
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::stat::{Stat as Observed, StatBatch};
 use std::time::Duration;
 
 include!("generated/stats.rs");

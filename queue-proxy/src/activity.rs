@@ -1,8 +1,8 @@
 //! What a pod is doing, for a program that runs the sidecar in its own process and decides which pods to stop.
 
+use model::moment::Moment;
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
-use policy::moment::Moment;
 use std::collections::BTreeMap;
 
 /// The sidecar writes it, and its owner reads it.

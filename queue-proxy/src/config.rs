@@ -1,12 +1,12 @@
 //! The sidecar's configuration.
 
 use crate::readiness::{Readiness, Target};
+use model::compat::Compat;
+use model::revision::{RevisionId, Timeouts};
+use model::world::PodName;
 use plumbing::message::trust::Trust;
 use plumbing::server::serve::Settings;
-use policy::compat::Compat;
 use policy::drain::Rules;
-use policy::revision::{RevisionId, Timeouts};
-use policy::world::PodName;
 use std::net::SocketAddr;
 use std::time::Duration;
 

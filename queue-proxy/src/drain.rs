@@ -2,10 +2,10 @@
 //! admin port, and last the stats port.
 
 use crate::sidecar::Sidecar;
+use model::revision::NO_LIMIT;
+use model::service::USUAL_TIMEOUT;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::tunnel;
-use policy::internal::USUAL_TIMEOUT;
-use policy::revision::NO_LIMIT;
 use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;

@@ -3,14 +3,13 @@
 //! It enforces the concurrency limit and timeouts, counts requests for the autoscaler, responds to
 //! probes, and drains. The request path starts in `proxy/mod.rs`.
 
-mod activity;
+#[doc(hidden)]
+pub mod activity;
 mod announce;
 mod app_address;
 mod config;
 mod drain;
 pub mod env;
-#[doc(hidden)]
-pub mod internal;
 mod kubelet;
 mod lease;
 mod options;
@@ -28,6 +27,7 @@ pub use config::{Config, QUEUE_DEPTH_PER_SLOT};
 pub use options::Options;
 pub use readiness::{Check, Readiness};
 
+use model::compat::Compat;
 use observe::Observer;
 use plumbing::internal::{DrainRules, LINGER};
 use plumbing::net::tls::Acceptor;
@@ -36,7 +36,6 @@ use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::Port;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::StatSink;
-use policy::compat::Compat;
 use ports::{admin, autometric, usermetric};
 use push::Push;
 use report::Latest;

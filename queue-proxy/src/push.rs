@@ -5,9 +5,9 @@
 
 use crate::readiness::{Target, connect};
 use crate::report::WireReport;
+use model::revision::RevisionId;
 use plumbing::duration;
 use plumbing::protocol::grpc::{Call, Link};
-use policy::revision::RevisionId;
 use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,15 +2,15 @@
 
 use crate::config::Config;
 use crate::sidecar::Sidecar;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::stat::{Stat, StatBatch};
+use model::world::PodName;
 use plumbing::runtime::alarm::Alarm;
 use plumbing::runtime::clock;
 use plumbing::telemetry::stats::{Report, StatSink};
-use policy::compat::Compat;
-use policy::internal::capacity::Responses;
-use policy::moment::Moment;
-use policy::stat::{Stat, StatBatch};
+use policy::scaling::capacity::Responses;
 use policy::timeline::{REPORT_PERIOD, next_report};
-use policy::world::PodName;
 use proto::stats::Stat as WireStat;
 use std::sync::Arc;
 use std::time::Duration;

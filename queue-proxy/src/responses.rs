@@ -1,7 +1,7 @@
 //! Counts what becomes of requests, from which the autoscaler learns the capacity of an app without a limit.
 
-use policy::internal::capacity::Responses;
-use policy::moment::Moment;
+use model::moment::Moment;
+use policy::scaling::capacity::Responses;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use autoscaler::stats::forward::{self, Links, Owner, Owners};
 use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
+use model::compat::Compat;
+use model::revision::RevisionId;
+use model::stat::StatBatch;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
-use policy::compat::Compat;
-use policy::revision::RevisionId;
-use policy::stat::StatBatch;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! The settings of the ingress ports.
 
+use model::revision::NO_LIMIT;
 use plumbing::config::env::Env;
 use plumbing::message::trust::{Ranges, Trust};
-use policy::revision::NO_LIMIT;
 use std::time::Duration;
 
 /// How the ingress ports treat their clients.

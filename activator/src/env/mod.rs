@@ -11,6 +11,7 @@ pub use crate::released::env::{Settings, read};
 
 use crate::config::{AuthServers, Cluster, Config};
 use crate::stats::websocket;
+use model::compat::Compat;
 use observe::config::{Metrics, Tracing};
 use observe::{Component, Identity};
 use plumbing::config::env::Env;
@@ -19,7 +20,6 @@ use plumbing::duration;
 use plumbing::message::trust::{Ranges, Trust};
 use plumbing::net::tls;
 use plumbing::telemetry::Format;
-use policy::compat::Compat;
 use policy::mesh::MeshMode;
 use policy::probing;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

@@ -3,7 +3,7 @@
 //! All routes share one table of fixed size, so that neither strangers nor routes make it grow.
 
 use parking_lot::Mutex;
-use routes::internal::RateLimit;
+use routes::guards::RateLimit;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::IpAddr;
 use std::sync::OnceLock;

@@ -10,7 +10,7 @@ use limits::Rate;
 use passwords::Verified;
 use plumbing::admission::quota::Quota;
 use plumbing::internal::{Budget, Reserve, memory};
-use routes::internal::{AuthServer, ExternalAuth, Guards};
+use routes::guards::{AuthServer, ExternalAuth, Guards};
 use std::sync::Arc;
 use weak_map::WeakMap;
 

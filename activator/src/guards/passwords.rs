@@ -4,7 +4,7 @@ use super::weak_map::WeakMap;
 use parking_lot::{Mutex, RwLock};
 use ring::hmac;
 use ring::rand::SystemRandom;
-use routes::internal::Users;
+use routes::guards::users::Users;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

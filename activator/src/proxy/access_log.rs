@@ -3,7 +3,7 @@
 
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
-use input::internal::is_unprintable;
+use input::message::is_unprintable;
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;

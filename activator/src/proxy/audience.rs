@@ -10,7 +10,7 @@ use plumbing::message::head::bare_host;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
-use routes::internal::Audience;
+use routes::rule::Audience;
 use std::sync::atomic::Ordering;
 
 /// The rule that serves this client in place of the one that matched.

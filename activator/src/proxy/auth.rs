@@ -6,8 +6,10 @@ use super::{admit_routed, client, forward, guard, loops, memory, reject};
 use crate::guards::limits::client_key;
 use crate::guards::{Authority, LiveGuards};
 use crate::routing::variables;
-use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE};
-use http::header::{LOCATION, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{
+    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, LOCATION, SET_COOKIE, TE, TRAILER, TRANSFER_ENCODING,
+    UPGRADE, WWW_AUTHENTICATE,
+};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Empty, Limited};
@@ -18,7 +20,7 @@ use plumbing::message::headers::{self, ORIGINAL_HOST, PROXY_REQUEST, REASON};
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::{Headers, RequestHead};
 use plumbing::server::refusal::Refusal;
-use routes::internal::{AuthServer, ExternalAuth};
+use routes::guards::{AuthServer, ExternalAuth};
 use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -4,7 +4,7 @@ use super::context::Session;
 use plumbing::message::browser;
 use plumbing::message::head::bare_host;
 use plumbing::message::view::RequestHead;
-use routes::internal::Audience;
+use routes::rule::Audience;
 use std::net::IpAddr;
 
 /// The client's address, after trusted proxies.

@@ -8,6 +8,7 @@ use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
 use crate::routing::filters::Matched;
+use model::world::Protocol;
 use plumbing::admission::limiter::{Acquisition, Permit};
 use plumbing::body::Body;
 use plumbing::client::FastOutcome;
@@ -15,8 +16,7 @@ use plumbing::internal::Awaited;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, Answering, FastRequest};
 use plumbing::runtime::clock;
-use policy::internal::retry::Repeat;
-use policy::world::Protocol;
+use policy::admission::retry::Repeat;
 use std::future::{poll_fn, ready};
 
 pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {

@@ -19,7 +19,8 @@ use plumbing::message::head::bare_host;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
-use routes::internal::{AllowedOrigins, BasicAuth, Cors, Guards, HttpsRedirect};
+use routes::guards::cors::{AllowedOrigins, Cors};
+use routes::guards::{BasicAuth, Guards, HttpsRedirect};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 

@@ -11,7 +11,7 @@ use plumbing::body::Body;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use routes::Target;
-use routes::internal::Rule;
+use routes::rule::Rule;
 
 const HEADER: &str = "cdn-loop";
 const OURS: &[u8] = b"zeroscale";

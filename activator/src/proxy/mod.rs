@@ -44,7 +44,7 @@ use plumbing::admission::limiter::Permit;
 use plumbing::body::Body;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::OnUpgrade;
-use policy::internal::retry::Repeat;
+use policy::admission::retry::Repeat;
 use retry::Verdict;
 use upstream::AttemptOutcome;
 

@@ -4,11 +4,11 @@ use super::context::RequestContext;
 use crate::probing::ejection;
 use crate::revision::Revision;
 use http::{HeaderMap, StatusCode};
+use model::moment::Moment;
 use plumbing::admission::limiter::Permit;
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::message::headers::REASON;
 use plumbing::message::reason_code::ReasonCode;
-use policy::moment::Moment;
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -16,7 +16,7 @@ use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use plumbing::runtime::clock;
 use plumbing::server::{grpc_status, tunnel};
-use policy::internal::is_server_error;
+use policy::admission::server_errors::is_server_error;
 use std::sync::atomic::Ordering;
 
 pub(super) fn respond(

@@ -1,4 +1,4 @@
-//! Phase 6: whether a request goes to another pod. [`policy::internal::retry`] has the rule, and the pool has made
+//! Phase 6: whether a request goes to another pod. [`policy::admission::retry`] has the rule, and the pool has made
 //! the retries at the same pod.
 //!
 //! - A request that did not reach the app is retried until its wait limit.
@@ -11,9 +11,9 @@ use crate::probing::ejection;
 use plumbing::admission::limiter::{Acquisition, Permit, RequeueCause};
 use plumbing::internal::Upload;
 use plumbing::server::refusal::Refusal;
+use policy::admission::retry::{Failure, Repeat};
 use policy::admit::PodKey;
 use policy::eject::FailureKind;
-use policy::internal::retry::{Failure, Repeat};
 
 /// What follows an attempt.
 pub(super) enum Verdict {

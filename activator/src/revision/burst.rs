@@ -1,9 +1,9 @@
 //! Detects load beyond the existing pods' capacity. Reporting it before the next tick lets a burst from
 //! zero start all the pods it needs at once.
 
+use model::revision::Metric;
+use model::service::ServiceSpec;
 use parking_lot::Mutex;
-use policy::internal::ServiceSpec;
-use policy::revision::Metric;
 use policy::scale::burst_threshold;
 
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ impl Capacity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::revision::ScaleSpec;
+    use model::revision::ScaleSpec;
 
     fn spec(target: f64, max_scale: i32) -> ServiceSpec {
         let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("svc") };

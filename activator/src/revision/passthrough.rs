@@ -3,10 +3,10 @@
 
 use http::header::HeaderValue;
 use http::request::Parts;
+use model::revision::RevisionId;
 use plumbing::message::headers::PASSTHROUGH;
 use plumbing::message::target;
 use policy::names::passthrough_host;
-use policy::revision::RevisionId;
 
 /// Marks a request to a pod of this revision.
 pub(crate) fn mark(parts: &mut Parts, revision: &RevisionId) {

@@ -4,10 +4,10 @@
 use super::Revision;
 use super::condition::Condition;
 use super::pods::Pod;
-use policy::internal::{ServiceSpec, ServiceView};
-use policy::moment::Moment;
-use policy::revision::{NO_LIMIT, RevisionId, Timeouts};
-use policy::world::{Path, Protocol};
+use model::moment::Moment;
+use model::revision::{NO_LIMIT, RevisionId, Timeouts};
+use model::service::{ServiceSpec, ServiceView};
+use model::world::{Path, Protocol};
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

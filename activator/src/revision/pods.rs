@@ -3,13 +3,13 @@
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
 use http::HeaderMap;
+use model::world::PodName;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use plumbing::admission::limiter::Limiter;
 use plumbing::internal::{Abandoned, SECRET, Secret};
 use policy::admit::PodKey;
 use policy::eject::{self, FailureKind};
-use policy::world::PodName;
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -331,10 +331,10 @@ impl Pods {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::world::Holding;
     use plumbing::admission::limiter::{Acquisition, Permit};
     use policy::admit::Bounds;
     use policy::pick::Rule;
-    use policy::world::Holding;
     use tokio::sync::watch;
 
     struct Bench {

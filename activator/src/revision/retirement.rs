@@ -1,8 +1,8 @@
 //! Publishes the removed pods that still serve requests, so that the platform does not stop them yet.
 
+use model::world::{Holding, PodName};
 use parking_lot::Mutex;
 use policy::admit::PodKey;
-use policy::world::{Holding, PodName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -2,11 +2,11 @@
 
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
+use model::compat::Compat;
+use model::world::PodName;
 use policy::assign::{CAPACITY_MAX, Plan, Target, plan};
 use policy::backends::{Backends, Destination};
-use policy::compat::Compat;
 use policy::endpoints::Place;
-use policy::world::PodName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
 //! While pods cannot be started, requests fail at once. One at a time is still queued, as a trial that
 //! triggers another start.
 
+use model::world::{Trouble, TroubleKind};
 use parking_lot::Mutex;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
-use policy::world::{Trouble, TroubleKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -88,7 +88,7 @@ fn reason(kind: TroubleKind) -> ReasonCode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::moment::Moment;
+    use model::moment::Moment;
 
     fn failure(text: &str) -> Trouble {
         Trouble { kind: TroubleKind::StartFailed, text: text.into(), since: Moment::from_unix_millis(0) }

@@ -4,12 +4,12 @@ use super::rules::LiveRule;
 use super::{matching, path, variables};
 use http::HeaderValue;
 use http::uri::Scheme;
+use model::world::Protocol;
 use plumbing::internal::is_same_name;
 use plumbing::message::head::bare_host;
 use plumbing::message::view::{Headers, RequestHead};
 use plumbing::server::refusal::Refusal;
-use policy::world::Protocol;
-use routes::internal::Port;
+use routes::config::Port;
 use routes::{Backend, Filters, HeaderChanges, Redirect};
 use std::sync::Arc;
 

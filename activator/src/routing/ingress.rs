@@ -13,7 +13,8 @@ use plumbing::message::view::RequestHead;
 use plumbing::net::tls::CertifiedKey;
 use plumbing::server::refusal::Refusal;
 use routes::Host;
-use routes::internal::{Audience, Listener, Port};
+use routes::config::{Listener, Port};
+use routes::rule::Audience;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
 use routes::Target;
-use routes::internal::Rule;
+use routes::rule::Rule;
 use std::sync::Arc;
 use table::Contents;
 

@@ -5,10 +5,10 @@ use super::ingress::{self, PortTable};
 use crate::guards::Registry;
 use crate::revision::Revision;
 use arc_swap::{ArcSwap, Guard};
-use policy::revision::RevisionId;
-use policy::world::Routes;
+use model::revision::RevisionId;
+use model::world::Routes;
 use routes::Target;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

@@ -5,7 +5,8 @@ use plumbing::message::head::without_port;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::message::view::RequestHead;
 use plumbing::server::refusal::Refusal;
-use routes::internal::{Rewrite, Template, Variable};
+use routes::rule::Rewrite;
+use routes::template::{Template, Variable};
 use std::borrow::Cow;
 
 /// True if the client used TLS, to us or to a trusted proxy. The ingress has set the header by now.

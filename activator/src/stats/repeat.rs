@@ -2,8 +2,8 @@
 
 use crate::Activator;
 use crate::stats::report;
-use policy::internal::{ServiceView, Snapshot};
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
+use model::service::{ServiceView, Snapshot};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use crate::Activator;
 use crate::revision::Revision;
+use model::revision::RevisionId;
+use model::stat::{Stat, StatBatch};
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use plumbing::server::worker::Worker;
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
 use policy::timeline::MeterReport;
 use std::sync::Arc;
 use std::time::Duration;

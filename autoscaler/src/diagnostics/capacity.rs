@@ -2,7 +2,7 @@
 
 use super::text::number;
 use crate::scaler::decider::Decider;
-use policy::moment::Moment;
+use model::moment::Moment;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,8 +1,9 @@
 //! What `status` and `why` show of a dozing pod.
 
-use policy::internal::ServiceView;
-use policy::internal::doze::{self, Problems, mebibytes};
-use policy::moment::Moment;
+use model::doze::Problems;
+use model::moment::Moment;
+use model::service::ServiceView;
+use policy::scaling::doze::{self, mebibytes};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

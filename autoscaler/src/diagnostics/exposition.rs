@@ -4,9 +4,10 @@
 use super::signals::{SignalReport, SignalsReport};
 use crate::scaler::decider::Decider;
 use crate::scaler::durations::Durations;
+use model::revision::{Metric, RevisionId};
+use model::service::{Pod, ServiceView};
 use plumbing::telemetry::prometheus::{self, header, sample};
-use policy::internal::{Pod, ServiceView, doze};
-use policy::revision::{Metric, RevisionId};
+use policy::scaling::doze;
 use policy::signal::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -16,9 +16,9 @@ pub mod why;
 
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
+use model::moment::Moment;
+use model::revision::RevisionId;
 use plumbing::runtime::clock;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use record::{Ask, Recording, Refused};
 use status::RevisionStatus;
 use why::inquiry::Inquiry;

@@ -3,9 +3,9 @@
 use crate::scaler::decider::{self, Decider};
 use crate::scaler::deciders::Deciders;
 use crate::scaler::kept;
-use policy::internal::needs::start::{self, Progress};
-use policy::internal::needs::{Need, State};
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
+use policy::scaling::needs::start::{self, Progress};
+use policy::scaling::needs::{Need, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -2,9 +2,9 @@
 
 use crate::scaler::decider::Decider;
 use crate::scaler::wakes::{Wake, active_trigger};
-use policy::internal::doze;
-use policy::internal::settings::idle_time;
-use policy::moment::Moment;
+use model::moment::Moment;
+use model::settings::idle_time;
+use policy::scaling::doze;
 use policy::signal::Requests;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -5,11 +5,12 @@ use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 pub use crate::scaler::demand::LimitStatus;
 use crate::scaler::history::{Record, limit_name};
-use policy::internal::settings::DOZE;
-use policy::internal::{ServiceSpec, doze};
+use model::moment::Moment;
+use model::revision::{Metric, RevisionId};
+use model::service::ServiceSpec;
+use model::settings::DOZE;
 use policy::limit::{LimitKind, Step};
-use policy::moment::Moment;
-use policy::revision::{Metric, RevisionId};
+use policy::scaling::doze;
 use serde::{Deserialize, Serialize};
 
 /// Decisions in a status; `why` has more.
@@ -124,7 +125,7 @@ pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) 
     }
 }
 
-fn pod_status(pod: &policy::internal::Pod, now: Moment) -> PodStatus {
+fn pod_status(pod: &model::service::Pod, now: Moment) -> PodStatus {
     let phase = pod.state.as_str();
     PodStatus {
         name: pod.name.to_string(),

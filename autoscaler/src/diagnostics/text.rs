@@ -1,7 +1,7 @@
 //! Phrases and layout shared by `status`, `why`, `explain` and the demo, so that all four use
 //! the same terms.
 
-use policy::internal::settings::{Setting, UTILIZATION};
+use model::settings::{Setting, UTILIZATION};
 use policy::limit::LimitKind;
 use std::fmt::Write;
 

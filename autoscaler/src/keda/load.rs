@@ -1,10 +1,10 @@
 //! A revision's load as KEDA gets it.
 
 use crate::scaler::decider::{self, Decider};
+use model::moment::Moment;
+use model::revision::Metric;
+use model::world::Path;
 use policy::collect;
-use policy::moment::Moment;
-use policy::revision::Metric;
-use policy::world::Path;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
@@ -50,9 +50,9 @@ impl Load {
 mod tests {
     use super::*;
     use crate::scaler::decider::Input;
-    use policy::internal::needs::{Need, State};
-    use policy::internal::{ServiceSpec, ServiceView};
-    use policy::revision::RevisionId;
+    use model::revision::RevisionId;
+    use model::service::{ServiceSpec, ServiceView};
+    use policy::scaling::needs::{Need, State};
 
     #[test]
     fn a_service_without_requests_is_active_while_another_needs_it() {

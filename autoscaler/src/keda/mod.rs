@@ -5,7 +5,8 @@
 
 mod load;
 mod query;
-pub(crate) mod server;
+#[doc(hidden)]
+pub mod server;
 mod service;
 mod tls;
 

@@ -1,6 +1,6 @@
 //! Parses a trigger's metadata.
 
-use policy::revision::{Metric, RevisionId, ScaleSpec};
+use model::revision::{Metric, RevisionId, ScaleSpec};
 use proto::externalscaler::ScaledObjectRef;
 use std::ops::RangeInclusive;
 use tonic::Status;

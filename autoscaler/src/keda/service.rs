@@ -4,10 +4,10 @@ use super::load::Load;
 use super::query::{self, Query};
 use crate::Autoscaler;
 use futures::stream::{self, BoxStream, StreamExt};
+use model::revision::{Metric, ScaleSpec};
+use model::service::Snapshot;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
-use policy::internal::Snapshot;
-use policy::revision::{Metric, ScaleSpec};
 use proto::externalscaler::{
     GetMetricSpecResponse, GetMetricsRequest, GetMetricsResponse, IsActiveResponse, MetricSpec, MetricValue,
     ScaledObjectRef,

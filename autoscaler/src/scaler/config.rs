@@ -2,8 +2,8 @@
 
 use super::history;
 use super::schedule::Schedule;
+use model::compat::Compat;
 use policy::collect::Silence;
-use policy::compat::Compat;
 use std::sync::Arc;
 use std::time::Duration;
 

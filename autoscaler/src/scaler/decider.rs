@@ -1,4 +1,4 @@
-//! One revision's scaling state: feeds stats into its windows and calls [`policy::internal::evaluate`].
+//! One revision's scaling state: feeds stats into its windows and calls [`policy::scaling::evaluate`].
 
 use crate::scaler::config::Config;
 use crate::scaler::demand::SignalsReport;
@@ -8,28 +8,28 @@ use crate::scaler::history::{History, NewDecision};
 use crate::scaler::kept::KeptReport;
 use crate::scaler::schedule::Schedule;
 use crate::scaler::wakes::{self, Causes, Wakes};
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Metric, RevisionId};
+use model::service::{Order, Pod, ServiceView};
+use model::settings::DOZE;
+use model::stat::Stat;
+use model::world::{Path, PodName};
 use plumbing::runtime::clock;
 use policy::collect::{Collection, Dropped, Silence};
-use policy::compat::Compat;
 use policy::decider::Status;
-use policy::internal::backlog::Backlog;
-use policy::internal::capacity::{self, Capacity, Responses};
-use policy::internal::doze;
-use policy::internal::evaluate::{self, Evaluation, ScaleInputs, ScalerState, evaluate_with_signals};
-use policy::internal::needs::{self, Need, NeedState};
-use policy::internal::settings::DOZE;
-use policy::internal::{Order, Pod, ServiceView};
 use policy::limit::LimitKind;
-use policy::moment::Moment;
 use policy::reconciler::Takeover;
 use policy::reporters::{Heard, Reporters};
-use policy::revision::{Metric, RevisionId};
 use policy::saved::{Saved, SavedLoad, Use};
 use policy::scale::{Memory, SavedMemory};
+use policy::scaling::backlog::Backlog;
+use policy::scaling::capacity::{self, Capacity, Responses};
+use policy::scaling::doze;
+use policy::scaling::evaluate::{self, Evaluation, ScaleInputs, ScalerState, evaluate_with_signals};
+use policy::scaling::needs::{self, Need, NeedState};
 use policy::scrape::Outcome;
 use policy::signal::{Reading, Requests, Rule, SignalSpec, Signals};
-use policy::stat::Stat;
-use policy::world::{Path, PodName};
 use policy::zero::ZeroState;
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,11 +6,11 @@
 use crate::scaler::decider::{Decider, Effect};
 use crate::scaler::history::History;
 use crate::scaler::history::budget::Budget;
-use policy::internal::Order;
-use policy::internal::forecast::Beat;
-use policy::internal::needs::{Edge, Graph, Need, State};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::Order;
+use policy::scaling::forecast::Beat;
+use policy::scaling::needs::{Edge, Graph, Need, State};
 use policy::signal::Signals;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;

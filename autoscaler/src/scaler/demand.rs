@@ -59,7 +59,7 @@ impl SignalsReport {
     /// The policy knows one minimum from outside, and calls it a schedule's.
     pub(crate) fn attribute_floor_to_capacity(&mut self) {
         for limit in self.limits.iter_mut().filter(|limit| limit.limit == policy::signal::Rule::Schedule.as_str()) {
-            policy::internal::capacity::RULE.clone_into(&mut limit.limit);
+            policy::scaling::capacity::RULE.clone_into(&mut limit.limit);
         }
     }
 

@@ -4,9 +4,9 @@
 //! requests are stored as `20 0 20`. `why` shows the load in the second that it
 //! belongs to (`0 20 20`), which has the same sum.
 
-use policy::moment::Moment;
-use policy::revision::Metric;
-use policy::stat::Stat;
+use model::moment::Moment;
+use model::revision::Metric;
+use model::stat::Stat;
 
 /// How long early reports are kept: the span of the sparkline in `why`.
 const SECONDS_MAX: usize = 60;

@@ -1,7 +1,7 @@
 //! The part of a decision that another service's need causes, as the history, recordings and diagnostics store it.
 
 use crate::scaler::demand::LimitStatus;
-use policy::internal::needs::{self, Need, NeedState, State};
+use policy::scaling::needs::{self, Need, NeedState, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

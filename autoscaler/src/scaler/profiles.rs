@@ -2,7 +2,7 @@
 
 use super::decider::Decider;
 use super::deciders::Deciders;
-use policy::internal::backlog::Profile;
+use model::profile::Profile;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 

@@ -2,8 +2,8 @@
 //! sees only the resulting [`policy::limit::Overrides`].
 
 use cronexpr::Crontab;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
+use model::moment::Moment;
+use model::revision::RevisionId;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::Path;

@@ -5,12 +5,12 @@
 //! limit writing it to 5% of the time.
 
 use super::Autoscaler;
+use model::moment::Moment;
+use model::revision::RevisionId;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::active::{Active, Activity};
 use policy::decider::Status;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use policy::saved::{Saved, SavedLoad};
 use policy::scale::SavedMemory;
 use policy::steady::Steady;

@@ -2,10 +2,10 @@
 
 use super::Autoscaler;
 use crate::stats::forward::Owners;
+use model::service::{Order, Snapshot};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::StatSource;
-use policy::internal::{Order, Snapshot};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 

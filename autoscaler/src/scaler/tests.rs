@@ -1,15 +1,15 @@
 //! The decisions that a reconciler gets.
 
 use super::*;
+use model::revision::{RevisionId, ScaleSpec};
+use model::service::{Pod, PodState, ServiceSpec, ServiceView};
+use model::stat::Stat;
+use model::world::Path;
 use policy::active::{Active, Activity, Idle};
 use policy::collect::Silence;
 use policy::decider::Status;
-use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
 use policy::reconciler::Takeover;
-use policy::revision::{RevisionId, ScaleSpec};
 use policy::scrape::ScrapeError;
-use policy::stat::Stat;
-use policy::world::Path;
 
 struct Recorder {
     takeover: Takeover,

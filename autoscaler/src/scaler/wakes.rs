@@ -2,10 +2,10 @@
 
 use crate::Autoscaler;
 use crate::scaler::demand::SignalsReport;
+use model::moment::Moment;
+use model::revision::RevisionId;
 use plumbing::runtime::clock;
-use policy::internal::needs::{Need, State};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
+use policy::scaling::needs::{Need, State};
 use policy::signal;
 use std::time::Duration;
 

@@ -1,15 +1,16 @@
 //! One revision's decision.
 
 use criterion::Criterion;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
+use model::stat::Stat;
 use policy::collect::{Collection, Silence};
-use policy::compat::Compat;
 use policy::decider::Status;
 use policy::evaluate::{ScaleInputs, ScalerState, evaluate};
-use policy::moment::Moment;
 use policy::overload::Overload;
-use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::revision::RevisionSpec;
 use policy::scale::Memory;
-use policy::stat::Stat;
 use policy::zero::ZeroState;
 use std::hint::black_box;
 use std::time::Duration;

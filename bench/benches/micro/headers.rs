@@ -2,9 +2,9 @@
 
 use criterion::{BatchSize, Criterion};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use model::compat::Compat;
 use plumbing::message::headers;
 use plumbing::message::trust::Trust;
-use policy::compat::Compat;
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};
 

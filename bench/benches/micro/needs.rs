@@ -2,10 +2,10 @@
 
 use autoscaler::{Autoscaler, Config};
 use criterion::{BenchmarkId, Criterion};
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::{Dependency, ServiceSpec, ServiceView, Snapshot};
 use policy::collect::Silence;
-use policy::internal::{Dependency, ServiceSpec, ServiceView, Snapshot};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Requests in progress over time.
 
 use criterion::Criterion;
-use policy::moment::Moment;
+use model::moment::Moment;
 use policy::timeline::{Kind, Timeline};
 use std::hint::black_box;
 use std::time::Duration;

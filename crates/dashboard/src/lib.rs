@@ -11,23 +11,9 @@ mod model;
 mod server;
 mod service;
 mod status;
-mod summary;
-mod viewers;
-
-/// What the workspace's other crates need of this one beyond its public API. It may change in any release.
 #[doc(hidden)]
-pub mod internal {
-    pub use crate::summary::{State, Summary, Usage};
-
-    /// One line for each service in these bodies of `/status`.
-    pub fn summaries(statuses: &[Vec<u8>]) -> Vec<Summary> {
-        let mut model = crate::Model::new(None);
-        for (number, body) in statuses.iter().enumerate() {
-            model.report(&number.to_string(), crate::status::parse(body));
-        }
-        model.summaries()
-    }
-}
+pub mod summary;
+mod viewers;
 
 use bytes::Bytes;
 use model::Model;
@@ -132,4 +118,14 @@ impl Dashboard {
 /// Seconds since the Unix epoch, on the monotonic clock.
 fn now() -> f64 {
     clock::now().unix_millis() as f64 / 1000.0
+}
+
+/// One line for each service in these bodies of `/status`.
+#[doc(hidden)]
+pub fn summaries(statuses: &[Vec<u8>]) -> Vec<summary::Summary> {
+    let mut model = Model::new(None);
+    for (number, body) in statuses.iter().enumerate() {
+        model.report(&number.to_string(), status::parse(body));
+    }
+    model.summaries()
 }

@@ -1,6 +1,6 @@
 //! Status conditions, and how `Ready` is derived from the others.
 
-use policy::moment::Moment;
+use model::moment::Moment;
 use std::cmp::Reverse;
 
 /// The summary condition.

@@ -2,8 +2,8 @@
 
 use super::conditions::{Conditions, READY};
 use super::object::{Child, METRIC, Meta, POD_AUTOSCALER, conditions_json};
-use policy::moment::Moment;
-use policy::revision::WindowSpec;
+use model::moment::Moment;
+use model::revision::WindowSpec;
 use policy::scrape::ScrapeError;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -111,7 +111,7 @@ impl MetricStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::revision::Aggregation;
+    use model::revision::Aggregation;
 
     #[test]
     fn nothing_is_scraped_with_unlimited_burst_capacity() {

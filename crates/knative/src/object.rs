@@ -1,7 +1,7 @@
 //! Common Kubernetes object metadata and its JSON form.
 
 use super::conditions::{Condition, Conditions};
-use policy::moment::Moment;
+use model::moment::Moment;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 

@@ -4,8 +4,8 @@ pub use crate::released::sks::*;
 
 use super::conditions::Conditions;
 use super::object::{Child, Meta, ObjectRef, POD_AUTOSCALER, SERVERLESS_SERVICE, conditions_json};
-use policy::moment::Moment;
-use policy::world::Path;
+use model::moment::Moment;
+use model::world::Path;
 use serde_json::{Map, Value, json};
 
 /// The conditions that `Ready` depends on.

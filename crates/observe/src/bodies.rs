@@ -3,10 +3,10 @@
 use super::request::{End, Outcome, RequestTelemetry};
 use http::{HeaderMap, Response};
 use hyper::body::Body as _;
+use model::moment::Moment;
 use plumbing::body::Body;
 use plumbing::body::meter::{Ended, Meter};
 use plumbing::runtime::clock;
-use policy::moment::Moment;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;

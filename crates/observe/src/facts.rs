@@ -2,9 +2,9 @@
 
 use http::header::{self, AsHeaderName, HeaderMap, HeaderName, HeaderValue};
 use http::request;
+use model::compat::Compat;
 use plumbing::message::flags::HeaderFlags;
 use plumbing::message::headers::{KUBELET_PROBE, NETWORK_PROBE};
-use policy::compat::Compat;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 

@@ -1,6 +1,6 @@
 //! Times as Go writes them, in UTC: containers have no other zone.
 
-use policy::moment::Moment;
+use model::moment::Moment;
 use std::fmt::Write;
 
 const SECONDS_PER_DAY: i64 = 86_400;

@@ -2,7 +2,7 @@
 
 use crate::component::Component;
 use crate::metrics::Attribute;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::sync::Arc;
 
 /// The names in every metric, span and log line. An activator sets only its own namespace and pod, because the revision

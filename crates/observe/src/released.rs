@@ -1,7 +1,7 @@
 //! Released names that our code no longer uses.
 
 use crate::RequestTelemetry;
-use policy::moment::Moment;
+use model::moment::Moment;
 
 #[doc(hidden)]
 impl RequestTelemetry {

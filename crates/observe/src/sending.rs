@@ -2,8 +2,8 @@
 
 use crate::config::Config;
 use crate::observer::{NO_REQUEST_LOG, Observer, Setup};
+use model::compat::Compat;
 use plumbing::runtime::shutdown::Shutdown;
-use policy::compat::Compat;
 use std::time::Duration;
 
 /// How long the final export may delay the exit.

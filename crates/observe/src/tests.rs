@@ -3,7 +3,7 @@
 use super::request::{End, Outcome, RequestTelemetry};
 use super::{Component, Config, Identity, Observer, RequestFacts, Setup, Unmet, metrics};
 use http::{HeaderMap, Method, Request, request};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 

@@ -1,6 +1,7 @@
 //! Measures a memory cgroup and pages it out, under cgroup v2 and v1. The app keeps running.
 
-use policy::internal::doze::{Problems, reason};
+use model::doze::Problems;
+use policy::scaling::doze::reason;
 use rustix::io::Errno;
 use rustix::process::{Signal, kill_process};
 use std::fs::{self, File};

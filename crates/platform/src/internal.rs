@@ -2,7 +2,7 @@
 
 pub use crate::released::bridge;
 
-use policy::internal::{Order, Snapshot};
+use model::service::{Order, Snapshot};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;

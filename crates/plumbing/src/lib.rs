@@ -20,7 +20,7 @@ pub mod runtime;
 pub mod server;
 pub mod telemetry;
 
-pub use policy::duration;
+pub use model::duration;
 #[doc(hidden)]
 pub use released::*;
 

@@ -2,8 +2,8 @@
 
 use crate::rule::Route;
 use crate::{Host, ServiceRules};
-use policy::revision::RevisionId;
-use policy::world::Protocol;
+use model::revision::RevisionId;
+use model::world::Protocol;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;

@@ -2,7 +2,7 @@
 
 use crate::{Backend, Certificate, Filters, Host, PathMatch, Redirect, ServiceRules, Upstream, config, rule};
 use http::{HeaderName, HeaderValue, Method};
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,9 +124,15 @@ macro_rules! convert {
     }};
 }
 
+/// The current types, under one path for `convert!`.
+mod current {
+    pub(super) use crate::config::{Listener, Port, RouteConfig};
+    pub(super) use crate::rule::Route;
+}
+
 /// A released configuration as a current one.
 pub fn import(released: &RouteConfig) -> config::RouteConfig {
-    convert!(released, crate::internal, import_rule)
+    convert!(released, current, import_rule)
 }
 
 /// A current configuration as a released one. A rule that this cannot express responds with 500.

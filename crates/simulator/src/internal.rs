@@ -10,7 +10,7 @@ use crate::Simulation;
 use crate::model::Outcome;
 
 /// Resolves the service of a scenario.
-pub fn service_spec(yaml: &str) -> Result<policy::internal::ServiceSpec, InputError> {
+pub fn service_spec(yaml: &str) -> Result<model::service::ServiceSpec, InputError> {
     Ok((*crate::scenario::Setup::parse(yaml)?.service).clone())
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn quote(text: &str) -> String {
 
 /// A duration without its zero parts: `24h`, `1m30s`.
 pub(crate) fn duration(span: Duration) -> String {
-    policy::duration::text(span).replace("m0s", "m").replace("h0m", "h")
+    model::duration::text(span).replace("m0s", "m").replace("h0m", "h")
 }
 
 #[cfg(test)]

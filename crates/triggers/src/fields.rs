@@ -79,7 +79,7 @@ impl<'a> Fields<'a> {
 
     /// `timeout`, in milliseconds or with a unit.
     pub(crate) fn timeout(&self) -> Result<Duration, Invalid> {
-        let parse = |text: &str| text.parse().map(Duration::from_millis).or_else(|_| policy::duration::parse(text));
+        let parse = |text: &str| text.parse().map(Duration::from_millis).or_else(|_| model::duration::parse(text));
         match self.text("timeout").map(parse) {
             None | Some(Ok(Duration::ZERO)) => Ok(TIMEOUT),
             Some(Ok(timeout)) if timeout <= TIMEOUT_MAX => Ok(timeout),

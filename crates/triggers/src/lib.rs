@@ -7,9 +7,11 @@ mod config;
 mod credentials;
 mod failure;
 mod fields;
-mod network;
+#[doc(hidden)]
+pub mod network;
 mod plan;
-mod poller;
+#[doc(hidden)]
+pub mod poller;
 pub mod quantity;
 mod sources;
 mod trigger;
@@ -23,11 +25,4 @@ pub use trigger::{AuthenticationRef, Invalid, Trigger};
 /// The client and server of KEDA's `ExternalScaler` service.
 pub mod grpc {
     include!("generated/externalscaler.rs");
-}
-
-/// What the workspace's other crates need of this one beyond its public API. It may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::network::Forbidden;
-    pub use crate::poller::run_except;
 }

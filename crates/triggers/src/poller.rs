@@ -159,7 +159,7 @@ impl Task {
             Some(opened) => opened,
             None => self.open().await?,
         };
-        let timed_out = |_| Err(Failure::new(format!("timed out after {}", policy::duration::text(self.poll.timeout))));
+        let timed_out = |_| Err(Failure::new(format!("timed out after {}", model::duration::text(self.poll.timeout))));
         let result = timeout(self.poll.timeout, opened.source.read()).await.unwrap_or_else(timed_out);
         let sample = result.map_err(|failure| failure.text(&opened.secrets))?;
         *kept = Some(opened);

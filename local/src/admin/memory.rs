@@ -1,9 +1,9 @@
 //! The memory of each revision's pods, for the status.
 
 use crate::signals::usage;
+use model::service::Snapshot;
 use platform::internal::process::Control;
 use platform::process::PodProcess;
-use policy::internal::Snapshot;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -4,9 +4,9 @@
 use super::container::Container;
 use super::listing::{Listing, Shared};
 use crate::instance::actions::{Action, Actions};
+use model::revision::RevisionId;
+use model::settings::idle_time;
 use platform::internal::process::App;
-use policy::internal::settings::idle_time;
-use policy::revision::RevisionId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

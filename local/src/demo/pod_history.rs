@@ -1,7 +1,7 @@
 //! Tracks the pods during the demo, from the platform's snapshots.
 
-use policy::internal::Snapshot;
-use policy::world::Path;
+use model::service::Snapshot;
+use model::world::Path;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,8 +33,8 @@ impl PodHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::internal::{Pod, PodState, ServiceView};
-    use policy::moment::Moment;
+    use model::moment::Moment;
+    use model::service::{Pod, PodState, ServiceView};
     use std::sync::Arc;
 
     fn snapshot(phases: &[PodState], path: Path) -> Snapshot {

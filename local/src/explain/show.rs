@@ -23,7 +23,7 @@ pub(super) struct Printer {
 #[derive(Default)]
 struct Last {
     shown: Option<(Option<Outcome>, Option<Outcome>, bool)>,
-    step: Option<(policy::moment::Moment, u32, u32)>,
+    step: Option<(model::moment::Moment, u32, u32)>,
 }
 
 #[derive(Debug, Default, Serialize)]

@@ -1,8 +1,8 @@
 //! What each pod is doing, as its sidecar tells it.
 
+use model::world::PodName;
 use parking_lot::Mutex;
-use policy::world::PodName;
-use queue_proxy::internal::Activity;
+use queue_proxy::activity::Activity;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 

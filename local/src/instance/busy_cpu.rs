@@ -2,9 +2,9 @@
 
 use super::actions::Actions;
 use crate::signals::usage::{self, Histories};
+use model::service::{ServiceView, Snapshot};
+use model::world::PodName;
 use platform::process::PodProcess;
-use policy::internal::{ServiceView, Snapshot};
-use policy::world::PodName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use super::setting_flags::SettingFlags;
 use crate::cli::duration;
-use activator::internal::parse_memory_limit;
+use activator::memory_limit::parse as parse_memory_limit;
 use clap::{Args, ValueEnum};
+use model::service::USUAL_TIMEOUT;
+use model::settings::{Given, TIMEOUT};
 use plumbing::client::AppProtocol;
 use plumbing::internal::head_limit;
-use policy::internal::USUAL_TIMEOUT;
-use policy::internal::settings::{Given, TIMEOUT};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -95,7 +95,7 @@ impl Logs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::revision::RevisionId;
+    use model::revision::RevisionId;
 
     #[test]
     fn a_chatty_service_loses_only_its_own_oldest_lines() {

@@ -1,8 +1,8 @@
 //! Keeps an app that has exited with 0 down until a request needs it.
 
 use super::actions::{Action, Actions};
+use model::revision::RevisionId;
 use platform::internal::process::Limit;
-use policy::revision::RevisionId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -3,11 +3,11 @@
 
 use super::actions::{Action, Actions};
 use super::turns::{self, Candidate, Cost, Waiter};
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::{Pod, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT};
 use platform::internal::process::Limit;
 use plumbing::runtime::clock;
-use policy::internal::{Pod, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use policy::signal::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

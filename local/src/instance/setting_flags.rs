@@ -1,8 +1,9 @@
 //! The flags of the table of settings.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use policy::internal::settings::{self, ALL, Given, Kind, METRIC, Platform, Problem, Setting, TARGET, Value};
-use policy::internal::{ServiceSpec, doze};
+use model::service::ServiceSpec;
+use model::settings::{self, ALL, Given, Kind, METRIC, Platform, Problem, Setting, TARGET, Value};
+use policy::scaling::doze;
 use std::time::Duration;
 
 /// With `LOAD`, `--metric` and `--target`; without, all others. `run` defines those two itself, because there

@@ -1,8 +1,8 @@
 //! Decides which pod gives up its place at `--max-pods`. No I/O.
 
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::world::PodName;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::world::PodName;
 use std::time::Duration;
 
 /// A service counts as idle this long after its last request, so that a page's requests keep it between them.

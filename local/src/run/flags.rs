@@ -83,7 +83,7 @@ pub(crate) enum Target {
 
 fn target(text: &str) -> Result<Target, String> {
     if text.ends_with('%') {
-        return policy::percent::parse(text).map(Target::Percent);
+        return model::percent::parse(text).map(Target::Percent);
     }
     let target = text.parse().map(Target::Number).or_else(|_| quantity(text).map(Target::Quantity));
     target.map_err(|_| "expected a number, a percentage, or a quantity such as 500m or 200Mi".to_owned())

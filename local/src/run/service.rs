@@ -6,11 +6,12 @@ use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
 use crate::settings::{NAME_MAX, ONLY_TRIGGERS, Settings, not_for_workers};
 use crate::signals::Signals;
+use model::revision::RevisionId;
+use model::service::ServiceSpec;
+use model::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET};
 use platform::internal::process::{App, Check};
 use platform::process::Probing;
-use policy::internal::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET};
-use policy::internal::{ServiceSpec, doze};
-use policy::revision::RevisionId;
+use policy::scaling::doze;
 use std::path::Path;
 
 /// Resolves the flags of a service that scales on requests alone.

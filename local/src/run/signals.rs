@@ -4,8 +4,8 @@ use super::flags::{MEMORY_MIN, MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::signals::file::{self, Bounds};
 use crate::signals::{CPU_PERCENT, Signals, mebibytes};
+use model::settings::MIN_SCALE;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::internal::settings::MIN_SCALE;
 use policy::signal::Requests;
 use std::time::Duration;
 

@@ -4,7 +4,9 @@
 use crate::instance::on_runtime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use input::internal::{Dialect, Errors, Field};
+use input::dialect::Dialect;
+use input::error::Errors;
+use input::field::Field;
 use input::yaml::{self, Node};
 use policy::signal::SignalSpec;
 use serde_json::Value;
@@ -147,7 +149,7 @@ fn as_written(_: &str, _: &str) -> Option<Value> {
 /// Trigger metadata needs quotes in KEDA, so people quote the other numbers too, or give them a unit.
 fn number(key: &str, text: &str) -> Option<Value> {
     let is_time = ["Interval", "Period", "Seconds"].iter().any(|suffix| key.ends_with(suffix));
-    let time = policy::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
+    let time = model::duration::parse(text).ok().filter(|time| is_time && time.subsec_nanos() == 0);
     let whole = text.trim().parse().ok().or(time.map(|time| time.as_secs())).map(Value::from);
     whole.or_else(|| scalar(text).filter(Value::is_number))
 }

@@ -5,11 +5,11 @@ pub(crate) mod usage;
 
 use crate::assemble::Components;
 use autoscaler::Autoscaler;
+use model::revision::RevisionId;
+use model::service::Snapshot;
 use platform::internal::process::Control;
 use plumbing::runtime::clock;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::internal::Snapshot;
-use policy::revision::RevisionId;
 use policy::signal::{Requests, ResourceSpec, SignalSpec};
 use std::convert::Infallible;
 use std::sync::Arc;

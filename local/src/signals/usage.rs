@@ -1,15 +1,15 @@
 //! Measures the CPU and memory usage of each pod, as metrics-server does for a cluster: a process tree's
 //! through /proc, and a container's through its cgroup.
 
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::{Pod, Snapshot};
+use model::world::PodName;
 use platform::internal::process::Control;
 use platform::process::PodProcess;
 use plumbing::runtime::clock;
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
-use policy::internal::{Pod, Snapshot};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use policy::signal::{Reading, Usage};
-use policy::world::PodName;
 use procfs::WithCurrentSystemInfo;
 use procfs::process::Process;
 use std::collections::{BTreeMap, VecDeque};

@@ -3,7 +3,8 @@
 use super::layout;
 use super::units::{ago, rough_span, size};
 use crate::admin::report::Instance;
-use dashboard::internal::{State, Summary, summaries};
+use dashboard::summaries;
+use dashboard::summary::{State, Summary};
 use std::fmt::Write;
 
 const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN", "MEMORY"];

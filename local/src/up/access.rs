@@ -4,7 +4,8 @@ use super::guards;
 use super::named_files::NamedFiles;
 use super::service::Source;
 use routes::Host;
-use routes::internal::{Guards, covers_host};
+use routes::guards::Guards;
+use routes::host::covers as covers_host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

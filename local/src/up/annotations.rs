@@ -2,7 +2,7 @@
 
 use super::yaml::Field;
 use knative::annotations::{Annotations, keys};
-use policy::internal::settings::{self, Setting};
+use model::settings::{self, Setting};
 use routes::ServiceRules;
 
 pub(super) const PREFIX: &str = "zeroscale.dev/";

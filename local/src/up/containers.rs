@@ -1,16 +1,14 @@
 //! Turns the containers of Compose projects into services. Their settings are labels.
 
 use super::annotations::{NEEDS, OF_REQUESTS, Own, PREFIX, SLEEP_AFTER, WORKER};
-use super::flat;
-use super::name;
-use super::needs;
 use super::service::{self, Context, Draft, Service};
 use super::template::{self, Start, Template};
 use super::yaml::{self, Errors, Field};
+use super::{flat, name, needs};
 use crate::compose::container::{Condition, Container};
 use crate::settings::NAME_MAX;
 use input::yaml::{Node, Value};
-use policy::internal::settings::{self, DOZE};
+use model::settings::{self, DOZE};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;

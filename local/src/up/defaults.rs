@@ -5,8 +5,8 @@ use crate::instance::flags::{CompatFlag, InstanceFlags};
 use crate::instance::setting_flags;
 use knative::annotations::{Annotations, keys};
 use knative::config::AutoscalerConfig;
-use policy::compat::Compat;
-use policy::internal::settings::{
+use model::compat::Compat;
+use model::settings::{
     self, ACTIVATION_SCALE, BUSY_CPU, CONCURRENCY, DOZE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, QUIET_AFTER,
     Setting, TARGET,
 };

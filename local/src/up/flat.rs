@@ -7,7 +7,7 @@ use super::probe::Probe;
 use super::template::{self, Start, Template};
 use super::yaml::{self, Field};
 use knative::annotations::metric;
-use policy::internal::settings::{self, CONCURRENCY, Given, MAX_SCALE, METRIC, Platform, Setting, TARGET};
+use model::settings::{self, CONCURRENCY, Given, MAX_SCALE, METRIC, Platform, Setting, TARGET};
 
 const READINESS_PATH: &str = "readiness-path";
 const APP_PROTOCOL: &str = "app-protocol";

@@ -3,7 +3,8 @@
 use super::annotations::Own;
 use super::named_files::NamedFiles;
 use super::yaml::{Errors, Field};
-use routes::internal::{Guards, GuardsSpec, UserSource};
+use routes::guards::spec::GuardsSpec;
+use routes::guards::{Guards, UserSource};
 use std::path::Path;
 use std::sync::Arc;
 

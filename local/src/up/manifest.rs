@@ -3,22 +3,19 @@
 
 use super::access::{Access, Published, Reading};
 use super::annotations::{GUARDS, NEEDS, Own};
-use super::apps;
 use super::containers::Containers;
 use super::defaults::Defaults;
-use super::guards;
-use super::knative_service;
 use super::mistakes::Mistake;
 use super::named_files::NamedFiles;
-use super::needs;
 use super::service::{Context, Service, Source, hosts, port};
 use super::stray_guards::{self, Strays};
 use super::template::Template;
 use super::triggers::{self, Sources};
 use super::yaml::{self, Errors, Field};
+use super::{apps, guards, knative_service, needs};
 use crate::compose::Described;
 use input::yaml::Node;
-use routes::internal::Guards;
+use routes::guards::Guards;
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Reads the environment and password files that services name. Many services may share one, so each is read once.
 
 use super::{env_file, template, yaml};
-use routes::internal::Users;
+use routes::guards::users::Users;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::defaults::Defaults;
 use super::yaml::{self, Errors, Field};
-use policy::internal::needs::{Edge, Graph, NEEDS_MAX};
+use policy::scaling::needs::{Edge, Graph, NEEDS_MAX};
 use std::collections::BTreeMap;
 
 /// One service that another needs.

@@ -10,15 +10,16 @@ use crate::settings::{ONLY_TRIGGERS, not_for_workers};
 use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
+use model::compat::Compat;
+use model::revision::RevisionId;
+use model::service::ServiceSpec;
+use model::settings::{self, Given, Platform, sleep_after};
+use model::world::Protocol;
 use platform::internal::process::{App, Container, Startup};
 use platform::process::Probing;
-use policy::compat::Compat;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
-use policy::internal::settings::{self, Given, Platform, sleep_after};
-use policy::internal::{ServiceSpec, doze};
-use policy::revision::RevisionId;
+use policy::scaling::doze;
 use policy::signal::Requests;
-use policy::world::Protocol;
 use std::time::Duration;
 
 /// The flags, and the template's settings that are not Knative's annotations.

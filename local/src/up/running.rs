@@ -6,8 +6,8 @@ use super::template::Template;
 use super::triggers::Triggers;
 use crate::instance::actions::Actions;
 use crate::signals;
+use model::service::Dependency;
 use platform::internal::process::App;
-use policy::internal::Dependency;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Generates the JSON Schema of the short form, so that editors know the keys that `up` reads.
 
 use super::{apps, flat};
-use policy::internal::settings::{ALL, Kind, METRIC, Platform, Setting, UNBOUNDED};
+use model::settings::{ALL, Kind, METRIC, Platform, Setting, UNBOUNDED};
 use serde_json::{Map, Value, json};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.schema.json");

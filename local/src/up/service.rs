@@ -2,19 +2,17 @@
 
 use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
 use super::defaults::Defaults;
-use super::guards;
 use super::mistakes::Mistake;
 use super::name::Name;
 use super::named_files::NamedFiles;
-use super::needs;
-use super::revision;
 use super::stray_guards::{self, Foreign, Strays};
 use super::template::Template;
 use super::traffic::Target;
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
-use policy::compat::Compat;
-use routes::internal::Guards;
+use super::{guards, needs, revision};
+use model::compat::Compat;
+use routes::guards::Guards;
 use routes::{Host, ServiceRules};
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;

@@ -3,7 +3,9 @@
 use super::annotations::{GUARDS, Own, PREFIX};
 use super::yaml::{Errors, Field};
 use super::{apps, flat};
-use routes::internal::{List, Ranges, is_controllers_access_check, names_access_check};
+use routes::guards::Ranges;
+use routes::guards::names::{is_controllers_access_check, names_access_check};
+use routes::text::List;
 use std::path::Path;
 
 /// What a server or a tool has added to an exported object.

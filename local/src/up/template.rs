@@ -5,7 +5,7 @@ use super::ignored;
 use super::probe::{self, Probe};
 use super::yaml::{self, Field};
 use knative::annotations::Annotations;
-use policy::internal::settings::{ALL, Setting};
+use model::settings::{ALL, Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

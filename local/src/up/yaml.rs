@@ -1,8 +1,10 @@
 //! Reads the YAML files of `up`.
 
-pub(super) use input::internal::{Errors, Field};
+pub(super) use input::error::Errors;
+pub(super) use input::field::Field;
 
-use input::internal::{Dialect, Error};
+use input::dialect::Dialect;
+use input::error::Error;
 use input::yaml::Node;
 use serde_json::json;
 use std::path::Path;

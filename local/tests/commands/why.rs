@@ -2,7 +2,7 @@
 
 use crate::support::{World, finish, get, run, signal, until};
 use autoscaler::diagnostics::why::time;
-use policy::moment::Moment;
+use model::moment::Moment;
 use rustix::process::Signal;
 use std::net::TcpStream;
 

@@ -1,8 +1,8 @@
 //! Knative 1.15 to 1.18: separate telemetry variables, and a request timeout
 //! that ends when the response begins.
 
+use model::revision::{NO_LIMIT, Timeouts};
 use plumbing::config::env::Env;
-use policy::revision::{NO_LIMIT, Timeouts};
 use serde_json::json;
 
 const METRICS_BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";

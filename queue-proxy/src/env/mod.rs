@@ -13,14 +13,14 @@ pub(crate) use ports::target;
 
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
+use model::compat::Compat;
+use model::revision::{NO_LIMIT, RevisionId, Timeouts};
+use model::service::USUAL_TIMEOUT;
 use observe::{Component, Identity};
 use plumbing::config::env::Env;
 use plumbing::config::http1::Http1;
 use plumbing::message::trust::{Ranges, Trust};
-use policy::compat::Compat;
 use policy::drain::Rules;
-use policy::internal::USUAL_TIMEOUT;
-use policy::revision::{NO_LIMIT, RevisionId, Timeouts};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;

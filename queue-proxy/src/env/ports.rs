@@ -1,9 +1,9 @@
 //! The sidecar's listen addresses, and checks for conflicts between them.
 
 use crate::readiness::Target;
+use model::compat::Compat;
 use observe::config::Metrics;
 use plumbing::config::env::Env;
-use policy::compat::Compat;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Knative's fixed ports.

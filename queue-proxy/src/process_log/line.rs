@@ -1,10 +1,8 @@
 //! One line of the log.
 
 use super::config::{Config, Level, Severity, Time};
-use observe::Identity;
-use observe::go_text;
-use observe::go_time;
-use policy::moment::Moment;
+use model::moment::Moment;
+use observe::{Identity, go_text, go_time};
 use std::fmt::Write;
 
 /// The line format, with the constant fields rendered once.

@@ -1,5 +1,5 @@
 use super::*;
-use policy::moment::Moment;
+use model::moment::Moment;
 
 /// 2026-11-30T05:00:24.98271522Z
 const AT: Moment = Moment::from_unix_nanos(1_796_014_824_982_715_220);

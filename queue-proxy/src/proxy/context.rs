@@ -3,13 +3,13 @@
 use super::reject::Rejection;
 use crate::sidecar::{InFlightGuard, Sidecar};
 use http::HeaderValue;
+use model::moment::Moment;
 use observe::RequestTelemetry;
 use plumbing::admission::limiter::Permit;
 use plumbing::body::deadline::Deadlines;
 use plumbing::internal::WaitingClient;
 use plumbing::server::downstream::Downstream;
-use policy::internal::is_server_error;
-use policy::moment::Moment;
+use policy::admission::server_errors::is_server_error;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;

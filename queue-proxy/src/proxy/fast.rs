@@ -15,7 +15,7 @@ use plumbing::internal::Awaited;
 use plumbing::message::view::RequestHead;
 use plumbing::protocol::h1::{Answered, FastRequest};
 use plumbing::server::downstream::Downstream;
-use policy::internal::retry::Attempts;
+use policy::admission::retry::Attempts;
 use std::pin::pin;
 use std::sync::Arc;
 

@@ -2,8 +2,8 @@
 //! once at startup.
 
 use crate::options::Options;
+use model::compat::Compat;
 use observe::Observer;
-use policy::compat::Compat;
 use std::time::Duration;
 
 pub(crate) struct ProxySettings {

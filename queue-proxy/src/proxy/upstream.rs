@@ -16,7 +16,7 @@ use plumbing::message::flags::HeaderFlags;
 use plumbing::message::head;
 use plumbing::message::reason_code::ReasonCode;
 use plumbing::protocol::h1::{FastRequest, Hold, Interim};
-use policy::internal::retry::{Attempts, Repeat};
+use policy::admission::retry::{Attempts, Repeat};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -14,7 +14,7 @@ use plumbing::internal::Delivery;
 use plumbing::message::target;
 use plumbing::protocol::h1::Break;
 use plumbing::server::grpc_status;
-use policy::internal::retry::Attempts;
+use policy::admission::retry::Attempts;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 

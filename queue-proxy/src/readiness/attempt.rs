@@ -2,7 +2,7 @@
 
 use super::spec::{Check, Target};
 use super::{get, grpc};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::AtomicBool;

@@ -11,13 +11,13 @@ pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 
 pub(crate) use attempt::connect;
 use attempt::{ProbeError, Terms, attempt};
+use model::compat::Compat;
+use model::moment::Moment;
 use parking_lot::Mutex;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::runtime::wheel::Wheel;
 use plumbing::server::worker::Worker;
-use policy::compat::Compat;
-use policy::moment::Moment;
 use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
 use share::Share;
 use std::future::Future;

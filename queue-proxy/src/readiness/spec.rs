@@ -1,7 +1,7 @@
 //! Parses `SERVING_READINESS_PROBE`: one or more Kubernetes probes as JSON.
 
 use http::header::{HeaderName, HeaderValue};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::probe::{ATTEMPT_MAX, Manner};
 use serde::Deserialize;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use super::{Arguments, Failure, Tally};
 use crate::simulation::loads::{Clients, Figures, Load, Pair, Setting, read, shapes};
-use policy::revision::Metric;
+use model::revision::Metric;
 use std::io::Write;
 use std::path::Path;
 use std::str::FromStr;

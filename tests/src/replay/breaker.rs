@@ -1,8 +1,8 @@
 //! `activator/breaker`: who runs, who waits and who is refused at one limit.
 
 use super::row::{Verdict, at, differs, int, list, located, part, same};
+use model::compat::Compat;
 use policy::admit::{self, Admission, Bounds, Claim, PodKey, Slot, Ticket};
-use policy::compat::Compat;
 use policy::pick::Rule;
 use serde_json::Value;
 use std::collections::BTreeMap;

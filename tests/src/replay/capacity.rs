@@ -2,9 +2,9 @@
 //! requests it may have at them.
 
 use super::row::{Miss, Verdict, at, differs, list, located, part, parts, same};
+use model::compat::Compat;
 use policy::assign::{Plan, Target, plan};
 use policy::backends::{Backends, Destination};
-use policy::compat::Compat;
 use policy::endpoints::{Place, Port, Seat, Subset};
 use policy::pick::Rule;
 use serde_json::Value;

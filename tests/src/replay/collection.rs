@@ -5,9 +5,9 @@ use super::pipeline::{same_load, silence, stat};
 use super::row::{Miss, Verdict, float, list, located, part, same, time};
 use super::spec::window_spec;
 use super::{scraping, stat_wire};
+use model::compat::Compat;
+use model::revision::Metric;
 use policy::collect::{Collection, sample_size};
-use policy::compat::Compat;
-use policy::revision::Metric;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

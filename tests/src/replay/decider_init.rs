@@ -1,9 +1,9 @@
 //! `autoscaler/decider_init`: the first status, who is informed, and pokes.
 
 use super::row::{Verdict, differs, float, list, located, part, same};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::revision::ScaleSpec;
 use policy::decider::Status;
-use policy::revision::ScaleSpec;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

@@ -1,7 +1,7 @@
 //! `autoscaler/delay_window`: the sliding maximum.
 
 use super::row::{Verdict, list, located, part, same, seconds, time};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::window::DelayWindow;
 use serde_json::Value;
 

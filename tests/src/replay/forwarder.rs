@@ -1,7 +1,7 @@
 //! `autoscaler/forwarder`: when a stat that cannot be forwarded is tried again.
 
 use super::row::{Miss, Verdict, at, int, list, located, part, same, time};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::forward::{ATTEMPTS_MAX, Outbox};
 use serde_json::Value;
 

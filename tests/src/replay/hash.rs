@@ -2,9 +2,9 @@
 //! activators serve it.
 
 use super::row::{Verdict, differs, list, located, part, parts, same};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::revision::RevisionId;
 use policy::own::{Holder, bucket_names, bucket_of, is_bucket_host};
-use policy::revision::RevisionId;
 use policy::subset::choose;
 use serde_json::Value;
 

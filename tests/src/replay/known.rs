@@ -6,7 +6,7 @@ use super::{
     hash, hpa, http, lb, metric_status, pipeline, probe, reconcile, reporter, scale, scale_to_zero, serverless_service,
     sks, stat_server, stat_wire, weighted_coeff, windows,
 };
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::io::{self, Write};
 use std::path::Path;

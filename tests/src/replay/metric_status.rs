@@ -3,7 +3,7 @@
 use super::row::{Verdict, at, differs, part, same};
 use knative::conditions::READY;
 use knative::metric::{Collected, MetricStatus};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {

@@ -51,7 +51,7 @@ mod windows;
 pub use options::{Options, USAGE};
 
 use files::{Found, Listing};
-use policy::compat::Compat;
+use model::compat::Compat;
 use row::Miss;
 use serde_json::Value;
 use std::io::{self, Write};

@@ -1,6 +1,6 @@
 //! The command line of `replay`.
 
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::path::PathBuf;
 
 /// What to print when the command line makes no sense.

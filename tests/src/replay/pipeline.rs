@@ -3,12 +3,12 @@
 use super::row::{POW, Verdict, at, differs, exact, float, int, list, located, part, same, seconds, time, within};
 use super::scale::same_decision;
 use super::spec::{scale_spec, window_spec};
+use model::compat::Compat;
+use model::revision::{Aggregation, ScaleSpec, WindowSpec};
+use model::stat::Stat;
 use policy::collect::{Collection, Load, Silence};
-use policy::compat::Compat;
 use policy::limit::Overrides;
-use policy::revision::{Aggregation, ScaleSpec, WindowSpec};
 use policy::scale::{Memory, Observed, Ready, decide};
-use policy::stat::Stat;
 use serde_json::Value;
 
 struct Pipeline {

@@ -2,11 +2,11 @@
 
 use super::capacity::destinations;
 use super::row::{Verdict, at, differs, list, located, part, parts, same};
+use model::compat::Compat;
+use model::moment::Moment;
 use policy::backends::{Backends, Destination};
-use policy::compat::Compat;
 use policy::endpoints::Listed;
 use policy::mesh::MeshMode;
-use policy::moment::Moment;
 use policy::probing::{Answer, Settings, Watch};
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! `activator/reporter`: what an activator reports of its revisions.
 
 use super::row::{Verdict, differs, list, located, part, same, time, within};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::timeline::{Meter, MeterReport};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Reading rows, and comparing outcomes with what they record.
 
-use policy::moment::Moment;
+use model::moment::Moment;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fmt::Debug;

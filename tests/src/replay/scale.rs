@@ -2,8 +2,8 @@
 
 use super::row::{Verdict, at, differs, float, int, list, located, part, same, time};
 use super::spec::scale_spec;
+use model::compat::Compat;
 use policy::collect::Load;
-use policy::compat::Compat;
 use policy::limit::Overrides;
 use policy::scale::{Decision, Memory, Observed, Ready, Undecided, decide};
 use serde_json::Value;

@@ -6,12 +6,12 @@ use autoscaler::stats::scrape::answer::{Fault, check_head, read_body};
 use autoscaler::stats::scrape::question;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::stat::Stat;
 use policy::mesh::MeshMode;
 use policy::scrape::news::{News, Told};
 use policy::scrape::way::Way;
 use policy::scrape::{Ask, Candidate, Missed, Nothing, Outcome, PodStat, Scrape, ScrapeError};
-use policy::stat::Stat;
 use serde_json::Value;
 use std::time::Duration;
 

@@ -6,9 +6,9 @@ use knative::object::{Existing, Meta, ObjectRef};
 use knative::sks::{
     Fault, Outcome, Protocol, Seen, ServerlessService, ServiceSpec, SksSpec, SksStatus, Write, reconcile,
 };
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::world::Path;
 use policy::endpoints::{Port, Subset};
-use policy::world::Path;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 //! name of its private service.
 
 use super::row::{Miss, Verdict, float, part, parts, same};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::revision::ScaleSpec;
 use policy::names::private_service;
-use policy::revision::ScaleSpec;
 use policy::subset::choose;
 use policy::zero::num_activators;
 use serde_json::Value;

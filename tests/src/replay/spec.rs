@@ -1,7 +1,7 @@
 //! Specs of the scale decision and of windows, as rows write them.
 
 use super::row::{Verdict, part};
-use policy::revision::{Aggregation, Metric, ScaleSpec, WindowSpec};
+use model::revision::{Aggregation, Metric, ScaleSpec, WindowSpec};
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! as bytes.
 
 use super::row::{Verdict, differs, float, int, list, located, part, same};
-use policy::compat::Compat;
+use model::compat::Compat;
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! `autoscaler/weighted_coeff`: how a weighted window weighs its buckets.
 
 use super::row::{POW, Verdict, list, located, part, within};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::window::{decay, weighted_coefficient};
 use serde_json::Value;
 

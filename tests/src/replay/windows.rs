@@ -1,8 +1,8 @@
 //! `autoscaler/windows`: records, averages and resizes of one window.
 
 use super::row::{POW, Verdict, differs, exact, float, list, located, part, same, seconds, time, within};
-use policy::compat::Compat;
-use policy::revision::Aggregation;
+use model::compat::Compat;
+use model::revision::Aggregation;
 use policy::window::Window;
 use serde_json::Value;
 

@@ -4,9 +4,9 @@ use super::invariant::{Invariant, Violation};
 use super::scaler::Sight;
 use super::setup::SECOND;
 use super::world::{Event, World};
-use policy::stat::Stat;
+use model::stat::Stat;
+use model::world::Path;
 use policy::timeline::{MeterReport, Report};
-use policy::world::Path;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -5,8 +5,8 @@
 //! to notice.
 
 use super::draw::Draw;
+use model::moment::Moment;
 use policy::admit::{Admission, Claim, PodKey, Slot, Ticket, Verdict};
-use policy::moment::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A fault on purpose.

@@ -3,16 +3,16 @@
 
 use super::invariant::{Invariant, Violation};
 use super::setup::Setup;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::Metric;
+use model::stat::Stat;
+use model::world::Path;
 use policy::active::{Active, Activity};
 use policy::collect::Collection;
-use policy::compat::Compat;
 use policy::decider::Status;
 use policy::limit::Overrides;
-use policy::moment::Moment;
-use policy::revision::Metric;
 use policy::scale::{Memory, Observed, Ready, decide};
-use policy::stat::Stat;
-use policy::world::Path;
 use policy::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
 

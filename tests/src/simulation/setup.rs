@@ -1,11 +1,11 @@
 //! The parameters of a run: limits, load and failure rates.
 
 use super::draw::Draw;
+use model::compat::Compat;
+use model::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
 use policy::admit;
 use policy::collect::Silence;
-use policy::compat::Compat;
 use policy::pick::Rule;
-use policy::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
 use std::time::Duration;
 
 /// Microseconds, of simulated time only.

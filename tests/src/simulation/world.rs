@@ -12,10 +12,10 @@ use super::setup::{Micros, SECOND, Setup};
 use super::shadow::{RequestId, Shadow};
 use super::trace::Trace;
 use super::{clients::Client, platform::Pod};
+use model::moment::Moment;
+use model::world::Path;
 use policy::admit::{Admission, PodKey, Ticket};
-use policy::moment::Moment;
 use policy::timeline::Meter;
-use policy::world::Path;
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BinaryHeap};
 

@@ -1,9 +1,11 @@
 //! Snapshots and stats with defaults for what a test does not care about.
 
-use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::stat::{Stat, StatBatch};
-use policy::world::{Network, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
+use model::moment::Moment;
+use model::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::stat::{Stat, StatBatch};
+use model::world::{Network, Path, Routes};
+use policy::revision::RevisionSpec;
+use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! A host for the file platform: it reads the order file, starts and stops pods, and writes the snapshot file.
 
 use super::{PlatformFiles, Process, SidecarProcess, Variables, snapshot_text, testapp, write_atomically};
+use model::world::Path;
 use platform::file::read_orders;
-use policy::world::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread::JoinHandle;

@@ -1,7 +1,7 @@
 //! Load balancing, and retries when a pod fails.
 
 use activator::Cluster;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -2,7 +2,7 @@
 //! snapshots, and retries of every kind of request.
 
 use activator::Cluster;
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
 use policy::world::{Frontend, Frontends, PodPhase, Snapshot};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Queue limits and timeouts, and the response that each produces.
 
+use model::compat::Compat;
+use model::world::{Path, Trouble, TroubleKind};
 use plumbing::net::fds::Budget;
-use policy::compat::Compat;
-use policy::world::{Path, PodPhase, Trouble, TroubleKind};
+use policy::world::PodPhase;
 use std::time::Duration;
 use tests::support::wire::frames;
 use tests::support::*;

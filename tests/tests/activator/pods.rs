@@ -1,10 +1,11 @@
 //! Probing pods and dividing them among activators while both change.
 
 use activator::Cluster;
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::revision::RevisionId;
+use model::world::Path;
 use policy::mesh::MeshMode;
-use policy::revision::RevisionId;
-use policy::world::{Path, Pod, PodPhase, RevisionView, Snapshot};
+use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! The activator's request path over real sockets: snapshots in, real sidecars
 //! and apps behind it.
 
-use policy::world::{Path, PodPhase, Trouble, TroubleKind};
+use model::world::{Path, Trouble, TroubleKind};
+use policy::world::PodPhase;
 use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

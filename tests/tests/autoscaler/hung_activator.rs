@@ -1,7 +1,7 @@
 //! A frozen activator's last report keeps counting, and does not delay other decisions.
 
 use crate::support::push_stats;
-use policy::stat::Stat;
+use model::stat::Stat;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use rustix::process::Signal;
 use std::net::SocketAddr;

@@ -2,14 +2,16 @@
 
 use autoscaler::stats::scrape::{self, Settings};
 use autoscaler::{Autoscaler, Config, Links};
+use model::compat::Compat;
+use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
+use model::stat::StatBatch;
+use model::world::Path;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats;
-use policy::compat::Compat;
-use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::stat::StatBatch;
-use policy::world::{Path, RevisionView, Snapshot};
+use policy::revision::RevisionSpec;
+use policy::world::{RevisionView, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 use tests::scenarios::scraped::pods::{Pods, well};

@@ -5,12 +5,12 @@
 use crate::support::{call, push_stats};
 use activator::stats::grpc as client;
 use autoscaler::stats::grpc::{self, Limits};
+use model::stat::StatBatch;
 use plumbing::protocol::grpc::CallError;
 use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink, StatSource};
-use policy::stat::StatBatch;
 use proto::report::{Batch, REPORT};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,12 +3,12 @@
 use activator::stats::websocket::{self as client, Reach};
 use autoscaler::stats::forward::Owners;
 use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
+use model::compat::Compat;
+use model::moment::Moment;
+use model::stat::StatBatch;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSource};
-use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::stat::StatBatch;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! Calls and files that these tests share.
 
 use autoscaler::scaler::state;
+use model::world::Path;
 use plumbing::protocol::grpc::{Call, CallError, unary};
 use policy::active::{Active, Activity};
 use policy::decider::Status;
 use policy::saved::{Saved, SavedLoad};
 use policy::scale::SavedMemory;
-use policy::world::Path;
 use std::time::Duration;
 use tests::support::*;
 

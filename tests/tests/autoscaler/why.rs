@@ -3,7 +3,7 @@
 use crate::support::{three_pods, write_state};
 use autoscaler::diagnostics::why::time::rfc3339;
 use autoscaler::scaler::state;
-use policy::moment::Moment;
+use model::moment::Moment;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::process::Command;

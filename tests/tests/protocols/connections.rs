@@ -1,13 +1,13 @@
 //! How connections are opened, shared and closed.
 
 use crate::support::{Client, Proxies};
+use model::compat::Compat;
 use plumbing::body::Body;
 use plumbing::net::fds::Budget;
 use plumbing::protocol::websocket::GOING_AWAY;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::serve::{Port, Settings, serve_port};
 use plumbing::server::worker::{Worker, Workers};
-use policy::compat::Compat;
 use queue_proxy::Readiness;
 use std::net::SocketAddr;
 use std::time::Duration;

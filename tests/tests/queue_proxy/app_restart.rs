@@ -1,6 +1,6 @@
 //! Requests while the app is down or restarting.
 
-use queue_proxy::internal::Activity;
+use queue_proxy::activity::Activity;
 use std::sync::Arc;
 use std::time::Duration;
 use tests::support::wire::{h1, h2c};

@@ -327,7 +327,7 @@ async fn an_injected_sidecar_ends_a_request_without_a_timeout_at_the_drains_boun
         std::future::pending().await
     });
     let sidecar = TestSidecar::with(app.await, 0, |config, options| {
-        config.timeouts.total = policy::revision::NO_LIMIT;
+        config.timeouts.total = model::revision::NO_LIMIT;
         options.token_file = Some("/no/such/token".into());
         options.app_protocol = plumbing::client::AppProtocol::Http1;
     });

@@ -1,7 +1,8 @@
 //! A burst while the platform announces pods piece by piece, half of them not
 //! ready, some taken out and put in again.
 
-use policy::world::{Path, PodPhase};
+use model::world::Path;
+use policy::world::PodPhase;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! `zeroscale simulate`, run as a user runs it.
 
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::fs;
 use std::process::{Command, Output};

@@ -2,12 +2,14 @@
 
 use autoscaler::scaler::schedule::Schedule;
 use autoscaler::{Autoscaler, Config};
-use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, Metric, RevisionId, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
-use policy::stat::{Stat, StatBatch};
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Aggregation, Bounds, Metric, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::stat::{Stat, StatBatch};
+use model::world::{Network, Path};
+use policy::revision::RevisionSpec;
 use policy::timeline::Timeline;
-use policy::world::{Network, Order, Path, Pod, PodPhase, RevisionView, Snapshot};
+use policy::world::{Order, Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;

@@ -11,11 +11,11 @@ mod outbox;
 
 use call::{Call, Event};
 use metrics::{Counter, Gauge, counter, gauge};
+use model::stat::StatBatch;
 use outbox::Outbox;
 use plumbing::duration;
 use plumbing::runtime::clock;
 use plumbing::telemetry::stats::StatSource;
-use policy::stat::StatBatch;
 use proto::report::Batch;
 use proto::stats::WireStatMessages;
 use std::future::Future;

@@ -3,8 +3,8 @@
 //! Only the newest regular batch waits. Pokes are never dropped, but at most one per revision
 //! waits.
 
-use policy::revision::RevisionId;
-use policy::stat::StatBatch;
+use model::revision::RevisionId;
+use model::stat::StatBatch;
 use std::collections::{BTreeSet, VecDeque};
 use tokio::time::Instant;
 
@@ -98,8 +98,8 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::moment::Moment;
-    use policy::stat::Stat;
+    use model::moment::Moment;
+    use model::stat::Stat;
 
     fn batch(n: i64, poke: bool, revision: &str) -> StatBatch {
         let stat = Stat {

@@ -1,7 +1,7 @@
 //! The bounded queue of unsent batches. When it is full the oldest report is dropped, never a poke.
 
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
+use model::revision::RevisionId;
+use model::stat::{Stat, StatBatch};
 use std::collections::{HashMap, VecDeque};
 
 /// The most reports kept. After two minutes, the autoscaler's window has usually moved on.
@@ -95,7 +95,7 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::moment::Moment;
+    use model::moment::Moment;
 
     fn batch(poke: bool, revision: usize, entries: usize) -> StatBatch {
         let stat = Stat {

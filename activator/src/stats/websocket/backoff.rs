@@ -1,6 +1,6 @@
 //! Reconnect backoff.
 
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::time::Duration;
 
 /// Knative's backoff: the first delay, growth factor, jitter, and the steps until it restarts.

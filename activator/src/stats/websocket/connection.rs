@@ -1,11 +1,11 @@
 //! Sends batches on one connection, and confirms the delivery of pokes with pings.
 
 use super::Link;
+use model::compat::Compat;
+use model::stat::StatBatch;
 use plumbing::protocol::websocket::client::{Client, Event};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
-use policy::compat::Compat;
-use policy::stat::StatBatch;
 use proto::stats::WireStatMessages;
 use std::time::Duration;
 use tokio::time::timeout;

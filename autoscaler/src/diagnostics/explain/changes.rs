@@ -2,10 +2,10 @@
 
 use super::signals::{self, SignalChanges};
 use crate::diagnostics::text::knative_name;
-use policy::compat::Compat;
-use policy::duration;
-use policy::internal::settings::{self, Given, TARGET, UTILIZATION, Value};
-use policy::internal::{ServiceSpec, ServiceView};
+use model::compat::Compat;
+use model::duration;
+use model::service::{ServiceSpec, ServiceView};
+use model::settings::{self, Given, TARGET, UTILIZATION, Value};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;

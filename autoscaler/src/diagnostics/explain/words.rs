@@ -6,9 +6,9 @@ use crate::diagnostics::status;
 use crate::diagnostics::text::{self, Calculation};
 use crate::scaler::kept::KeptReport;
 use crate::scaler::recording::decided::{Decided, Limit, LoadDecision};
-use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::revision::Metric;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::Metric;
 
 /// In UTC, to the millisecond.
 pub(super) fn time(moment: Moment) -> String {

@@ -3,8 +3,8 @@
 
 use super::{Explanation, Refused, Why, time, words};
 use crate::Autoscaler;
+use model::moment::Moment;
 use plumbing::runtime::clock;
-use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 
 /// The endpoint's path prefix.

@@ -1,7 +1,7 @@
 //! Shows how a revision was sized for its backlog.
 
 use crate::diagnostics::text::{number, pods};
-use policy::internal::backlog::{Case, Sizing};
+use policy::scaling::backlog::{Case, Sizing};
 use serde::{Deserialize, Serialize};
 
 /// The last decision's sizing.

@@ -30,8 +30,8 @@ use super::needs::NeedsReport;
 use super::signals::SignalsReport;
 use super::sleep::WakeReport;
 use backlog::BacklogReport;
+use model::moment::Moment;
 pub(crate) use near::near;
-use policy::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -2,9 +2,9 @@
 
 use super::Setting;
 use crate::diagnostics::text::knative_name;
+use model::service::ServiceSpec;
+use model::settings as table;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
-use policy::internal::ServiceSpec;
-use policy::internal::settings as table;
 use policy::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use crate::diagnostics::why::{Refused, Why};
 use crate::{Autoscaler, Config};
+use model::moment::Moment;
+use model::revision::{Bounds, Metric, RevisionId, ScaleSpec};
+use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::stat::{Stat, StatBatch};
 use policy::collect::Silence;
-use policy::internal::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
-use policy::moment::Moment;
-use policy::revision::{Bounds, Metric, RevisionId, ScaleSpec};
-use policy::stat::{Stat, StatBatch};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,9 +1,8 @@
 //! Parses `--at` and formats times.
 
-use jiff::Timestamp;
-use jiff::civil;
 use jiff::tz::TimeZone;
-use policy::moment::Moment;
+use jiff::{Timestamp, civil};
+use model::moment::Moment;
 
 /// The time zone of this process.
 pub fn zone() -> TimeZone {

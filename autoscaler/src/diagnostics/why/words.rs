@@ -6,8 +6,8 @@ use crate::diagnostics::needs::NeedsReport;
 use crate::diagnostics::signals::SignalsReport;
 use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;
-use policy::internal::backlog::Profile;
-use policy::internal::needs;
+use model::profile::Profile;
+use policy::scaling::needs;
 use std::fmt::Write;
 
 /// Seconds that the sparkline shows, one per column.

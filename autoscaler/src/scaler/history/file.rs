@@ -3,11 +3,11 @@
 use super::{AGE_MAX, BYTES_MAX, History, Reasons, Record, Summary};
 use crate::scaler::demand::SignalsReport;
 use crate::scaler::kept::KeptReport;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::world::Path;
 use policy::limit::{LimitKind, Step};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use policy::scale::Undecided;
-use policy::world::Path;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read, Write};

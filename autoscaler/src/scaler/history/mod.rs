@@ -6,11 +6,11 @@ pub(crate) mod file;
 
 use crate::scaler::demand::SignalsReport;
 use crate::scaler::kept::KeptReport;
-use policy::internal::capacity;
+use model::moment::Moment;
+use model::world::Path;
 use policy::limit::{LimitKind, Step};
-use policy::moment::Moment;
 use policy::scale::{Decision, Undecided};
-use policy::world::Path;
+use policy::scaling::capacity;
 use policy::zero::ZeroVerdict;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 use super::budget::Budget;
 use super::*;
+use model::revision::RevisionId;
 use policy::limit::Steps;
-use policy::revision::RevisionId;
 use policy::scale::Why;
 use policy::zero::Probe;
 use std::collections::BTreeMap;

@@ -6,9 +6,9 @@ mod tests;
 use super::Autoscaler;
 use super::decider::Input;
 use super::deciders::Deciders;
-use policy::internal::Order;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::Order;
 use std::sync::Arc;
 
 impl Autoscaler {

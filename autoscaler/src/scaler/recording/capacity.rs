@@ -2,9 +2,9 @@
 
 use super::number::Number;
 use super::ranges::{candidates, second};
-use policy::internal::ServiceSpec;
-use policy::internal::capacity::{Capacity, Responses, Second, WINDOW_MAX};
-use policy::moment::Moment;
+use model::moment::Moment;
+use model::service::ServiceSpec;
+use policy::scaling::capacity::{Capacity, Responses, Second, WINDOW_MAX};
 use serde::{Deserialize, Serialize};
 
 /// The fields of [`Responses`], in order.

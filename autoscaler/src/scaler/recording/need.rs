@@ -1,6 +1,6 @@
 //! The recorded form of what other services ask of a revision.
 
-use policy::internal::needs::{Need, State};
+use policy::scaling::needs::{Need, State};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -4,11 +4,11 @@
 
 use super::number::{Number, nanos};
 use super::usage::RecordedUsage;
+use model::moment::Moment;
 use policy::hpa::{
     Behavior, Controller, Policy, PolicyKind, Recommendations, Resource, ResourceTarget, Rules, ScaleEvent,
     ScaleEvents, Select,
 };
-use policy::moment::Moment;
 use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, Signals, TriggerSpec,
     TriggerState, TriggerValue, UsageState,

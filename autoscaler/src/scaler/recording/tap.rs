@@ -7,10 +7,10 @@ use super::view::View;
 use super::{Ask, RECORDINGS_MAX, Refused};
 use crate::scaler::config::Config;
 use crate::scaler::decider::{Decider, Effect, Input};
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::ServiceView;
 use parking_lot::Mutex;
-use policy::internal::ServiceView;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 

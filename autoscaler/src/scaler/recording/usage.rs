@@ -3,8 +3,8 @@
 //! Times are nanoseconds since 1970, and durations nanoseconds.
 
 use super::number::nanos;
+use model::moment::Moment;
 use policy::hpa::{Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness};
-use policy::moment::Moment;
 use policy::signal::Usage;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

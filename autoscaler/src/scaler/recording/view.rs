@@ -1,12 +1,12 @@
 //! The recorded form of a revision's platform state: the fields that decisions read, as deltas.
 
 use super::number::Number;
-use policy::internal::capacity;
-use policy::internal::doze::Doze;
-use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
-use policy::moment::Moment;
-use policy::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
-use policy::world::Path;
+use model::doze::Doze;
+use model::moment::Moment;
+use model::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
+use model::service::{Pod, PodState, ServiceSpec, ServiceView};
+use model::world::Path;
+use policy::scaling::capacity;
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::net::{Ipv4Addr, SocketAddr};

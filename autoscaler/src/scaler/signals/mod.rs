@@ -5,9 +5,9 @@ mod tests;
 
 use super::Autoscaler;
 use super::decider::Input;
-use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::revision::RevisionId;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::RevisionId;
 use policy::signal::{Reading, SignalSpec, Signals};
 use std::sync::Arc;
 

@@ -3,13 +3,13 @@
 use super::link::{self, Link};
 use super::{Owner, Owners, Stats};
 use metrics::counter;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::stat::{Stat, StatBatch};
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::StatSink;
 use policy::forward::{GivenUp, Outbox, Parcel};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::stat::{Stat, StatBatch};
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};

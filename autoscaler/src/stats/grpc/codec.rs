@@ -2,10 +2,10 @@
 
 use super::names::Names;
 use super::rows::{BatchReader, Rows};
+use model::revision::RevisionId;
+use model::stat::Stat;
 use parking_lot::Mutex;
-use policy::internal::capacity::Responses;
-use policy::revision::RevisionId;
-use policy::stat::Stat;
+use policy::scaling::capacity::Responses;
 use proto::borrowed::{self, Head};
 use std::marker::PhantomData;
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 
 use super::rows::Row;
 use crate::Autoscaler;
+use model::moment::Moment;
+use model::service::Order;
+use model::stat::StatBatch;
 use plumbing::runtime::clock;
 use plumbing::telemetry::stats::{Report, StatSink};
-use policy::internal::Order;
-use policy::moment::Moment;
-use policy::stat::StatBatch;
 use tokio::sync::mpsc;
 
 /// The destination of received stats.

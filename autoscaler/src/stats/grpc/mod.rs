@@ -7,7 +7,8 @@ mod access;
 mod calls;
 mod codec;
 mod connection;
-pub(crate) mod intake;
+#[doc(hidden)]
+pub mod intake;
 pub(crate) mod names;
 pub(crate) mod rows;
 

@@ -1,8 +1,8 @@
 //! Interns revision and pod names, so that a stat with known names needs no allocation.
 
+use model::revision::RevisionId;
+use model::stat::Stat;
 use parking_lot::Mutex;
-use policy::revision::RevisionId;
-use policy::stat::Stat;
 use proto::borrowed::Entry;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 
 use super::names::Interner;
 use crate::scaler::deciders::CachedIndex;
-use policy::revision::RevisionId;
-use policy::stat::Stat;
+use model::revision::RevisionId;
+use model::stat::Stat;
 use proto::borrowed::Entry;
 
 /// Rows searched for an entry that is not at its previous position. Skipped rows are removed.

@@ -1,8 +1,8 @@
 //! Validates and decodes a scrape response.
 
 use http::{HeaderMap, StatusCode};
+use model::compat::Compat;
 use policy::collect::{Dropped, check};
-use policy::compat::Compat;
 use policy::scrape::{Missed, PodStat};
 use proto::stats::Stat;
 

@@ -2,7 +2,7 @@
 //! budget, so they cannot delay the others.
 
 use super::answer::Fault;
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
 use policy::scrape::Ask;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;

@@ -1,10 +1,12 @@
 //! A revision's autoscaling annotations: their names ([`keys`]), validation ([`admit()`]), and
 //! merging with the cluster's defaults ([`resolve()`]).
 
-mod admit;
+#[doc(hidden)]
+pub mod admit;
 pub mod keys;
 mod read;
-mod resolve;
+#[doc(hidden)]
+pub mod resolve;
 
 pub use admit::{Refusal, admit};
 pub use resolve::{Reachability, Resolved, Wish, resolve};

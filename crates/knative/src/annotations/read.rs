@@ -3,7 +3,7 @@
 use super::Annotations;
 use super::keys::Key;
 use crate::text;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::time::Duration;
 
 /// The annotations of one object, read in one mode.

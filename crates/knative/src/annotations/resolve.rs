@@ -3,8 +3,8 @@
 use super::read::Reader;
 use super::{Annotations, algorithm, class, keys, metric};
 use crate::config::{AutoscalerConfig, NOT_CONCURRENCY_UTILIZATION, TARGET_LOWEST};
-use policy::compat::Compat;
-use policy::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
+use model::compat::Compat;
+use model::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
 use std::time::Duration;
 
 /// Whether a route leads to a revision (`spec.reachability`).

@@ -4,8 +4,8 @@ use super::bounds::check;
 use super::map::{read, span, trimmed};
 use super::{ConfigFault, Data};
 use crate::text::{boolean, float, int32};
-use policy::compat::Compat;
-use policy::revision::ScaleSpec;
+use model::compat::Compat;
+use model::revision::ScaleSpec;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use super::autoscaler::{
     AutoscalerConfig, PANIC_WINDOW_PERCENTAGE, Spans, TARGET_LOWEST, WINDOW_LONGEST, WINDOW_SHORTEST,
 };
 use crate::text::{show_duration, show_float};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::time::Duration;
 
 const SECOND: i64 = 1_000_000_000;

@@ -3,9 +3,9 @@
 use super::{ACTIVE, SCALE_TARGET_INITIALIZED, SKS_READY};
 use crate::conditions::{Conditions, Truth};
 use crate::sks::ServerlessService;
+use model::compat::Compat;
+use model::moment::Moment;
 use policy::active::{Active, Activity, Idle, Standing, Starting};
-use policy::compat::Compat;
-use policy::moment::Moment;
 
 const QUEUED: &str = "Requests to the target are being buffered as resources are provisioned.";
 const NO_TRAFFIC: &str = "The target is not receiving traffic.";

@@ -1,7 +1,8 @@
 //! KPA-class PodAutoscalers, one per revision. [`reconcile()`] computes their writes.
 
 mod activity;
-mod reconcile;
+#[doc(hidden)]
+pub mod reconcile;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -14,8 +15,8 @@ use super::annotations::{Reachability, Wish};
 use super::conditions::Conditions;
 use super::object::{Meta, ObjectRef, conditions_json};
 use super::sks::Protocol;
+use model::moment::Moment;
 use policy::active::Activity;
-use policy::moment::Moment;
 use serde_json::{Map, Value};
 
 /// The conditions that `Ready` depends on.

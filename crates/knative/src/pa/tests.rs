@@ -7,10 +7,10 @@ use crate::metric::MetricSpec;
 use crate::object::Existing;
 use crate::pods::Counts;
 use crate::sks::{self, ServerlessService, SksSpec, SksStatus};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::world::Path;
 use policy::decider::Status;
-use policy::moment::Moment;
-use policy::world::Path;
 use policy::zero::{Probe, Target};
 use std::time::Duration;
 

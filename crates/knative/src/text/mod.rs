@@ -1,10 +1,13 @@
 //! Parses setting values with Go's grammar and error messages, so that we accept exactly what
-//! Knative accepts. Our own flags use the more lenient [`policy::duration`].
+//! Knative accepts. Our own flags use the more lenient [`model::duration`].
 
-mod boolean;
+#[doc(hidden)]
+pub mod boolean;
 mod decimal;
-mod duration;
-mod float;
+#[doc(hidden)]
+pub mod duration;
+#[doc(hidden)]
+pub mod float;
 mod quote;
 mod show;
 

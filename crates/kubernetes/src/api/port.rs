@@ -6,7 +6,7 @@ use super::spec::{PortRef, ServiceRef};
 use super::status::ScaledPort;
 use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use policy::world::Protocol;
+use model::world::Protocol;
 
 /// Words in port names and `appProtocol` that stand for HTTP.
 const HTTP: &str = "http http1 http2 h2c grpc ws websocket web ui api rest metrics prometheus exporter";

@@ -1,6 +1,6 @@
 //! The parts of the CRD's schema that no attribute can express.
 
-use policy::internal::settings::Setting;
+use model::settings::Setting;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// The schema's stand-in for a bound that only guards against overflow.

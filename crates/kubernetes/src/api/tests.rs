@@ -3,7 +3,7 @@
 use super::condition::Reason;
 use super::spec::{ScaledService, Spec};
 use kube::CustomResourceExt;
-use policy::internal::settings::{self, Given, Platform};
+use model::settings::{self, Given, Platform};
 use serde_json::{Value, from_value, json};
 use std::time::Duration;
 

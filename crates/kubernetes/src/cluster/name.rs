@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 
 /// Namespace and name of an object. A ScaledService's is also its revision's.
-pub(crate) type Name = policy::revision::RevisionId;
+pub(crate) type Name = model::revision::RevisionId;
 
 pub(crate) fn name_of(object: &impl ResourceExt) -> Name {
     Name::new(object.namespace().unwrap_or_default(), object.name_any())

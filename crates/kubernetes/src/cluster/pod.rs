@@ -7,13 +7,12 @@ use super::sidecar::SidecarInfo;
 use crate::api::Labels;
 use crate::api::spec::PortRef;
 use crate::doze::Dozing;
-use crate::names;
 use crate::signals::usage::Resources;
-use crate::vendors;
+use crate::{names, vendors};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, Toleration};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
-use policy::internal::needs::NEEDS_MAX;
+use policy::scaling::needs::NEEDS_MAX;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

@@ -12,7 +12,7 @@ use crate::names::{AWAKE_UNTIL_ANNOTATION, GUARDS_ANNOTATION, PROFILE_ANNOTATION
 use crate::view::{self, Stall};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use policy::internal::backlog::Profile;
+use model::profile::Profile;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]

@@ -31,7 +31,7 @@ pub(crate) fn client(mut config: Config, deadline: Duration) -> kube::Result<Cli
 
 /// Fails like an API call if `work` takes longer than `deadline`.
 pub(crate) async fn within<T>(deadline: Duration, work: impl Future<Output = kube::Result<T>>) -> kube::Result<T> {
-    let timed_out = |_| kube::Error::Service(format!("timed out after {}", policy::duration::text(deadline)).into());
+    let timed_out = |_| kube::Error::Service(format!("timed out after {}", model::duration::text(deadline)).into());
     tokio::time::timeout(deadline, work).await.map_err(timed_out)?
 }
 

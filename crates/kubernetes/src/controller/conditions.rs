@@ -16,8 +16,8 @@ use crate::signals::Health;
 use crate::startup::Startup;
 use crate::vendors::row::Setting;
 use crate::view::Stall;
-use policy::internal::doze;
-use policy::world::TroubleKind;
+use model::world::TroubleKind;
+use policy::scaling::doze;
 use std::time::Duration;
 
 /// Until then a failing probe is just an app that starts.

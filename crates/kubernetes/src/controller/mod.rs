@@ -70,7 +70,7 @@ pub use crate::released::start_controller as start;
 
 use crate::inject::Injector;
 use crate::signals::Sink;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;

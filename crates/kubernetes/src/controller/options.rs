@@ -48,7 +48,7 @@ pub(super) struct DozeOptions {
 
 impl DozeOptions {
     pub(super) fn read(env: &mut Env) -> DozeOptions {
-        let percentage = |text: &str| match policy::percent::parse(text)? {
+        let percentage = |text: &str| match model::percent::parse(text)? {
             percentage @ 0.0..=1000.0 => Ok(percentage),
             _ => Err("must be between 0 and 1000".to_owned()),
         };

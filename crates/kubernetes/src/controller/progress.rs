@@ -3,7 +3,7 @@
 use super::workload::Overruled;
 use crate::cluster::pod::PodInfo;
 use k8s_openapi::jiff::Timestamp;
-use policy::internal::Order;
+use model::service::Order;
 use std::time::{Duration, Instant};
 
 /// A pod that has not begun to terminate this long after a step to zero has been spared, by a failed write or a pause.

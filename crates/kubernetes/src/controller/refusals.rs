@@ -12,7 +12,7 @@ use crate::api::{self, Invalid, Pause};
 use crate::cluster::cache::Key;
 use crate::cluster::scaled::Scaled;
 use crate::vendors;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::collections::BTreeSet;
 
 pub(super) const TARGET: &str = "spec.scaleTargetRef";

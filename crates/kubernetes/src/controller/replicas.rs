@@ -11,7 +11,7 @@ use crate::api::Pause;
 use crate::cluster::pod::{IDLE_COST, PodInfo};
 use crate::doze::Record;
 use kube::runtime::events::EventType;
-use policy::internal::Order;
+use model::service::Order;
 
 /// The replicas to have, and the cause in a word. `None` before the autoscaler's first order.
 /// `replicas` are the current ones, or `None` if the workload does not exist.

@@ -7,7 +7,7 @@ use super::{adopt, endpoints, saved_selector, slices};
 use crate::api::Pause;
 use crate::api::status::RequestPath;
 use crate::cluster::pod::PodInfo;
-use policy::world::Path;
+use model::world::Path;
 use std::sync::Arc;
 
 /// Points the Services at the activators or the pods. `probe_passed`: a probe has just reached every activator.

@@ -8,7 +8,7 @@ use crate::cluster::errors::message;
 use crate::cluster::scaled::Scaled;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
-use policy::internal::Order;
+use model::service::Order;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};

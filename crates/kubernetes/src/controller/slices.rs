@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use policy::world::Path;
+use model::world::Path;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use crate::api::status::{Status, TriedTemplate};
 use crate::cluster::pod::PodInfo;
 use crate::view::Stall;
 use k8s_openapi::jiff::Timestamp;
-use policy::duration;
+use model::duration;
 use std::sync::Arc;
 use std::time::Duration;
 

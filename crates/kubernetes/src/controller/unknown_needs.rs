@@ -8,7 +8,7 @@ use crate::cluster::cache::Key;
 use crate::cluster::pod::PodInfo;
 use crate::names::NEEDS_ANNOTATION;
 use kube::runtime::events::EventType;
-use policy::internal::needs::NEEDS_MAX;
+use policy::scaling::needs::NEEDS_MAX;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;

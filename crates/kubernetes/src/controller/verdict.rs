@@ -72,7 +72,7 @@ pub async fn await_verdict(
             Err(error) => format!("cannot reach the API server: {}", message(&error)),
         };
         if began.elapsed() >= timeout {
-            return Err(format!("no verdict within {}: {awaited}", policy::duration::text(timeout)));
+            return Err(format!("no verdict within {}: {awaited}", model::duration::text(timeout)));
         }
         if awaited != reported {
             report(&awaited);

@@ -19,7 +19,7 @@ use plumbing::config::env::Env;
 use plumbing::net::listen::listen;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::side;
-use policy::internal::doze::reason;
+use policy::scaling::doze::reason;
 use std::collections::{BTreeMap, HashMap};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;

@@ -12,7 +12,8 @@ use k8s_openapi::api::core::v1::{PodSpec, PodStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::ObjectMeta;
-use policy::internal::doze::{Problems, mebibytes};
+use model::doze::Problems;
+use policy::scaling::doze::mebibytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

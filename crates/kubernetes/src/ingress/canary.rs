@@ -5,7 +5,8 @@ use crate::cluster::Name;
 use http::HeaderName;
 use http::header::COOKIE;
 use routes::Backend;
-use routes::internal::{Match, Pattern, Rule, Subject};
+use routes::pattern::{Pattern, Subject};
+use routes::rule::{Match, Rule};
 
 #[derive(PartialEq)]
 pub(super) struct Canary {

@@ -12,7 +12,7 @@ use crate::names::{self, CLASS_ANNOTATION};
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::ResourceExt;
 use routes::Host;
-use routes::internal::Port;
+use routes::config::Port;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,8 @@ use super::id::{Id, Kind};
 use super::{ListenerId, Options, Problem, Reason, Translation};
 use crate::cluster::cache::Key;
 use routes::PathMatch;
-use routes::internal::{Match, Overlap, Placed, overlaps, unserved_auth_paths};
+use routes::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
+use routes::rule::Match;
 use std::collections::HashMap;
 
 type Found = HashMap<Id, Vec<Problem>>;

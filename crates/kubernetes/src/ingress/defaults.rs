@@ -6,7 +6,7 @@
 use super::id::Id;
 use super::{ListenerId, Placement, Problem, Reason, Translation};
 use routes::Host;
-use routes::internal::{Route, Rule};
+use routes::rule::{Route, Rule};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock};
 

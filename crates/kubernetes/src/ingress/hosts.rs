@@ -5,7 +5,9 @@
 use super::defaults::Defaults;
 use super::id::{Id, Kind};
 use super::{ListenerId, Options, Placement, Problem, Reason, Translation};
-use routes::internal::{Listener, Route, covers_host};
+use routes::config::Listener;
+use routes::host::covers as covers_host;
+use routes::rule::Route;
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -46,7 +46,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 pub(crate) use options::Options;
 pub(crate) use problem::{Problem, Reason};
-use routes::internal::Route;
+use routes::rule::Route;
 use routes::{Certificate, Host};
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use super::{ListenerId, Options, Problem, Translation, conflicts};
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::names::{INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT};
-use routes::internal::{Listener, Port};
+use routes::config::{Listener, Port};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 

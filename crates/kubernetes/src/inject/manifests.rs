@@ -4,7 +4,7 @@ use super::{Injection, Injector, Secrets, resources};
 use crate::api::spec::{AppAddress, PortRef, Spec};
 use crate::api::status::ScaledPort;
 use crate::api::{self, Invalid, Settings};
-use input::internal::Dialect;
+use input::dialect::Dialect;
 use k8s_openapi::api::core::v1::ServiceSpec;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -32,14 +32,14 @@ pub fn start_ingress(
     tasks: &mut JoinSet<()>,
 ) -> Receiver<Arc<RouteConfig>> {
     let routes = internal::publish_routes(cluster, bridge::import(world), ingress.then(Default::default), tasks);
-    bridge::convert(routes, routes::internal::export)
+    bridge::convert(routes, routes::released::export)
 }
 
 pub mod snapshots {
     pub use crate::publish::Reader;
 
     use super::*;
-    use policy::internal::{Converter, frontends};
+    use policy::released::convert::{Converter, frontends};
     use policy::world::Frontends;
 
     pub struct Snapshots {
@@ -82,7 +82,7 @@ pub(crate) mod knative_activator {
     pub async fn start(installation: &Installation, config: Config, tasks: &mut JoinSet<()>) -> Platform {
         let current = internal::start_knative_activator(installation, config, tasks).await;
         let (world, routes) = bridge::export_with(current.world, current.routes);
-        let routes = bridge::convert(routes, routes::internal::export);
+        let routes = bridge::convert(routes, routes::released::export);
         Platform { world, routes, certificates: current.certificates, replicas: current.replicas }
     }
 }

@@ -11,8 +11,8 @@ use crate::cluster::reserved::owner_against;
 use crate::cluster::scaled::Scaled;
 use crate::cluster::{Cluster, Name};
 use credentials::InNamespace;
+use model::revision::RevisionId;
 use parking_lot::Mutex;
-use policy::revision::RevisionId;
 use policy::signal::{Reading, Requests, SignalSpec, TriggerSpec, Usage};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -137,7 +137,7 @@ impl Service {
         };
         let service = self.clone();
         let forbidden = move |ip| Some(owner_against(&service.cluster, &service.name.namespace, ip)?.refusal());
-        triggers::internal::run_except(poller, Arc::new(forbidden), move |reading| self.report(&reading)).await;
+        triggers::poller::run_except(poller, Arc::new(forbidden), move |reading| self.report(&reading)).await;
     }
 
     async fn poll_usage(self: Arc<Self>) {

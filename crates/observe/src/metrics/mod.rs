@@ -9,7 +9,8 @@ mod histogram;
 mod instruments;
 mod labels;
 mod names;
-mod page;
+#[doc(hidden)]
+pub mod page;
 mod process;
 mod reading;
 mod registry;
@@ -26,10 +27,10 @@ pub(crate) use reading::Reading;
 pub(crate) use registry::Registry;
 
 use super::component::Component;
+use model::compat::Compat;
+use model::moment::Moment;
 use plumbing::message::flags::HeaderFlags;
 use plumbing::runtime::clock;
-use policy::compat::Compat;
-use policy::moment::Moment;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -10,9 +10,9 @@ use super::labels::Labels;
 use super::registry::Entry;
 use crate::component::Component;
 use crate::facts::split_host;
+use model::compat::Compat;
+use model::moment::Moment;
 use plumbing::runtime::clock;
-use policy::compat::Compat;
-use policy::moment::Moment;
 
 /// All series at one time.
 pub(crate) struct Reading {

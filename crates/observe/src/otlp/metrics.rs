@@ -6,7 +6,7 @@ use super::messages::{
 };
 use crate::component::Component;
 use crate::metrics::{Attribute, Dropped, Family, Point, Reading, Sample, Scope};
-use policy::moment::Moment;
+use model::moment::Moment;
 
 pub(super) fn message(component: Component, reading: &Reading, dropped: &Dropped) -> ExportMetricsServiceRequest {
     let of = |scope: Scope| {

@@ -11,7 +11,7 @@ use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use policy::compat::Compat;
+use model::compat::Compat;
 use prost::Message;
 use std::convert::Infallible;
 use std::sync::Arc;

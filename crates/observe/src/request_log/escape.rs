@@ -1,6 +1,6 @@
 //! The escaping functions of Go's templates.
 
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::fmt::Write;
 
 /// `js`: escapes for a JavaScript string. Like Knative, strict mode writes `\'` and five-digit escapes, which are

@@ -1,12 +1,11 @@
 //! The functions of templates.
 
-use super::escape;
-use super::printf;
 use super::program::Function;
 use super::run::{Done, Failed};
 use super::value::{Object, Value};
+use super::{escape, printf};
 use crate::go_text;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt::Write;

@@ -5,7 +5,7 @@ use super::program::Template;
 use crate::facts::RequestFacts;
 use crate::identity::Identity;
 use http::Request;
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 
 /// Templates that fail per request in Go, and at startup here.

@@ -3,7 +3,7 @@
 use super::capture::{Entry, Wanted};
 use super::field::Field;
 use super::{check, lex, parse, run};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 /// A template, ready to be run.
 pub struct Template {

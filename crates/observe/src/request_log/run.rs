@@ -4,10 +4,9 @@ use super::capture::Entry;
 use super::field::Field;
 use super::json::{JsonGuard, is_json};
 use super::program::{Base, Branch, Command, Function, Node, Operand, Pipe};
-use super::url;
 use super::value::{Member, Object, Value, is_canonical, member};
-use super::{escape, funcs};
-use policy::compat::Compat;
+use super::{escape, funcs, url};
+use model::compat::Compat;
 use std::borrow::Cow;
 
 /// A run-time error, such as an index out of range or a missing field.

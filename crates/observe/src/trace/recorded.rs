@@ -6,9 +6,9 @@ use crate::component::Component;
 use crate::facts::{RequestFacts, text};
 use crate::identity::Identity;
 use crate::metrics::{Attribute, Scope};
+use model::moment::Moment;
 use plumbing::runtime::clock;
 use plumbing::telemetry::trace_context::{Context, SpanId};
-use policy::moment::Moment;
 use std::borrow::Cow;
 use std::time::Duration;
 

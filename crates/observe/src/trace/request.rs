@@ -6,11 +6,11 @@ use super::sampler::Sampler;
 use crate::component::Component;
 use crate::facts::RequestFacts;
 use http::header::HOST;
+use model::moment::Moment;
 use plumbing::message::view::{Headers, RequestHead};
 use plumbing::protocol::h1::FastRequest;
 use plumbing::server::downstream::Downstream;
 use plumbing::telemetry::trace_context::{Context, hex, new_span, new_trace};
-use policy::moment::Moment;
 use std::time::Duration;
 
 const TRACEPARENT: &str = "traceparent";

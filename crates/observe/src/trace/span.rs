@@ -1,8 +1,8 @@
 //! A finished span.
 
 use crate::metrics::{Attribute, Scope};
+use model::moment::Moment;
 use plumbing::telemetry::trace_context::{Context, SpanId};
-use policy::moment::Moment;
 use std::borrow::Cow;
 
 /// A span kind, with OpenTelemetry's numbering.

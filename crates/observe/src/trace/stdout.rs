@@ -3,8 +3,8 @@
 use super::span::Span;
 use crate::go_text;
 use crate::metrics::Attribute;
+use model::moment::Moment;
 use plumbing::telemetry::trace_context::{SpanId, hex};
-use policy::moment::Moment;
 use std::fmt::Write;
 
 const NO_TRACE: &str = "00000000000000000000000000000000";

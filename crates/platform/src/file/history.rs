@@ -1,9 +1,9 @@
 //! Adds to a snapshot the times that the file does not have, and reuses unchanged views.
 
 use crate::file::resolve::{self, World};
-use policy::internal::{Pod, ServiceView, Snapshot};
-use policy::moment::Moment;
-use policy::world::Trouble;
+use model::moment::Moment;
+use model::service::{Pod, ServiceView, Snapshot};
+use model::world::Trouble;
 use std::sync::Arc;
 
 /// The last snapshot.

@@ -5,7 +5,8 @@
 pub(crate) mod follow;
 mod history;
 mod ingress;
-pub(crate) mod orders;
+#[doc(hidden)]
+pub mod orders;
 mod read;
 mod resolve;
 mod schema;
@@ -15,7 +16,7 @@ pub use crate::released::file::{Snapshots, orders, pruned_orders, snapshots, sna
 pub use orders::{Ordered, read_orders};
 pub use watch::Watch;
 
-use policy::moment::Moment;
+use model::moment::Moment;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

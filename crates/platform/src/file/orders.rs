@@ -1,9 +1,9 @@
 //! The order file, which holds each revision's desired state. It is replaced atomically.
 
 use crate::file::{folder, read};
-use policy::internal::{Order, Snapshot};
-use policy::revision::RevisionId;
-use policy::world::Path;
+use model::revision::RevisionId;
+use model::service::{Order, Snapshot};
+use model::world::Path;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};

@@ -3,7 +3,7 @@
 use crate::file::ingress::Section;
 use crate::file::resolve::{self, World};
 use crate::file::schema;
-use input::internal::Dialect;
+use input::dialect::Dialect;
 use std::fmt;
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! Validates the snapshot file and applies defaults. Errors are collected, each with its revision.
 
 use crate::file::{ingress, schema};
-use policy::duration;
-use policy::internal::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
-use policy::internal::{PodState, ServiceSpec};
-use policy::revision::{NO_LIMIT, RevisionId};
-use policy::world::{Network, Path, Routes, TroubleKind};
+use model::duration;
+use model::revision::{NO_LIMIT, RevisionId};
+use model::service::{PodState, ServiceSpec};
+use model::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
+use model::world::{Network, Path, Routes, TroubleKind};
 use routes::ServiceRules;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 use super::*;
-use policy::revision::RevisionId;
-use policy::world::Snapshot;
-use policy::world::{Network, Order, Path as Way, PodPhase};
+use model::revision::RevisionId;
+use model::world::{Network, Path as Way};
+use policy::world::{Order, PodPhase, Snapshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -277,7 +277,7 @@ async fn orders_of_deleted_revisions_are_removed_once_a_snapshot_is_known() {
 async fn only_behind_an_ingress_a_revision_has_no_request_timeout_by_default() {
     let ingress = ONE.replace("...", "ingress: {}\n...");
     let limited = ingress.replace("  pods:", "  timeouts: {total: 9s}\n  pods:");
-    for (content, total) in [(ONE, 300), (&ingress, policy::revision::NO_LIMIT.as_secs()), (&limited, 9)] {
+    for (content, total) in [(ONE, 300), (&ingress, model::revision::NO_LIMIT.as_secs()), (&limited, 9)] {
         let snapshot = Bench::start(Some(content)).version(1).await;
         assert_eq!(snapshot.revisions.values().next().unwrap().spec.timeouts.total.as_secs(), total, "{content}");
     }

@@ -5,7 +5,7 @@ use super::drain::{self, Desired};
 use super::launch::Launched;
 use super::pod::{Failure, PodTask, RunEnd};
 use super::workload::Workload;
-use policy::world::TroubleKind;
+use model::world::TroubleKind;
 use tokio::time::sleep_until;
 
 /// Returns where the app serves, or `None` for a worker. A command has nothing to wait for.

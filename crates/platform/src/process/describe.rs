@@ -2,7 +2,7 @@
 
 use super::config::{App, Check};
 use super::reaper::Exit;
-use input::internal::is_unprintable;
+use input::message::is_unprintable;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::SocketAddr;

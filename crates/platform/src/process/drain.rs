@@ -4,8 +4,8 @@
 use super::config::Seat;
 use super::launch::Launched;
 use super::pod::PodTask;
-use policy::internal::ServiceSpec;
-use policy::world::Holding;
+use model::service::ServiceSpec;
+use model::world::Holding;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

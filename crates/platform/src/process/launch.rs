@@ -1,19 +1,18 @@
 //! Launches a pod's process or container with its port, arguments, environment and output pipes.
 
-use super::Shared;
 use super::cgroups::PodCgroup;
 use super::config::App;
 use super::container::Located;
 use super::container::existing::Handle;
 use super::container::run::Run;
-use super::describe;
 use super::exec::Exec;
 use super::expand::{CommandLine, expand};
 use super::output::{LastLine, Pump, Stream};
 use super::port::Port;
 use super::reaper::{Launch, Spawn};
 use super::workload::Workload;
-use policy::world::PodName;
+use super::{Shared, describe};
+use model::world::PodName;
 use rustix::pipe::{PipeFlags, pipe_with};
 use std::ffi::OsString;
 use std::io;

@@ -1,6 +1,6 @@
 //! Unique pod names: the revision's name and a suffix.
 
-use policy::world::PodName;
+use model::world::PodName;
 
 #[derive(Debug)]
 pub(super) struct Names {

@@ -1,8 +1,8 @@
 //! Orders the starts and stops of revisions that need each other.
 
 use super::revision::Revision;
-use policy::internal::needs::start;
-use policy::revision::RevisionId;
+use model::revision::RevisionId;
+use policy::scaling::needs::start;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Revisions = BTreeMap<RevisionId, Revision>;

@@ -6,9 +6,9 @@
 mod lines;
 
 use lines::{Lines, TokenBucket};
+use model::revision::RevisionId;
+use model::world::PodName;
 use parking_lot::Mutex;
-use policy::revision::RevisionId;
-use policy::world::PodName;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

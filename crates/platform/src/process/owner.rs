@@ -3,8 +3,8 @@
 
 use super::inspect::{self, Tree};
 use super::reaper::pod_of;
+use model::world::PodName;
 use plumbing::internal::listener;
-use policy::world::PodName;
 use rustix::process::{Pid, geteuid};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

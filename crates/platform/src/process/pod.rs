@@ -1,7 +1,6 @@
 //! The task that starts a pod, restarts it after a crash, and stops it. It reports each change
 //! to the reconciler.
 
-use super::Shared;
 use super::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
 use super::container::Located;
 use super::container::existing::Endpoint;
@@ -15,13 +14,13 @@ use super::owner::{ContainerPort, Owner};
 use super::probe::{Miss, Probe};
 use super::readiness::{Forwarder, Passed, until_passed};
 use super::reaper::{End, Exit};
-use super::{await_container, describe, doze, health, worker};
+use super::{Shared, await_container, describe, doze, health, worker};
+use model::doze::Doze;
+use model::revision::RevisionId;
+use model::service::ServiceSpec;
+use model::world::{PodName, TroubleKind};
 use parking_lot::Mutex;
 use plumbing::internal::listener;
-use policy::internal::ServiceSpec;
-use policy::internal::doze::Doze;
-use policy::revision::RevisionId;
-use policy::world::{PodName, TroubleKind};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;

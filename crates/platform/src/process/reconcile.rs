@@ -8,9 +8,9 @@ use super::names::Names;
 use super::pod::{PodEvent, PodTask, Report};
 use super::revision::Revision;
 use super::{HARD_MAX_PODS, Shared, doze, needs, program};
-use policy::internal::{Order, Snapshot};
-use policy::revision::RevisionId;
-use policy::world::PodName;
+use model::revision::RevisionId;
+use model::service::{Order, Snapshot};
+use model::world::PodName;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -117,7 +117,7 @@ impl Reconciler {
         info!("all pods stopped");
     }
 
-    fn now(&self) -> policy::moment::Moment {
+    fn now(&self) -> model::moment::Moment {
         (self.shared.links.now)()
     }
 

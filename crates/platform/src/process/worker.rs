@@ -9,7 +9,7 @@ use super::probe::{Miss, Probe};
 use super::readiness::EXEC_INTERVAL;
 use super::revision::NO_ADDRESS;
 use super::{describe, drain};
-use policy::world::TroubleKind;
+use model::world::TroubleKind;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;

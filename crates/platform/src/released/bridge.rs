@@ -1,7 +1,9 @@
 //! Connects channels of the released types to those of the current model, with a task each.
 
-use policy::internal::{Converter, Snapshot};
-use policy::world::{self as released, Frontends};
+use model::service::Snapshot;
+use policy::released::convert::Converter;
+use policy::world as released;
+use policy::world::Frontends;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::sync::watch::{self, Receiver};

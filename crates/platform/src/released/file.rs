@@ -36,7 +36,7 @@ pub fn snapshots_and_routes(
 ) -> (Snapshots, watch::Receiver<Arc<RouteConfig>>) {
     let (follow::Snapshots { world, health, ended }, routes) = follow(source, shutdown);
     let (world, routes) = bridge::export_with(world, routes);
-    (Snapshots { world, health, ended }, bridge::convert(routes, routes::internal::export))
+    (Snapshots { world, health, ended }, bridge::convert(routes, routes::released::export))
 }
 
 /// Writes orders into a file until `shutdown` is cancelled and the queued ones are written.

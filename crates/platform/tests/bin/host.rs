@@ -1,10 +1,10 @@
 //! A test program. With `__guard` it is the reaper. Otherwise it stands in for `zeroscale`: it runs
 //! its arguments as one pod and prints the pod's output until it is killed.
 
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::world::Routes;
 use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::world::Routes;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Starting, restarting and removing pods.
 
 use crate::support::{Harness, apps};
+use model::world::Path;
 use platform::process::Readiness;
-use policy::world::{Path, PodPhase, Snapshot};
+use policy::world::{PodPhase, Snapshot};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

@@ -1,8 +1,9 @@
 //! Reporting and retrying failed starts.
 
 use crate::support::{Harness, apps, command};
+use model::world::{Trouble, TroubleKind};
 use platform::process::{Config, Readiness};
-use policy::world::{PodPhase, Trouble, TroubleKind};
+use policy::world::PodPhase;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
@@ -180,7 +181,7 @@ async fn an_invalid_configuration_is_rejected() {
         let links = platform::process::Links {
             seats: tokio::sync::mpsc::channel(1).0,
             holding: tokio::sync::watch::channel(Default::default()).1,
-            now: || policy::moment::Moment::MIN,
+            now: || model::moment::Moment::MIN,
         };
         let shutdown = tokio_util::sync::CancellationToken::new();
         let error = platform::process::start(config, links, shutdown).unwrap_err();
@@ -196,7 +197,7 @@ async fn without_sidecars_no_pod_becomes_ready() {
     let links = platform::process::Links {
         seats: tokio::sync::mpsc::channel(1).0,
         holding: tokio::sync::watch::channel(Default::default()).1,
-        now: || policy::moment::Moment::MIN,
+        now: || model::moment::Moment::MIN,
     };
     let shutdown = tokio_util::sync::CancellationToken::new();
     let mut platform = platform::process::start(config, links, shutdown.clone()).unwrap();

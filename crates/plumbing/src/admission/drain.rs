@@ -1,9 +1,9 @@
 //! The drain state of [`policy::drain`]: one flag on the request path, and one task for its timers.
 
 use crate::runtime::clock;
+use model::moment::Moment;
 use parking_lot::Mutex;
 use policy::drain::{Drain as State, Phase, Rules};
-use policy::moment::Moment;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
@@ -155,7 +155,7 @@ fn seen(state: &State) -> Seen {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::compat::Compat;
+    use model::compat::Compat;
     use std::time::Duration;
     use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use crate::body::upload::Upload;
 use crate::message::reason_code::ReasonCode;
 use crate::runtime::wheel::{Sleep, Wheel};
-use policy::revision::Timeouts;
+use model::revision::Timeouts;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};

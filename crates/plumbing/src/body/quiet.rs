@@ -1,8 +1,8 @@
 //! Tells when all of a service's open connections have gone quiet.
 
 use super::meter::{Ended, Meter};
+use model::moment::Moment;
 use parking_lot::Mutex;
-use policy::moment::Moment;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::body::Body;
 use crate::net::fds::Room;
 use crate::protocol::h1::Connection;
 use crate::server::worker::Worker;
-use policy::internal::abandoned::{HOLD_MAX, UNLIMITED_MAX};
+use policy::admission::abandoned::{HOLD_MAX, UNLIMITED_MAX};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::time::Instant;

@@ -12,7 +12,7 @@ use http::{Request, Response, StatusCode, Version};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use policy::internal::retry::Failure;
+use policy::admission::retry::Failure;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
-//! One request's way to its upstream, across the attempts that [`policy::internal::retry`] allows.
+//! One request's way to its upstream, across the attempts that [`policy::admission::retry`] allows.
 
 use super::SendOptions;
 use super::abandoned::Awaited;
 use super::connect::Patience;
 use crate::body::replay::ReplayBody;
 use crate::runtime::wheel::Wheel;
-use policy::internal::retry::{Attempts, Failure, Repeat};
+use policy::admission::retry::{Attempts, Failure, Repeat};
 use std::time::Duration;
 
 /// Bytes of a body buffered for a retry. In HTTP/2 this covers the usual 64 KiB stream window plus one read, all that

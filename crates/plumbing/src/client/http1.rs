@@ -8,7 +8,7 @@ use crate::net::fds::Taken;
 use crate::net::socket::keepalive;
 use crate::protocol::h1::Connection;
 use parking_lot::Mutex;
-use policy::internal::retry::Failure;
+use policy::admission::retry::Failure;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};

@@ -16,7 +16,7 @@ use crate::protocol::h1::{self, Break, Called, Connection, Failed, FastRequest, 
 use http::header::{EXPECT, UPGRADE};
 use http::{HeaderMap, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
-use policy::internal::retry::{Attempts, Failure, Repeat};
+use policy::admission::retry::{Attempts, Failure, Repeat};
 use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
 use std::pin::Pin;

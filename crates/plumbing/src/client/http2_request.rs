@@ -13,7 +13,7 @@ use crate::server::grpc_status;
 use http::header::{CONTENT_LENGTH, EXPECT};
 use http::{Method, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
-use policy::internal::retry;
+use policy::admission::retry;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::task::Poll;

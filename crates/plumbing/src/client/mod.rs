@@ -42,7 +42,7 @@ use delivery::Delivery;
 use http::{HeaderMap, Request, Response, StatusCode, Version, request};
 use http1::Http1;
 use http2::Http2;
-use policy::internal::retry::{Attempts, Repeat};
+use policy::admission::retry::{Attempts, Repeat};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

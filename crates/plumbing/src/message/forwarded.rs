@@ -1,7 +1,7 @@
 //! Builds the standard `Forwarded` header (RFC 7239) from `X-Forwarded-*`, for apps that read only the former.
 
 use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::io::Write;
 use std::net::Ipv6Addr;
 

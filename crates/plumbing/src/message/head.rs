@@ -4,8 +4,8 @@ use crate::message::flags::HeaderFlags;
 use crate::message::headers;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Method, request};
-use policy::compat::Compat;
-use policy::internal::retry::{Idempotence, Repeat};
+use model::compat::Compat;
+use policy::admission::retry::{Idempotence, Repeat};
 use std::borrow::Cow;
 
 /// What a proxy needs to know about a request before it forwards it.

@@ -8,7 +8,7 @@ use crate::message::{forwarded, spelling};
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::cell::RefCell;
 use std::fmt::Write;
 use std::net::IpAddr;

@@ -5,7 +5,7 @@ use crate::client::{FastOutcome, Home, Pool, Received, SendError};
 use crate::protocol::h1::{FastRequest, Source};
 use bytes::Bytes;
 use http::Response;
-use policy::internal::retry::{Attempts, Repeat};
+use policy::admission::retry::{Attempts, Repeat};
 use std::net::SocketAddr;
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! The one place that reads a clock.
 
-use policy::moment::Moment;
+use model::moment::Moment;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,7 +1,7 @@
 //! The timeouts for a client that stops sending or stops reading.
 
 use crate::config::env::Env;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::time::Duration;
 
 /// nginx's default for both.

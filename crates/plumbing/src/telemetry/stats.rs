@@ -1,8 +1,8 @@
 //! The bounded channel for stat batches. Between processes, a transport task connects each half to
 //! the network.
 
-use policy::internal::capacity::Responses;
-use policy::stat::StatBatch;
+use model::stat::StatBatch;
+use policy::scaling::capacity::Responses;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::mpsc;
@@ -106,7 +106,7 @@ impl StatSource {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use policy::moment::Moment;
+    use model::moment::Moment;
 
     #[tokio::test]
     async fn reports_are_bounded_and_pokes_are_never_dropped() {

@@ -7,5 +7,6 @@ pub mod list;
 pub mod pick;
 mod queue;
 pub mod retry;
-pub(crate) mod server_errors;
+#[doc(hidden)]
+pub mod server_errors;
 pub mod wake;

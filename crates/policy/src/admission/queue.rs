@@ -8,7 +8,7 @@
 
 use super::admit::{PodKey, Refused};
 use crate::list::{Arena, Key, List};
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! - An idempotent one is also retried once without proof, on a new connection.
 //! - Nothing else is retried. A response is final, whatever its status, and so is a timeout.
 
-use crate::compat::Compat;
+use model::compat::Compat;
 
 /// Why sending a request twice may be harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 //! nothing here: only a good response from the app ends a streak.
 
 use crate::eject::{self, FailureKind};
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// A pod is ejected after this many errors in a row, if they span [`SPAN_MIN`]. Without the span, one client with a

@@ -2,8 +2,8 @@
 //! activators in its path.
 
 use crate::backends::Destination;
-use crate::compat::Compat;
-use crate::moment::Moment;
+use model::compat::Compat;
+use model::moment::Moment;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::metrics::{Metric, MetricError, Proposal, highest};
 use super::stabilize::Recommendations;
 use super::status::ConditionKind::{AbleToScale, ScaledToZero, ScalingActive, ScalingLimited};
 use super::status::{ConditionKind, Event, Reason, Status};
-use crate::moment::Moment;
+use model::moment::Moment;
 
 /// Attempts to write the count while the writes conflict.
 const WRITES_MAX: usize = 5;

@@ -2,7 +2,7 @@
 
 use super::behavior::{Behavior, Policy, PolicyKind, Select};
 use super::status::Reason;
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// A count within its limits, and the reason for the `ScalingLimited` condition.

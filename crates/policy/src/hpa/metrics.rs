@@ -4,7 +4,7 @@ use super::pods::{Pod, PodMetrics, Resource, Samples};
 use super::replicas::propose;
 use super::status::Reason;
 use super::{Scale, Settings};
-use crate::moment::Moment;
+use model::moment::Moment;
 
 /// A metric's target together with its current reading, or the error of its source.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,8 @@
 //! Pods, their resource requests and their usage samples.
 
 use super::Settings;
-use crate::moment::Moment;
-use crate::world::PodName;
+use model::moment::Moment;
+use model::world::PodName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

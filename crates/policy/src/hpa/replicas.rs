@@ -5,7 +5,7 @@
 use super::metrics::{Metric, MetricError, Proposal, ResourceTarget, TotalTarget};
 use super::pods::{self, Group, Pod, Resource, Samples};
 use super::{Scale, Settings};
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::BTreeMap;
 
 const NO_PODS: &str = "there are no pods";

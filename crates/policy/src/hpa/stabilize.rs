@@ -1,6 +1,6 @@
 //! Stabilisation: recent proposals hold the count against flapping.
 
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// Recent proposals with their times. Expired slots are reused, so the list is not in order, and

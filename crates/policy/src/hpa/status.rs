@@ -1,7 +1,7 @@
 //! The controller's status, conditions and events, with Kubernetes' names.
 
 use super::metrics::Proposal;
-use crate::moment::Moment;
+use model::moment::Moment;
 
 /// What the controller reports after a sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! A revision's load over time: stable and panic windows for concurrency and for request rate.
 //! Stats fill them and the scale decision reads them.
 
-use crate::compat::Compat;
-use crate::moment::Moment;
-use crate::revision::{Aggregation, Metric, WindowSpec};
-use crate::stat::Stat;
 use crate::window::{SavedWindow, Window};
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Aggregation, Metric, WindowSpec};
+use model::stat::Stat;
 
 /// A concurrency or rate above this is treated as a reporter bug.
 const ABSURD: f64 = 1e9;
@@ -295,7 +295,7 @@ pub fn sample_size(population: f64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::revision::Aggregation;
+    use model::revision::Aggregation;
     use std::time::Duration;
 
     fn windows(stable: u64, panic: u64) -> WindowSpec {

@@ -5,10 +5,10 @@
 //! replaces that estimate.
 
 use crate::collect::{Collection, Dropped};
-use crate::model::service::Pod;
-use crate::moment::Moment;
-use crate::stat::Stat;
-use crate::world::PodName;
+use model::moment::Moment;
+use model::service::Pod;
+use model::stat::Stat;
+use model::world::PodName;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -467,10 +467,10 @@ fn push(pushed: &mut Moment, now: Moment) -> bool {
 mod tests {
     use super::*;
     use crate::collect::{Load, Silence};
-    use crate::compat::Compat;
-    use crate::model::service::PodState;
-    use crate::revision::{Aggregation, Metric, WindowSpec};
     use crate::timeline::{Meter, MeterReport};
+    use model::compat::Compat;
+    use model::revision::{Aggregation, Metric, WindowSpec};
+    use model::service::PodState;
     use std::net::{Ipv4Addr, SocketAddr};
 
     fn ms(millis: i64) -> Moment {

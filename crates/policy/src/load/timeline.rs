@@ -1,7 +1,7 @@
 //! Concurrency integrated over time: what a sidecar ([`Timeline`]) and an
 //! activator ([`Meter`]) report of a revision each second.
 
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// The nominal time between two reports. Counts are divided by it, not by the

@@ -6,9 +6,9 @@
 //! As in Knative, buckets are aligned to the Unix epoch, so a revision's windows share their bucket
 //! boundaries.
 
-use crate::compat::Compat;
-use crate::moment::Moment;
-use crate::revision::Aggregation;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::Aggregation;
 use std::collections::VecDeque;
 use std::time::Duration;
 

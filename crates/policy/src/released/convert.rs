@@ -1,8 +1,8 @@
 //! Converts between the released types and the current model.
 
 use super::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionSpec, RevisionView, Snapshot};
-use crate::model::service::{self as current, OwnPort, PodState, ServiceSpec, ServiceView};
-use crate::revision::{RevisionId, Timeouts};
+use model::revision::{RevisionId, Timeouts};
+use model::service::{self as current, OwnPort, PodState, ServiceSpec, ServiceView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

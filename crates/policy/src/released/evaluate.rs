@@ -5,15 +5,15 @@ pub use crate::scaling::evaluate::{Evaluation, ScaleInputs};
 use super::model::RevisionSpec;
 use super::overload::Overload;
 use crate::collect::Collection;
-use crate::compat::Compat;
 use crate::decider::Status;
-use crate::moment::Moment;
 use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
 use crate::scaling::evaluate as current;
 use crate::scaling::needs::NeedState;
 use crate::signal::{Demand, Signals};
 use crate::zero::ZeroState;
+use model::compat::Compat;
+use model::moment::Moment;
 
 /// The state that a revision keeps between evaluations.
 #[derive(Debug)]

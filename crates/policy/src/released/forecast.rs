@@ -4,14 +4,14 @@ pub use crate::scaling::forecast::{Beat, Change, Edge, Forecast, When};
 
 use super::model::RevisionSpec;
 use crate::collect::Collection;
-use crate::compat::Compat;
 use crate::decider::Status;
-use crate::moment::Moment;
 use crate::overload::Overload;
 use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
 use crate::scaling::forecast as current;
 use crate::zero::ZeroState;
+use model::compat::Compat;
+use model::moment::Moment;
 
 /// A copy of a revision's scaler state, from which a forecast starts.
 #[derive(Clone, Debug)]

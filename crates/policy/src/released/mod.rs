@@ -1,15 +1,30 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
-pub(crate) mod convert;
+#[doc(hidden)]
+pub mod convert;
 pub mod evaluate;
 pub mod forecast;
 pub(crate) mod model;
 pub mod overload;
 
-use crate::moment::Moment;
 use crate::reporters::Reporters;
-use crate::world::PodName;
+use ::model::moment::Moment;
+use ::model::world::PodName;
 use model::Pod;
+
+/// A revision's identity, limits and scaling settings.
+pub mod revision {
+    pub use super::model::RevisionSpec;
+    #[doc(inline)]
+    pub use ::model::revision::*;
+}
+
+/// Snapshots, orders and their parts.
+pub mod world {
+    pub use super::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
+    #[doc(inline)]
+    pub use ::model::world::*;
+}
 
 /// Now [`evaluate`].
 #[doc(hidden)]

@@ -1,8 +1,8 @@
 //! The released counterparts of `model::service`, which can never gain a field or a variant.
 
-use crate::moment::Moment;
-use crate::revision::{Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
+use model::moment::Moment;
+use model::revision::{Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
+use model::world::{Network, Path, PodName, Protocol, Routes, Trouble};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;

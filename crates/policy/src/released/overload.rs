@@ -1,9 +1,9 @@
 //! The cap of earlier releases on scale-up after a step in the arrival rate: that rate times the
 //! service time, plus a margin. An evaluation now sizes for the backlog instead, and keeps that state here.
 
-use crate::moment::Moment;
 use crate::scaling::backlog::Backlog;
 use crate::window::DelayWindow;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// Headroom over the capacity that arrivals need, which drains the queue.

@@ -1,8 +1,8 @@
 //! Tracks whether a revision is starting, active or idle (Knative's `Active` condition), and
 //! whether it has ever started.
 
-use crate::compat::Compat;
-use crate::moment::Moment;
+use model::compat::Compat;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// Whether a revision serves requests: the status and reason of the condition.

@@ -1,9 +1,9 @@
 //! A revision's last decision, and the rules for when to publish a new one and which stats trigger
 //! one immediately.
 
-use crate::compat::Compat;
-use crate::revision::ScaleSpec;
 use crate::scale::{Decision, whole};
+use model::compat::Compat;
+use model::revision::ScaleSpec;
 
 /// The outcome of the last valid decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 //! For scale-to-zero it is a longer retention. The platform makes the pod cheap meanwhile.
 
 use crate::active::{Active, Activity, Idle};
-use crate::model::service::{Pod, ServiceSpec, ServiceView};
-use crate::moment::Moment;
-use crate::revision::Bounds;
 use crate::zero::{ZeroState, ZeroVerdict};
-use std::collections::BTreeMap;
+use model::doze::{Doze, Problems};
+use model::moment::Moment;
+use model::revision::Bounds;
+use model::service::{Pod, ServiceSpec, ServiceView};
 use std::time::Duration;
 
 pub const WARM_PATHS_MAX: usize = 16;
@@ -16,18 +16,6 @@ pub const WARM_PATH_BYTES_MAX: usize = 2048;
 const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 /// A small app's ordinary garbage is large against what is left of it.
 const HEADROOM_MIN: u64 = 32 << 20;
-
-/// The state of a dozing pod.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Doze {
-    pub since: Moment,
-    /// Bytes in memory before the reclaim and after the warm-up, once both are measured.
-    pub memory: Option<(u64, u64)>,
-    pub problems: Problems,
-}
-
-/// Why less came back than could have: a message for each reason code.
-pub type Problems = BTreeMap<String, String>;
 
 /// The reason codes of [`Problems`].
 pub mod reason {

@@ -3,18 +3,18 @@
 
 use super::wish_bounds::WishBounds;
 use crate::collect::{Collection, Load};
-use crate::compat::Compat;
 use crate::decider::Status;
 use crate::limit::Overrides;
-use crate::model::service::ServiceSpec;
-use crate::moment::Moment;
-use crate::revision::{Bounds, ScaleSpec};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
 use crate::scaling::backlog::{Backlog, Size};
 use crate::scaling::doze;
 use crate::scaling::needs::NeedState;
 use crate::signal::{Combined, Demand, Requests, Signals, Situation};
 use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Bounds, ScaleSpec};
+use model::service::ServiceSpec;
 use std::time::Duration;
 
 /// State transitions per evaluation; going idle and scaling to zero are separate ones.

@@ -3,9 +3,9 @@
 
 use crate::active::{Active, Activity};
 use crate::decider::Status;
-use crate::revision::RevisionId;
 use crate::scrape::ScrapeError;
-use crate::world::Path;
+use model::revision::RevisionId;
+use model::world::Path;
 
 /// The autoscaler calls these methods under its own lock, so they must not block.
 pub trait Reconciler: Send + Sync {
@@ -54,7 +54,7 @@ impl Takeover {
 mod tests {
     use super::*;
     use crate::active::{Idle, Starting};
-    use crate::moment::Moment;
+    use model::moment::Moment;
 
     #[test]
     fn only_running_revisions_are_held_and_only_ready_ones_have_a_decision() {

@@ -8,9 +8,9 @@
 use crate::active::Activity;
 use crate::collect::Collection;
 use crate::decider::Status;
-use crate::moment::Moment;
 use crate::scale::SavedMemory;
-use crate::world::Path;
+use model::moment::Moment;
+use model::world::Path;
 use std::time::Duration;
 
 /// Older state is ignored.
@@ -110,9 +110,9 @@ impl SavedLoad {
 mod tests {
     use super::*;
     use crate::collect::{Load, Silence};
-    use crate::compat::Compat;
-    use crate::revision::{Aggregation, Metric, WindowSpec};
-    use crate::stat::Stat;
+    use model::compat::Compat;
+    use model::revision::{Aggregation, Metric, WindowSpec};
+    use model::stat::Stat;
 
     fn second(seconds: i64) -> Moment {
         Moment::from_unix_millis(seconds * 1000)

@@ -6,13 +6,13 @@
 
 use super::wish_bounds::WishBounds;
 use crate::collect::Load;
-use crate::compat::Compat;
 use crate::limit::{LimitKind, Overrides, Steps};
-use crate::moment::Moment;
-use crate::revision::ScaleSpec;
 use crate::scaling::backlog::Size;
 use crate::steady::Steady;
 use crate::window::DelayWindow;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::ScaleSpec;
 use std::time::Duration;
 
 /// Width of one bucket of the delay window: Knative's tick.

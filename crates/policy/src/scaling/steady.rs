@@ -4,7 +4,7 @@
 //! a while. Holding spends a budget proportional to total pod-seconds, so a real drop in load is
 //! followed once that budget runs out.
 
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// The count is held while the load is within this fraction of needing it.

@@ -5,11 +5,11 @@
 //! one instant, and [`ZeroState::step`] applies it on each tick.
 
 use crate::active::{Active, Activity, Standing};
-use crate::compat::Compat;
 use crate::limit::{LimitKind, Steps};
-use crate::moment::Moment;
-use crate::revision::{Bounds, ScaleSpec};
-use crate::world::Path;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::{Bounds, ScaleSpec};
+use model::world::Path;
 use std::time::Duration;
 
 /// Added to `progress-deadline`, so that the platform reports a failed start before we abandon it.

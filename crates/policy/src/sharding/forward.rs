@@ -1,6 +1,6 @@
 //! Retry schedule and limits for stats that are forwarded to another replica.
 
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::VecDeque;
 use std::time::Duration;
 

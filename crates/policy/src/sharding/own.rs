@@ -2,8 +2,8 @@
 //!
 //! A hash of `namespace/name` selects a bucket, and the bucket's lease names its owner.
 
-use crate::revision::RevisionId;
 use crate::subset;
+use model::revision::RevisionId;
 
 /// The prefix of bucket names and of their host names.
 const PREFIX: &str = "autoscaler-bucket";

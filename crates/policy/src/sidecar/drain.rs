@@ -10,8 +10,8 @@
 //! that still arrive are served and restart the quiet period, because some peer has stale
 //! endpoints. The quiet period also lasts while the app holds a lease for background work.
 
-use crate::compat::Compat;
-use crate::moment::Moment;
+use model::compat::Compat;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// The longest default quiet period, as in Knative.

@@ -1,6 +1,6 @@
 //! Readiness probing of an app: the probe schedule and the thresholds for its results.
 
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// The interval between eager attempts, as in Knative.

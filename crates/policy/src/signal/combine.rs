@@ -7,9 +7,9 @@ use super::demand::{Demand, Rule, State};
 use super::sources::{Source, UNKNOWN};
 use super::{Requests, SignalSpec, Signals};
 use crate::hpa::{self, Controller, Metric, Reason, Scale, Select, Settings};
-use crate::model::service::ServiceSpec;
-use crate::moment::Moment;
 use crate::scaling::needs::{Need, NeedState};
+use model::moment::Moment;
+use model::service::ServiceSpec;
 
 /// A decision's inputs other than the signals.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use super::demand::{SignalDemand, State, Unit};
 use super::state::{TriggerState, UsageState};
 use super::{MetricType, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue};
 use crate::hpa::{Metric, MetricError, Pod, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::time::Duration;
 
 /// How long after a pod's start the lack of a sample is normal: two of metrics-server's longest

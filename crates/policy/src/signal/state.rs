@@ -2,7 +2,7 @@
 
 use super::{Reading, SignalSpec, TriggerSpec, TriggerValue, Usage};
 use crate::hpa::Controller;
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::sync::Arc;
 
 /// Characters of an error text that are kept.

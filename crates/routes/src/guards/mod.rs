@@ -1,10 +1,14 @@
 //! Guards: what a request must pass before it can wake a service or count as load.
 
 mod combine;
-pub(crate) mod cors;
-pub(crate) mod names;
-pub(crate) mod spec;
-pub(crate) mod users;
+#[doc(hidden)]
+pub mod cors;
+#[doc(hidden)]
+pub mod names;
+#[doc(hidden)]
+pub mod spec;
+#[doc(hidden)]
+pub mod users;
 
 use crate::rule::{bounded, changeable};
 use crate::template::Template;

@@ -141,7 +141,7 @@ impl GuardsSpec {
 
 impl RateSpec {
     fn resolve(self) -> Result<RateLimit, String> {
-        let period = at("rateLimit.per", policy::duration::parse(self.per.as_ref().map_or("1s", |per| &per.0)))?;
+        let period = at("rateLimit.per", model::duration::parse(self.per.as_ref().map_or("1s", |per| &per.0)))?;
         if !(Duration::from_secs(1)..=PERIOD_MAX).contains(&period) {
             return Err("rateLimit.per: must be between 1s and 1h".into());
         }

@@ -5,8 +5,8 @@ use super::nodes::Nodes;
 use super::times::StartTimes;
 use super::{BEGINS, STEPS, State, elapsed, steps};
 use crate::scenario::{PODS_MAX, Setup};
-use policy::moment::Moment;
-use policy::world::PodName;
+use model::moment::Moment;
+use model::world::PodName;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use super::times::RequestTimes;
 use super::{STEP_SECONDS, STEPS, steps};
 use crate::random::Random;
 use crate::scenario::{Arrivals, Clients, Requests, Setup};
-use policy::internal::capacity::Responses;
+use policy::scaling::capacity::Responses;
 use std::collections::BTreeMap;
 
 /// A fluid below this many requests has drained.

@@ -1,8 +1,8 @@
 //! What a service would cost if it were always on.
 
 use crate::scenario::Setup;
+use model::revision::Metric;
 use policy::hpa::ResourceTarget;
-use policy::revision::Metric;
 
 const MINUTE: usize = 60;
 

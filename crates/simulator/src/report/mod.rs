@@ -12,7 +12,7 @@ use crate::scenario::{PODS_MAX, Policy, Setup};
 use crate::text;
 use charts::Curves;
 use figures::Figure;
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;

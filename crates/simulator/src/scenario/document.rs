@@ -6,7 +6,8 @@
 use super::keys;
 use crate::error::InputError;
 use crate::text::quote;
-use input::internal::{Dialect, Error};
+use input::dialect::Dialect;
+use input::error::Error;
 use input::yaml::{Node, Value};
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,6 +1,6 @@
 //! The keys of a scenario. `*` stands for a time or a list index.
 
-use policy::internal::settings::{ALL, Setting};
+use model::settings::{ALL, Setting};
 use std::sync::LazyLock;
 
 static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| settings().map(|it| it.name).chain(OWN.iter().copied()).collect());

@@ -4,10 +4,11 @@ use super::document::{Document, Origin};
 use super::keys;
 use crate::error::InputError;
 use crate::text::quote;
-use input::internal::{Errors, Field};
+use input::error::Errors;
+use input::field::Field;
 use input::yaml::Node;
 use knative::annotations::keys::ALL as ANNOTATIONS;
-use policy::internal::settings::{GRACE, Platform};
+use model::settings::{GRACE, Platform};
 use serde_json::Value;
 use std::path::Path;
 

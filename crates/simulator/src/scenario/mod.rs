@@ -15,11 +15,11 @@ pub use crate::released::Scenario;
 pub(crate) use distribution::Distribution;
 
 use crate::load::{Demand, Load, Sample};
+use model::compat::Compat;
+use model::profile::Profile;
+use model::service::ServiceSpec;
 use policy::collect::Silence;
-use policy::compat::Compat;
 use policy::hpa;
-use policy::internal::ServiceSpec;
-use policy::internal::backlog::Profile;
 use std::sync::Arc;
 use std::time::Duration;
 

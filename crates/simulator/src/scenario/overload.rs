@@ -5,7 +5,7 @@ use super::read::{DAY, HOUR};
 use super::values::{choice, count, duration};
 use super::{Arrivals, Distribution, PODS_MAX, Policy, Setup};
 use crate::error::InputError;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -8,7 +8,8 @@ use super::{
 };
 use crate::error::InputError;
 use crate::load::{Demand, Load, Profile, Second};
-use policy::internal::{ServiceSpec, backlog};
+use model::service::ServiceSpec;
+use policy::scaling::backlog;
 use std::time::Duration;
 
 const NODES_MAX: u32 = 5000;

@@ -6,12 +6,12 @@ use super::values::{choice, count, cpu, duration, fraction, whole_seconds};
 use super::{Hpa, PODS_MAX, Policy, keys};
 use crate::error::InputError;
 use crate::load::Unit;
+use model::compat::Compat;
+use model::revision::NO_LIMIT;
+use model::service::ServiceSpec;
+use model::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value, sleep_after};
 use policy::collect::Silence;
-use policy::compat::Compat;
 use policy::hpa::{self, Behavior, PolicyKind, ResourceTarget, Rules, Select};
-use policy::internal::ServiceSpec;
-use policy::internal::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value, sleep_after};
-use policy::revision::NO_LIMIT;
 use std::time::Duration;
 
 const CPU_TARGET: ResourceTarget = ResourceTarget::Utilization(80);

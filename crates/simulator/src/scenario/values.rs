@@ -52,7 +52,7 @@ pub(crate) fn duration(least: Duration, most: Duration) -> impl Fn(&str) -> Resu
         let rest = match number(0.0, 1e9)(rest) {
             Ok(seconds) if days == 0.0 => Duration::from_secs_f64(seconds),
             _ if rest.is_empty() && !compact.is_empty() => Duration::ZERO,
-            _ => policy::duration::parse(rest).map_err(|_| invalid())?,
+            _ => model::duration::parse(rest).map_err(|_| invalid())?,
         };
         let span = Duration::from_secs_f64(days * 86_400.0) + rest;
         let outside =

@@ -7,13 +7,13 @@ use http::{Method, Request, Response, StatusCode, request};
 use http_body::Body;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
+use model::compat::Compat;
 use plumbing::message::trust::Trust;
 use plumbing::message::{headers, target};
 use plumbing::protocol::h1::{
     Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Rules, Settings,
 };
 use plumbing::runtime::wheel::Wheel;
-use policy::compat::Compat;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use std::cell::RefCell;
 use std::convert::Infallible;

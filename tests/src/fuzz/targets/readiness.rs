@@ -3,7 +3,7 @@
 use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use crate::simulation::draw::Draw;
-use policy::compat::Compat;
+use model::compat::Compat;
 use queue_proxy::Readiness;
 use queue_proxy::readiness::Check;
 use std::net::SocketAddr;

@@ -7,7 +7,7 @@ use crate::simulation::draw::Draw;
 use knative::annotations::{Annotations, Reachability, Refusal, Resolved, Wish, admit, resolve};
 use knative::config::{AutoscalerConfig, Data};
 use knative::text::{duration, float, show_duration, show_float};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use super::super::Target;
 use super::super::words::{about, must, seen};
 use crate::replay::cases::stat as by_hand;
 use crate::simulation::draw::Draw;
-use policy::moment::Moment;
+use model::moment::Moment;
 use proto::stats::{Stat, WireStatMessages};
 use proto::{decode, encode};
 

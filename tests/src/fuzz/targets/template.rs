@@ -5,9 +5,9 @@ use super::super::Target;
 use super::super::words::{about, must, one, seen};
 use crate::simulation::draw::Draw;
 use http::{HeaderName, HeaderValue, Request};
+use model::compat::Compat;
 use observe::request_log::{DEFAULT_TEMPLATE, Template};
 use observe::{Identity, RequestFacts};
-use policy::compat::Compat;
 use std::net::SocketAddr;
 
 pub(in super::super) const TARGET: Target = Target {

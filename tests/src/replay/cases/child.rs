@@ -6,14 +6,13 @@
 
 use super::case::Case;
 use super::compare::{self, Slack};
-use super::judge;
 use super::observed::Observed;
 use super::stage::Stage;
-use super::steps;
+use super::{judge, steps};
 use crate::replay::row::{Miss, Verdict};
 use crate::support::local::jitter::Jitter;
 use anyhow::{Context, bail};
-use policy::compat::Compat;
+use model::compat::Compat;
 use rustix::process::{Signal, kill_current_process_group};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

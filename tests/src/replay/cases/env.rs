@@ -1,7 +1,7 @@
 //! The environment in which the sidecar starts.
 
 use super::case::Case;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::collections::BTreeMap;
 use std::path::Path;
 

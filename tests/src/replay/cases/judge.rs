@@ -1,11 +1,10 @@
 //! Turns a case's observations into a verdict.
 
-use super::better;
 use super::case::{Case, Kind};
-use super::compare;
 use super::observed::Observed;
+use super::{better, compare};
 use crate::replay::row::{Miss, Verdict, located};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 /// How the sidecar is run for a row, unless the command line says otherwise.
 pub fn mode_of(kind: Kind) -> Compat {

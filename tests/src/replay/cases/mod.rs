@@ -37,7 +37,7 @@ mod tests;
 use super::{Options, Tally};
 use case::{Case, Kind};
 use child::Job;
-use policy::compat::Compat;
+use model::compat::Compat;
 use schedule::Task;
 use std::io::{self, Write};
 use std::path::Path;

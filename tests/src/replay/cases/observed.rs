@@ -3,7 +3,7 @@
 use super::case::Case;
 use super::compare::{self, Slack, headers};
 use crate::replay::row::{Miss, Verdict};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 
 /// The outcome of every step, as rows write it.

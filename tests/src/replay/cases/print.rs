@@ -1,13 +1,10 @@
 //! Prints the results.
 
-use super::Row;
-use super::better;
 use super::case::Kind;
 use super::child::Report;
-use super::latin;
-use super::table;
+use super::{Row, better, latin, table};
 use crate::replay::{Options, Tally};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};

@@ -6,13 +6,12 @@ use super::client::Conn;
 use super::env::environment;
 use crate::support::*;
 use anyhow::Context;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use super::steps::h2::H2Conn;
 use super::tls::Mounted;
 use anyhow::bail;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;

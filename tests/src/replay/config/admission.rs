@@ -3,7 +3,7 @@
 use super::super::row::{Verdict, parts, same};
 use super::{config, texts};
 use knative::annotations::{Refusal, admit};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

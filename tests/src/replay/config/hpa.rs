@@ -5,7 +5,7 @@ use super::{config, texts, wish};
 use knative::annotations::resolve;
 use knative::hpa::{Goal, HpaSpec};
 use knative::object::ObjectRef;
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::{Value, json};
 use std::time::Duration;
 

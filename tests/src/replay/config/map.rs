@@ -2,7 +2,7 @@
 
 use super::super::row::{Verdict, differs, exact, part, same};
 use knative::config::{AutoscalerConfig, ConfigFault, Data, NOT_CONCURRENCY_UTILIZATION};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ mod resolve;
 use super::row::{Verdict, differs, part};
 use knative::annotations::{Reachability, Wish};
 use knative::config::{AutoscalerConfig, Data};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

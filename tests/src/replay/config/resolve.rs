@@ -3,7 +3,7 @@
 use super::super::row::{Verdict, exact, part, same};
 use super::{config, texts, wish};
 use knative::annotations::{Resolved, resolve};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 use std::time::Duration;
 

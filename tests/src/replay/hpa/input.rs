@@ -1,11 +1,11 @@
 //! Reads the pods, metric sources and `autoscaling/v2` objects of a row.
 
 use crate::replay::row::{Verdict, at, differs, float, int, part, parts, seconds};
+use model::moment::Moment;
 use policy::hpa::{
     Behavior, Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Policy, PolicyKind, Quantities,
     Readiness, Resource, Rules, Sample, Samples, Select, Settings, total,
 };
-use policy::moment::Moment;
 use serde_json::Value;
 
 /// `read(value)`, or `None` for null.

@@ -2,9 +2,9 @@
 
 use super::input::{self, Source, optional, quantity};
 use crate::replay::row::{Verdict, at, differs, int, part, parts, same};
-use policy::compat::Compat;
+use model::compat::Compat;
+use model::moment::Moment;
 use policy::hpa::{Metric, Pod, Reason, ResourceTarget, Scale, TotalKind, TotalTarget, highest, propose, ready_count};
-use policy::moment::Moment;
 use serde_json::Value;
 
 pub(in crate::replay) fn one_metric(row: &Value, _: Compat) -> Verdict {

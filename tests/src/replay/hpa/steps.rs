@@ -2,7 +2,7 @@
 
 use super::input::{self, ago, moment, optional};
 use crate::replay::row::{Verdict, at, differs, list, located, part, parts, same, seconds};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::hpa::{
     Behavior, Limited, Reason, Recommendations, Rules, ScaleEvent, ScaleEvents, doubling_limit, limit_by_doubling,
 };

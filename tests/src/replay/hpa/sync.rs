@@ -4,7 +4,7 @@ use super::input::{self, moment, optional};
 use super::metrics::{Listed, same_events, statuses};
 use super::steps::each_step;
 use crate::replay::row::{Verdict, at, differs, part, parts, same};
-use policy::compat::Compat;
+use model::compat::Compat;
 use policy::hpa::{
     ConditionKind, Controller, ReadError, Reason, Scale, Selector, Spec, Status, SyncError, Synced, WriteError,
 };

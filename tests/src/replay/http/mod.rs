@@ -15,7 +15,7 @@ pub mod table;
 
 use super::row::Miss;
 use super::{Options, Tally, mode_of};
-use policy::compat::Compat;
+use model::compat::Compat;
 use row::{Row, Seen};
 use std::io::{self, Write};
 use std::path::Path;

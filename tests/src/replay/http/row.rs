@@ -1,6 +1,6 @@
 //! A row of `http.jsonl`, and what the driver saw of one.
 
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -4,9 +4,9 @@
 mod whole;
 
 use super::row::{Verdict, at, differs, float, part, same};
+use model::compat::Compat;
+use model::revision::ScaleSpec;
 use policy::active::{Active, Activity, Idle, Standing, Starting};
-use policy::compat::Compat;
-use policy::revision::ScaleSpec;
 use policy::zero::{num_activators, shown_scale};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Runs a load and measures how soon the pods follow it.
 
 use super::{Figures, Load, Setting};
-use policy::compat::Compat;
+use model::compat::Compat;
 use simulator::Simulation;
 use simulator::model::STEPS;
 

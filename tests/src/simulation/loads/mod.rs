@@ -5,7 +5,8 @@
 
 mod figures;
 mod file;
-mod shapes;
+#[doc(hidden)]
+pub mod shapes;
 
 pub use figures::{record, run};
 pub use file::read;
@@ -14,9 +15,10 @@ pub use simulator::load::{Load, Second};
 pub use simulator::model::{DOWNTIME, due};
 pub use simulator::scenario::Clients;
 
+use model::compat::Compat;
+use model::revision::{Aggregation, Bounds, Metric, NO_LIMIT, ScaleSpec, Timeouts, WindowSpec};
 use policy::collect::Silence;
-use policy::compat::Compat;
-use policy::revision::{Aggregation, Bounds, Metric, NO_LIMIT, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use policy::revision::RevisionSpec;
 use simulator::load::Demand;
 use simulator::scenario::{Arrivals, Hpa, Pods, Policy, Requests, Scenario};
 use std::time::Duration;

@@ -10,8 +10,8 @@
 mod compare;
 
 use super::invariant::{Invariant, Violation};
+use model::moment::Moment;
 use policy::admit::{Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
-use policy::moment::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Numbers requests in the order of their arrival.

@@ -2,13 +2,14 @@
 
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
 use activator::{Activator, Config, Links, Sockets};
+use model::world::{Holding, Network, Path, Routes, Trouble};
 use plumbing::message::trust::Trust;
 use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats::{self, StatSource};
 use policy::revision::RevisionSpec;
-use policy::world::{Holding, Network, Path, Pod, PodPhase, RevisionView, Routes, Snapshot, Trouble};
+use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;

@@ -4,9 +4,9 @@
 mod server;
 
 use activator::stats::websocket::{self, Reach};
+use model::compat::Compat;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::telemetry::stats::{self, StatSink};
-use policy::compat::Compat;
 use proto::stats::WireStatMessages;
 use server::{Behavior, Received, Server};
 use std::net::TcpListener;

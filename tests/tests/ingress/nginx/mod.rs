@@ -7,6 +7,7 @@ mod model;
 mod real;
 
 use crate::support::{Response, echo, encode, own_address};
+use ::model::world::Protocol;
 use activator::config::{AuthServers, Config, Routes};
 use activator::{Activator, Sockets};
 use generate::{INGRESSES_MAX, Ingress, PathType};
@@ -16,9 +17,8 @@ use plumbing::net::fds::Budget;
 use plumbing::runtime::shutdown::Shutdown;
 use plumbing::server::worker::{Worker, Workers};
 use plumbing::telemetry::stats;
-use policy::world::Protocol;
 use routes::Upstream;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tests::support::wire::h1;

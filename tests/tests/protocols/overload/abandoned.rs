@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::future::join_all;
-use policy::internal::abandoned::{HOLD_MAX, UNLIMITED_MAX};
+use policy::admission::abandoned::{HOLD_MAX, UNLIMITED_MAX};
 use tests::support::apps::RealApp;
 use tests::support::wire::h2c;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -5,8 +5,8 @@ mod ejection;
 mod order;
 
 use activator::Cluster;
+use model::compat::Compat;
 use plumbing::message::trust::Trust;
-use policy::compat::Compat;
 use policy::world::{Frontend, Frontends};
 use std::net::SocketAddr;
 use std::sync::Arc;

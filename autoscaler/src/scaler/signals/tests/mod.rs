@@ -6,13 +6,13 @@ use crate::diagnostics::why::tests::id;
 use crate::diagnostics::why::words;
 use crate::{Autoscaler, Config};
 use jiff::tz::TimeZone;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::service::Snapshot;
 use plumbing::runtime::clock;
 use plumbing::runtime::shutdown::Shutdown;
 use policy::collect::Silence;
-use policy::compat::Compat;
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
-use policy::internal::Snapshot;
-use policy::moment::Moment;
 use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue,
     Usage,
@@ -305,11 +305,11 @@ async fn a_reading_wakes_the_running_decision_loop() {
     let autoscaler = Autoscaler::new(Config { tick: 3600 * SECOND, ..Config::default() });
     autoscaler.set_signals(&id(), Some(worker().into()), clock::now());
     let (_world, world) = watch::channel(Rig::new(worker()).snapshot().into());
-    let (orders, mut ordered) = mpsc::channel::<policy::internal::Order>(8);
+    let (orders, mut ordered) = mpsc::channel::<model::service::Order>(8);
     let (_stats, stats) = plumbing::telemetry::stats::link();
-    tokio::spawn(crate::internal::run(
+    tokio::spawn(crate::scaler::task::run(
         autoscaler.clone(),
-        crate::internal::Links { world, orders, stats },
+        crate::scaler::task::Links { world, orders, stats },
         Shutdown::new(),
     ));
     while autoscaler.decisions() == 0 {

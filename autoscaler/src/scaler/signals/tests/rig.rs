@@ -5,13 +5,13 @@ use crate::diagnostics::explain::{Replay, Told};
 use crate::diagnostics::record::{Ask, Recording};
 use crate::diagnostics::why::tests::{id, spec};
 use crate::{Autoscaler, Config};
+use model::moment::Moment;
+use model::revision::Metric;
+use model::service::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::stat::{Stat, StatBatch};
 use policy::collect::Silence;
 use policy::hpa::{self, Container, ContainerKind, ContainerUsage, Phase, PodMetrics, Quantities, Readiness};
-use policy::internal::{Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
-use policy::moment::Moment;
-use policy::revision::Metric;
 use policy::signal::{MetricType, Reading, SignalSpec, TriggerValue, Usage};
-use policy::stat::{Stat, StatBatch};
 use std::sync::Arc;
 use std::time::Duration;
 

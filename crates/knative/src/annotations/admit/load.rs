@@ -5,7 +5,7 @@ use super::super::keys::{self, Key};
 use super::{Annotations, Refusals};
 use crate::config::{PANIC_WINDOW_PERCENTAGE, TARGET_LOWEST};
 use crate::text::{float, show_float};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::ops::RangeInclusive;
 
 const PANIC_THRESHOLD_PERCENTAGE: RangeInclusive<f64> = 110.0..=1000.0;

@@ -11,7 +11,7 @@ pub use refusal::Refusal;
 
 use super::{Annotations, algorithm, class, keys, metric};
 use crate::config::AutoscalerConfig;
-use policy::compat::Compat;
+use model::compat::Compat;
 use refusal::Refusals;
 
 /// Validates annotations, and returns every error.

@@ -10,8 +10,8 @@ pub use reconcile::{Outcome, Replicas, Seen, Write, reconcile};
 use crate::annotations::{Annotations, Wish, keys, metric};
 use crate::object::{Child, HORIZONTAL_POD_AUTOSCALER, Meta, ObjectRef, POD_AUTOSCALER};
 use crate::text::{duration, float};
-use policy::compat::Compat;
-use policy::revision::Bounds;
+use model::compat::Compat;
+use model::revision::Bounds;
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

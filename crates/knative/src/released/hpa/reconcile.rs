@@ -6,9 +6,9 @@ use crate::config::AutoscalerConfig;
 use crate::object::{Existing, HORIZONTAL_POD_AUTOSCALER, SERVERLESS_SERVICE};
 use crate::pa::{self, ACTIVE, PaStatus, PodAutoscaler, SCALE_TARGET_INITIALIZED, SKS_READY};
 use crate::sks::{ServerlessService, SksSpec};
-use policy::compat::Compat;
-use policy::moment::Moment;
-use policy::world::Path;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::world::Path;
 use serde_json::{Value, json};
 use std::time::Duration;
 

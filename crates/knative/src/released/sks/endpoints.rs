@@ -1,9 +1,9 @@
 //! Selects the public Service's endpoints: pods or activators.
 
 use crate::sks::{HTTPS_PORT, Protocol, SksSpec};
+use model::world::Path;
 use policy::endpoints::Subset;
 use policy::subset::choose;
-use policy::world::Path;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

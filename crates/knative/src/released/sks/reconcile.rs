@@ -4,10 +4,10 @@
 use super::{ServiceSpec, endpoints, ready_addresses, subsets_json};
 use crate::object::{Child, ENDPOINTS, Existing, Kind, SERVERLESS_SERVICE, SERVICE};
 use crate::sks::{ACTIVATOR_ENDPOINTS_POPULATED, ENDPOINTS_POPULATED, ServerlessService, SksStatus};
+use model::moment::Moment;
+use model::world::Path;
 use policy::endpoints::Subset;
-use policy::moment::Moment;
 use policy::names::private_service;
-use policy::world::Path;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -4,9 +4,9 @@ use super::*;
 use crate::conditions::{READY, Truth};
 use crate::object::{Existing, Meta, ObjectRef};
 use crate::sks::{ACTIVATOR_ENDPOINTS_POPULATED, Protocol, ServerlessService, SksSpec, SksStatus};
+use model::moment::Moment;
+use model::world::Path;
 use policy::endpoints::{Port, Subset};
-use policy::moment::Moment;
-use policy::world::Path;
 use std::collections::BTreeMap;
 
 fn second(seconds: i64) -> Moment {

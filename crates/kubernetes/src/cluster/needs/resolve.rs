@@ -6,8 +6,8 @@ use crate::api::{Invalid, Signals};
 use crate::cluster::Name;
 use crate::cluster::scaled::Scaled;
 use kube::core::SelectorExt;
-use policy::internal::Dependency;
-use policy::internal::needs::{Edge, Graph, NEEDS_MAX};
+use model::service::Dependency;
+use policy::scaling::needs::{Edge, Graph, NEEDS_MAX};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use crate::doze::{Dozing, MEMORY};
 use crate::names::DOZE_ANNOTATION;
 use k8s_openapi::jiff::Timestamp;
 use plan::{Goal, Step};
-use policy::internal::doze::{self, Room};
+use policy::scaling::doze::{self, Room};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;

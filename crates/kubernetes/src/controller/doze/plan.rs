@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use policy::internal::doze::{self, Room, reason};
+use policy::scaling::doze::{self, Room, reason};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
 use kube::{Api, ResourceExt};
 use platform::internal::cgroup::problem;
 use plumbing::internal::{SimpleClient, WarmUp, read_body};
-use policy::internal::doze::reason;
+use policy::scaling::doze::reason;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use crate::doze::{Dozing, Record, Report, Requests, Resize};
 use crate::inject::resources::LimitRangeInfo;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use policy::internal::doze::Room;
+use policy::scaling::doze::Room;
 use serde_json::{Value, from_value, json};
 use std::sync::Arc;
 

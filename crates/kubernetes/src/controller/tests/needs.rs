@@ -3,7 +3,7 @@
 use super::simulation::{Simulation, deployment, scaled_service, service};
 use super::*;
 use crate::holds;
-use policy::world::TroubleKind;
+use model::world::TroubleKind;
 
 fn waiting(model: &mut Model) {
     model.object["spec"]["needs"] = json!([{"name": "db", "ready": true}]);

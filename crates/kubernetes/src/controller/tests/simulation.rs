@@ -15,7 +15,7 @@ use crate::controller::{bind, read, unbound};
 use crate::hash::hash;
 use crate::names::{ADOPTED_LABEL, FINALIZER};
 use crate::signals::{Sink, Sources};
-use policy::internal::PodState;
+use model::service::PodState;
 use policy::signal::{Reading, SignalSpec};
 
 /// Longer than the window and the grace period of [`scaled_service`].
@@ -90,7 +90,7 @@ impl Simulation {
         let cluster = Arc::new(Cluster::new(clients));
         cluster.activators.send_replace(activators(&[(1, json!({}))]));
         let signals = Arc::new(Sources::new(cluster.clone(), Arc::new(NoSignals)));
-        let compat = policy::compat::Compat::Better;
+        let compat = model::compat::Compat::Better;
         let setup = Setup { options: Default::default(), compat, injector_hash: String::new() };
         let context = Arc::new(Context::new(cluster, setup, signals, "test".into()));
         let mut simulation = Simulation {

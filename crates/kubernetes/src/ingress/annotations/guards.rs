@@ -3,10 +3,9 @@
 use super::own::secret_name;
 use super::reader::Reader;
 use http::StatusCode;
-use routes::internal::{
-    AllowedOrigins, BasicAuth, Cors, ExternalAuth, Guards, HttpsRedirect, List, Ranges, RateLimit, Size, UserSource,
-    Wildcard,
-};
+use routes::guards::cors::{AllowedOrigins, Cors, Wildcard};
+use routes::guards::{BasicAuth, ExternalAuth, Guards, HttpsRedirect, Ranges, RateLimit, UserSource};
+use routes::text::{List, Size};
 use std::time::Duration;
 
 /// ingress-nginx's defaults.

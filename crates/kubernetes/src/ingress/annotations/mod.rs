@@ -13,7 +13,9 @@ use super::canary::Canary;
 use super::{Problem, Reason};
 use http::StatusCode;
 use reader::{Reader, flag, parse};
-use routes::internal::{Guards, Pattern, Rewrite, Rule};
+use routes::guards::Guards;
+use routes::pattern::Pattern;
+use routes::rule::{Rewrite, Rule};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -203,11 +205,11 @@ fn redirect(reader: &mut Reader<'_>, kind: &str, default: StatusCode) -> Option<
 /// ingress-nginx takes a number alone, but people write a unit too.
 fn seconds(text: &str) -> Result<Duration, String> {
     if text.ends_with(|it: char| it.is_ascii_digit())
-        && let Ok(duration) = policy::duration::parse(&format!("{text}s"))
+        && let Ok(duration) = model::duration::parse(&format!("{text}s"))
     {
         return Ok(duration);
     }
-    policy::duration::parse(text)
+    model::duration::parse(text)
 }
 
 /// Plain HTTP to a backend that expects TLS would show its requests on the network.

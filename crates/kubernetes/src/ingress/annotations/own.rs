@@ -4,9 +4,12 @@ use super::reader::PREFIX;
 use super::unsupported;
 use crate::ingress::{Problem, Reason};
 use crate::names::GUARDS_ANNOTATION as GUARDS;
-use input::internal::{Errors, Field};
+use input::error::Errors;
+use input::field::Field;
 use input::yaml::{Node, Value};
-use routes::internal::{Guards, GuardsSpec, UserSource, names_access_check};
+use routes::guards::names::names_access_check;
+use routes::guards::spec::GuardsSpec;
+use routes::guards::{Guards, UserSource};
 use std::collections::BTreeMap;
 use std::path::Path;
 

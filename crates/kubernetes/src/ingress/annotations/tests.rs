@@ -3,7 +3,8 @@ use crate::ingress::id::Kind;
 use crate::ingress::publish::Publisher;
 use crate::ingress::tests::{put, shop};
 use crate::ingress::{Options, Reason};
-use routes::internal::{Guards, HttpsRedirect, Rule};
+use routes::guards::{Guards, HttpsRedirect};
+use routes::rule::Rule;
 use routes::{Host, PathMatch, Target};
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use super::reader::{PREFIX, Reader, flag};
 use super::snippets;
 use crate::ingress::{Problem, Reason};
-use routes::internal::{is_controllers_access_check, names_access_check};
+use routes::guards::names::{is_controllers_access_check, names_access_check};
 use std::collections::BTreeMap;
 
 /// They ask for what the ingress does anyway.

@@ -12,7 +12,8 @@ use crate::ingress::{ListenerId, Origin, Placement, Problem, Reason, Served, Tra
 use crate::names;
 use kube::core::{Selector, SelectorExt};
 use routes::Host;
-use routes::internal::{Guards, covers_host};
+use routes::guards::Guards;
+use routes::host::covers as covers_host;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -6,7 +6,11 @@ use crate::ingress::backend::{BackendRef, Parsed, Template};
 use crate::ingress::id::{Id, Kind};
 use crate::ingress::{Problem, Reason};
 use http::{HeaderName, HeaderValue, StatusCode};
-use routes::internal::{AllowedOrigins, Cors, Guards, List, Match, Pattern, Rule, Subject, Wildcard};
+use routes::guards::Guards;
+use routes::guards::cors::{AllowedOrigins, Cors, Wildcard};
+use routes::pattern::{Pattern, Subject};
+use routes::rule::{Match, Rule};
+use routes::text::List;
 use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};
 use serde_json::Value;
 use std::collections::HashSet;
@@ -229,7 +233,7 @@ fn headers(field: &str, pairs: &[api::Pair]) -> Result<Vec<(HeaderName, HeaderVa
 }
 
 fn timeout(field: &str, text: &Option<String>) -> Result<Option<Duration>, String> {
-    let parse = |text| policy::duration::parse(text).map_err(|_| format!("{field}: {text:?} is not a duration"));
+    let parse = |text| model::duration::parse(text).map_err(|_| format!("{field}: {text:?} is not a duration"));
     text.as_deref().map(parse).transpose()
 }
 

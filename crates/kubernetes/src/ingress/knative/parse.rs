@@ -9,7 +9,7 @@ use http::uri::Authority;
 use http::{HeaderName, HeaderValue};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use plumbing::message::headers::{ORIGINAL_HOST, SERVING_NAMESPACE, SERVING_REVISION};
-use routes::internal::{Match, Rule};
+use routes::rule::{Match, Rule};
 use routes::{Backend, Filters, HeaderChanges, Host, PathMatch, Target};
 use serde_json::Value;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use crate::ingress::table::Table;
 use crate::ingress::{ListenerId, Translation};
 use crate::names::{INGRESS_HTTP_PORT, INGRESS_HTTPS_PORT, PRIVATE_HTTP_PORT, PRIVATE_HTTPS_PORT};
 use routes::Host;
-use routes::internal::{Listener, Port};
+use routes::config::{Listener, Port};
 use std::collections::{BTreeMap, HashSet};
 
 /// The public and the private ports, each in clear text and over TLS.

@@ -5,7 +5,7 @@ use crate::ingress::annotations::Annotations;
 use crate::ingress::canary::Usage;
 use crate::ingress::sources::Lookup;
 use crate::ingress::{ListenerId, Problem, Reason, Translation};
-use routes::internal::Route;
+use routes::rule::Route;
 use routes::{Host, Target};
 use std::collections::BTreeSet;
 use std::sync::Arc;

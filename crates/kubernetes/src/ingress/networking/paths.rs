@@ -9,7 +9,8 @@ use crate::ingress::annotations::Annotations;
 use crate::ingress::{Problem, Reason};
 use http::StatusCode;
 use routes::PathMatch;
-use routes::internal::{Match, Pattern, Rewrite, Rule};
+use routes::pattern::Pattern;
+use routes::rule::{Match, Rewrite, Rule};
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use super::status::Writer;
 use crate::cluster::clients::Clients;
 use crate::ingress::knative::publish::{self, Links};
 use crate::names;
-use routes::internal::RouteConfig;
+use routes::config::RouteConfig;
 use std::sync::Arc;
 
 pub(super) async fn run(clients: Clients, objects: Arc<Objects>, config: Config, mut links: Links) {

@@ -3,8 +3,8 @@
 use super::{Certificates, Config, Replicas, announce, ingress, objects, world};
 use crate::ingress::knative::publish::Links;
 use crate::knative::Installation;
-use policy::internal::Snapshot;
-use routes::internal::RouteConfig;
+use model::service::Snapshot;
+use routes::config::RouteConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -1,10 +1,10 @@
 //! From a Revision and its Endpoints to a revision's view. No I/O.
 
 use super::objects::{Announced, PrivateService, RevisionEndpoints, RevisionInfo};
-use policy::internal::{Pod, PodState, ServiceSpec, ServiceView};
-use policy::moment::Moment;
-use policy::revision::ScaleSpec;
-use policy::world::{Network, PodName};
+use model::moment::Moment;
+use model::revision::ScaleSpec;
+use model::service::{Pod, PodState, ServiceSpec, ServiceView};
+use model::world::{Network, PodName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

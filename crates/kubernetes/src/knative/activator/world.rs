@@ -7,7 +7,7 @@ use super::view::Inputs;
 use crate::announce::VALID_FOR;
 use crate::cluster::Name;
 use crate::publish::PAUSE_PER_SERVICE;
-use policy::internal::{ServiceView, Snapshot};
+use model::service::{ServiceView, Snapshot};
 use policy::names::private_service;
 use std::net::IpAddr;
 use std::sync::Arc;

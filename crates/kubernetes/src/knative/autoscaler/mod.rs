@@ -28,9 +28,9 @@ pub use election::{Buckets, Holder};
 
 use crate::cluster::clients::Clients;
 use crate::cluster::{Changes, Name};
+use model::compat::Compat;
 use objects::Objects;
 use parking_lot::Mutex;
-use policy::compat::Compat;
 use policy::decider::Status;
 use policy::reconciler::{Reconciler, Takeover};
 use policy::scrape::ScrapeError;

@@ -7,9 +7,9 @@ use knative::metric::MetricStatus;
 use knative::object::Existing;
 use knative::pa::{self, Fault, Seen, Write};
 use knative::pods::Counts;
-use policy::compat::Compat;
-use policy::internal::backlog::Profile;
-use policy::moment::Moment;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::profile::Profile;
 use policy::zero::{Probe, Target};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use crate::knative::config_maps::{ConfigMaps, Data};
 use knative::annotations::{Resolved, resolve};
 use knative::config::{AutoscalerConfig, ConfigFault, ElectionConfig, MeshConfig, progress_deadline};
 use knative::pa::PodAutoscaler;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -11,7 +11,7 @@ use knative::object::{Kind, METRIC, SERVERLESS_SERVICE};
 use knative::pa::Write;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client};
-use policy::internal::backlog::Profile;
+use model::profile::Profile;
 use serde_json::{Value, json};
 
 pub(super) struct Writer<'a> {

@@ -2,7 +2,8 @@
 //! whom the edit was meant to keep out, and without any version another route could serve its requests.
 
 use super::route::{self, Attached, Hosts};
-use routes::internal::{Route, Rule, Text};
+use routes::rule::{Route, Rule};
+use routes::text::Text;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;

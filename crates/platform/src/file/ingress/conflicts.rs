@@ -1,6 +1,7 @@
 //! The problems that show only between routes.
 
-use routes::internal::{Overlap, Placed, RouteConfig, overlaps, unserved_auth_paths};
+use routes::config::RouteConfig;
+use routes::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
 use std::collections::{BTreeSet, HashMap};
 
 pub(super) fn find(config: &RouteConfig, problems: &mut BTreeSet<String>) {

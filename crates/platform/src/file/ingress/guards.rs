@@ -1,6 +1,8 @@
 //! The guards of routes and rules, and their htpasswd files.
 
-use routes::internal::{Guards, GuardsSpec, UserSource, Users};
+use routes::guards::spec::GuardsSpec;
+use routes::guards::users::Users;
+use routes::guards::{Guards, UserSource};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

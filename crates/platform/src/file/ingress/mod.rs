@@ -9,9 +9,12 @@ mod route;
 
 use super::schema::{Address, or_default};
 use guards::UserFiles;
-use policy::revision::RevisionId;
-use policy::world::{Protocol, Routes};
-use routes::internal::{Listener, Port, Route, RouteConfig, Text, UserSource};
+use model::revision::RevisionId;
+use model::world::{Protocol, Routes};
+use routes::config::{Listener, Port, RouteConfig};
+use routes::guards::UserSource;
+use routes::rule::Route;
+use routes::text::Text;
 use routes::{Certificate, Host, ServiceRules, Target, Upstream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

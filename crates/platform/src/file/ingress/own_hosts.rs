@@ -4,9 +4,10 @@
 //! take the revision out of that route's access checks.
 
 use super::route::Attached;
-use policy::revision::RevisionId;
-use policy::world::Routes;
-use routes::internal::{Route, Rule, covers_host};
+use model::revision::RevisionId;
+use model::world::Routes;
+use routes::host::covers as covers_host;
+use routes::rule::{Route, Rule};
 use routes::{Backend, Filters, Host, Target};
 use std::collections::BTreeSet;
 use std::sync::Arc;

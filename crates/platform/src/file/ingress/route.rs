@@ -7,7 +7,9 @@ use crate::file::resolve;
 use crate::file::schema::or_default;
 use http::uri::{Authority, Scheme};
 use http::{HeaderName, HeaderValue, StatusCode};
-use routes::internal::{Match, Pattern, Rewrite, Route, Rule, Subject, Text};
+use routes::pattern::{Pattern, Subject};
+use routes::rule::{Match, Rewrite, Route, Rule};
+use routes::text::Text;
 use routes::{Backend, Filters, HeaderChanges, Host, PathMatch, PathRewrite, Redirect, Target};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -181,7 +183,7 @@ impl RuleSpec {
         let rewrite = self.rewrite.unwrap_or_default();
         let timeouts = self.timeouts.unwrap_or_default();
         let timeout = |field: &str, text: Option<Text>| {
-            text.map(|text| policy::duration::parse(&text.0))
+            text.map(|text| model::duration::parse(&text.0))
                 .transpose()
                 .map_err(|error| format!("timeouts.{field}: {error}"))
         };

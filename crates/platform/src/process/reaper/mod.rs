@@ -15,7 +15,8 @@ mod client;
 mod protocol;
 mod raw;
 mod running;
-mod serve;
+#[doc(hidden)]
+pub mod serve;
 mod spawn;
 mod supervisor;
 mod sweep;

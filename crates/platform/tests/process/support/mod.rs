@@ -5,11 +5,12 @@ mod spec;
 
 pub(crate) use spec::spec;
 
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::world::{Holding, Path, Routes};
 use platform::Platform;
 use platform::process::{self, Config, Links, ReaperCommand, Seat, SeatRequest, Service, Stream};
-use policy::moment::Moment;
-use policy::revision::RevisionId;
-use policy::world::{Holding, Order, Path, Pod, PodPhase, RevisionView, Routes, Snapshot};
+use policy::world::{Order, Pod, PodPhase, RevisionView, Snapshot};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

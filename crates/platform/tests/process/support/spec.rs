@@ -1,6 +1,7 @@
 //! A revision's limits with Knative's defaults, as far as tests care.
 
-use policy::revision::{Aggregation, Bounds, RevisionSpec, ScaleSpec, Timeouts, WindowSpec};
+use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
+use policy::revision::RevisionSpec;
 use std::sync::Arc;
 use std::time::Duration;
 

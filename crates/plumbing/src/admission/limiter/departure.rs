@@ -2,7 +2,7 @@
 
 use super::{Limiter, Waiting};
 use crate::runtime::clock;
-use policy::moment::Moment;
+use model::moment::Moment;
 
 /// The client of a request that had to wait. Dropping it, as a disconnect does, reports a departure.
 pub struct WaitingClient {

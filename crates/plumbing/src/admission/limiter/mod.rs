@@ -4,9 +4,9 @@
 pub(crate) mod departure;
 
 use crate::runtime::clock;
+use model::moment::Moment;
 use parking_lot::Mutex;
 use policy::admit::{Admission, Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
-use policy::moment::Moment;
 use policy::pick::Rule;
 use std::future::Future;
 use std::net::IpAddr;

@@ -2,7 +2,7 @@
 
 use super::{CHECK_EVERY_STRICT, HANDSHAKE_TIMEOUT_STRICT, Settings, Version, names};
 use crate::config::env::Env;
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::path::Path;
 
 /// Reads `PREFIX_TLS_MIN_VERSION` and its like; the certificate is in `folder`.

@@ -145,7 +145,7 @@ fn is_full<S: HttpService>(workers: &Workers, served: &Served<S>) -> bool {
 
 /// The idle timeout for `Keep-Alive`; 0 if it is too short to be written, or is off.
 fn advertised_seconds(timeout: Duration) -> u32 {
-    if timeout >= policy::revision::NO_LIMIT { 0 } else { timeout.as_secs().try_into().unwrap_or(0) }
+    if timeout >= model::revision::NO_LIMIT { 0 } else { timeout.as_secs().try_into().unwrap_or(0) }
 }
 
 #[expect(deprecated, reason = "for what may lose its descriptor, and a listener does not; what replaces it is unsafe")]

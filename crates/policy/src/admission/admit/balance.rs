@@ -3,8 +3,8 @@
 use super::{Admission, Pod, PodKey, Ticket};
 use crate::admission::server_errors::Streak;
 use crate::eject::{FailureKind, may_eject};
-use crate::moment::Moment;
 use crate::pick::{Candidate, Rule, pick};
+use model::moment::Moment;
 use std::time::Duration;
 
 impl Admission {

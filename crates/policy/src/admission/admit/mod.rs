@@ -19,8 +19,8 @@ use super::queue::{Lane, Outcome, Queue, Waiter};
 use super::server_errors::Streak;
 use crate::eject::{FailureKind, may_eject};
 use crate::list::{Arena, Key};
-use crate::moment::Moment;
 use crate::pick::{Candidate, Rule};
+use model::moment::Moment;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

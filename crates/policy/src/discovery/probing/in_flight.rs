@@ -2,7 +2,7 @@
 
 use super::{Probe, ProbeId, Subject};
 use crate::backends::Destination;
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Probes that are in flight or waiting to be sent.

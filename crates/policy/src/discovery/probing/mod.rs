@@ -15,11 +15,11 @@ mod per_pod;
 mod rounds;
 
 use crate::backends::{Backends, Destination};
-use crate::compat::Compat;
 use crate::endpoints::Listed;
 use crate::mesh::MeshMode;
-use crate::moment::Moment;
 pub use backoff::step;
+use model::compat::Compat;
+use model::moment::Moment;
 use per_pod::PerPod;
 use rounds::Rounds;
 use std::collections::BTreeSet;

@@ -15,7 +15,7 @@ use super::{Answer, ProbeId, Settings, Subject};
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Listed;
 use crate::mesh::MeshMode;
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use super::{Answer, ProbeId, Settings, Subject};
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Listed;
 use crate::mesh::MeshMode;
-use crate::moment::Moment;
+use model::moment::Moment;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

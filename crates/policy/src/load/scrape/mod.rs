@@ -18,9 +18,9 @@ pub mod way;
 #[doc(hidden)]
 pub use PodStat as Said;
 
-use crate::compat::Compat;
-use crate::moment::Moment;
-use crate::stat::Stat;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::stat::Stat;
 use pods::Pods;
 use service::Service;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Suppresses repeated scrape errors.
 
 use super::ScrapeError;
-use crate::compat::Compat;
+use model::compat::Compat;
 
 /// A scrape error as Knative represents it: a sentinel, or a fresh value that wraps one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

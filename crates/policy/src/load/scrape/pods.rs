@@ -2,9 +2,9 @@
 
 use super::{Candidate, Known, Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::collect::sample_size;
-use crate::compat::Compat;
-use crate::moment::Moment;
-use crate::stat::Stat;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::stat::Stat;
 use std::time::Duration;
 
 #[derive(Debug)]

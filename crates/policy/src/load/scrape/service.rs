@@ -2,7 +2,7 @@
 
 use super::{Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::collect::sample_size;
-use crate::stat::Stat;
+use model::stat::Stat;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

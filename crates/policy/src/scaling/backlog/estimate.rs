@@ -1,5 +1,7 @@
 //! Estimates how long a request takes at a pod, and checks that estimate while requests wait.
 
+use model::profile::TOLERANCE;
+
 /// The least half-life of the mean duration, in seconds with traffic.
 const HALF_LIFE_MIN: f64 = 5.0;
 /// The half-life of the mean duration, in requests' durations.
@@ -10,8 +12,6 @@ const LONGEST_HALF_LIFE: f64 = 3.0 * 86_400.0;
 const WEIGHT_AFTER_PAUSE: f64 = 20.0;
 /// The request duration to assume without history, in seconds.
 pub(super) const DURATION_GUESS: f64 = 1.0;
-/// Requests that take this many times the estimate contradict it.
-pub(super) const TOLERANCE: f64 = 2.0;
 /// The shortest check of the estimate, in seconds.
 const CHECK_MIN: f64 = 1.0;
 

@@ -6,22 +6,21 @@
 //! [`Case`] names these situations, and `queue` tells them apart.
 
 mod estimate;
-mod profile;
 mod queue;
 mod seconds;
 #[cfg(test)]
 mod tests;
 
 pub use estimate::{Check, Estimate, UnderBacklog, Work};
-pub use profile::Profile;
+pub use model::profile::{self, Profile};
 
 use crate::collect::Collection;
-use crate::model::service::{Pod, ServiceSpec};
-use crate::moment::Moment;
-use crate::revision::{Metric, WindowSpec};
 use crate::scaling::evaluate::ScaleInputs;
-use crate::stat::Stat;
 use crate::window::DelayWindow;
+use model::moment::Moment;
+use model::revision::{Metric, WindowSpec};
+use model::service::{Pod, ServiceSpec};
+use model::stat::Stat;
 use queue::{HEADROOM, Queue};
 use seconds::{BACK_MAX, BURST_SECONDS, Seconds, slots_per_pod};
 use std::time::Duration;

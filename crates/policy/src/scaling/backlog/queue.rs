@@ -1,10 +1,11 @@
 //! Decides which [`Case`] a backlog is, and how many pods that case orders.
 
-use super::estimate::{DURATION_GUESS, TOLERANCE};
+use super::estimate::DURATION_GUESS;
 use super::seconds::{BACK_MAX, Rate, Seconds};
 use super::{Backlog, Case, Current, Sum};
-use crate::moment::Moment;
 use crate::scaling::evaluate::ScaleInputs;
+use model::moment::Moment;
+use model::profile::TOLERANCE;
 
 /// A backlog is drained in this share of the time that it takes to build up, which adds as much to the waiting.
 const DRAIN: f64 = 0.3;

@@ -4,9 +4,9 @@
 //! therefore read as the larger of two seconds, and the arrival rate as the median of three.
 
 use crate::collect::Collection;
-use crate::model::service::ServiceSpec;
-use crate::moment::Moment;
-use crate::revision::Metric;
+use model::moment::Moment;
+use model::revision::Metric;
+use model::service::ServiceSpec;
 
 /// The most seconds to look back, and to catch up after a gap between evaluations.
 pub(super) const BACK_MAX: i64 = 60;

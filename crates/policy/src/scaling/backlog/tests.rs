@@ -1,7 +1,7 @@
 //! The simulator's wake-up tests check the rule as a whole.
 
 use super::*;
-use crate::model::service::PodState;
+use model::service::PodState;
 
 fn at(second: i64) -> Moment {
     Moment::from_unix_millis(second * 1000)

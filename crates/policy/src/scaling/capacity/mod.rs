@@ -7,10 +7,10 @@
 #[cfg(test)]
 mod tests;
 
-use crate::model::service::ServiceSpec;
-use crate::moment::Moment;
-use crate::revision::Metric;
 use crate::window::DelayWindow;
+use model::moment::Moment;
+use model::revision::Metric;
+use model::service::ServiceSpec;
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
 use super::*;
 use crate::collect::{Collection, Silence};
-use crate::compat::Compat;
 use crate::decider::Status;
-use crate::model::service::PodState;
 use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
 use crate::scaling::evaluate::{ScaleInputs, ScalerState, evaluate};
-use crate::world::Path;
+use model::compat::Compat;
+use model::service::PodState;
+use model::world::Path;
 use std::sync::Arc;
 
 fn second(seconds: i64) -> Moment {

@@ -3,9 +3,9 @@
 use super::Course;
 use super::search::Search;
 use crate::limit::{LimitKind, Steps};
-use crate::moment::Moment;
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
-use crate::world::Path;
+use model::moment::Moment;
+use model::world::Path;
 use std::time::Duration;
 
 /// A copy of a revision's state that advances in simulated time.

@@ -15,15 +15,15 @@ mod steps;
 mod tests;
 
 use crate::collect::Collection;
-use crate::compat::Compat;
 use crate::decider::Status;
 use crate::limit::LimitKind;
-use crate::model::service::ServiceSpec;
-use crate::moment::Moment;
-use crate::revision::Metric;
 use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
 use crate::zero::ZeroState;
+use model::compat::Compat;
+use model::moment::Moment;
+use model::revision::Metric;
+use model::service::ServiceSpec;
 use search::{Direction, Search};
 use std::time::Duration;
 

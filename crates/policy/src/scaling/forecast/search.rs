@@ -4,8 +4,8 @@ use super::ahead::Ahead;
 use super::steps::{load, max_load, step_of, steps};
 use super::{Beat, Change, Course, Edge, Forecast, When};
 use crate::limit::LimitKind;
-use crate::moment::Moment;
-use crate::revision::{Aggregation, Metric};
+use model::moment::Moment;
+use model::revision::{Aggregation, Metric};
 use std::time::Duration;
 
 /// No forecast looks further ahead.

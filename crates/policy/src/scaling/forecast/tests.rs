@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::collect::Silence;
-use crate::model::service::ServiceSpec;
-use crate::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
-use crate::world::Path;
+use model::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
+use model::service::ServiceSpec;
+use model::world::Path;
 
 /// A deterministic random number generator.
 struct Rng(u64);

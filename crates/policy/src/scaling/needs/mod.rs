@@ -11,7 +11,7 @@ mod tests;
 
 pub use graph::{Edge, Graph, Keeper, State};
 
-use crate::model::service::{ServiceSpec, ServiceView};
+use model::service::{ServiceSpec, ServiceView};
 use std::sync::Arc;
 
 /// The most services that one service can need directly.

@@ -3,9 +3,9 @@
 //! Each function looks dependencies up with `find`. One that it does not find is not Zeroscale's to start, so
 //! nothing waits for it.
 
-use crate::model::service::Dependency;
-use crate::revision::RevisionId;
-use crate::world::TroubleKind;
+use model::revision::RevisionId;
+use model::service::Dependency;
+use model::world::TroubleKind;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 use super::start::{self, Progress};
 use super::*;
-use crate::model::service::Dependency;
-use crate::revision::RevisionId;
-use crate::world::TroubleKind;
+use model::revision::RevisionId;
+use model::service::Dependency;
+use model::world::TroubleKind;
 use std::collections::HashSet;
 
 /// Whether a path of one edge or more leads from each node to each other, by Warshall's algorithm.

@@ -53,7 +53,7 @@ impl<'a> Stream<'a> {
     pub(super) fn new(bytes: impl Read + 'a) -> Result<Stream<'a>, Error> {
         let (start, bytes) = peek(bytes, 2)?;
         let (start, bytes) = if start == [0x1f, 0x8b] { peek(MultiGzDecoder::new(bytes), 4)? } else { peek(bytes, 4)? };
-        let (mut head, bytes) = peek(input::internal::without_utf16(&start, bytes), HEAD_BYTES)?;
+        let (mut head, bytes) = peek(input::stream::without_utf16(&start, bytes), HEAD_BYTES)?;
         if head.len() as u64 == HEAD_BYTES {
             head.truncate(head.iter().rposition(|byte| b"\r\n".contains(byte)).unwrap_or(head.len()));
         }

@@ -4,9 +4,9 @@ use super::processor::Processor;
 use super::{Event, Requests};
 use crate::model::cluster::{Cluster, Phase};
 use crate::scenario::overload::RequestKind;
+use model::world::PodName;
 use policy::admit::PodKey;
 use policy::list::Key;
-use policy::world::PodName;
 use std::collections::{BTreeSet, VecDeque};
 
 /// The seconds that an error takes.

@@ -3,8 +3,8 @@
 use super::clients::{Attempt, End};
 use super::{Event, Request, Requests, moment};
 use crate::model::steps;
+use policy::admission::abandoned::{HOLD_MAX, UNLIMITED_MAX};
 use policy::admit::{Claim, Slot, Verdict};
-use policy::internal::abandoned::{HOLD_MAX, UNLIMITED_MAX};
 use policy::list::Key;
 
 impl Requests {

@@ -2,7 +2,7 @@
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 pub(super) const CHECKS: &[Check] = &[
     check("app-not-listening", "both are 502 and the connection stays", |seen| {

@@ -2,7 +2,7 @@
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, as_recorded, check};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 pub(super) const CHECKS: &[Check] = &[
     check("te-and-cl", "it is refused, or at least the connection ends", |seen| {

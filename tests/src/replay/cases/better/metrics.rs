@@ -2,7 +2,7 @@
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, by_default, check};
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::Value;
 
 /// The original's gauge keeps the last sample for ever; ours may fall.

@@ -15,7 +15,7 @@ mod starts;
 mod streams;
 
 use super::observed::{Held, Observed};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 /// What must hold of one case.
 pub struct Check {

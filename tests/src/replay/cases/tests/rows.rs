@@ -8,7 +8,7 @@ use crate::replay::cases::judge::judge;
 use crate::replay::cases::observed::Observed;
 use crate::replay::cases::table::DIFFERENT_BY_DEFAULT;
 use crate::replay::row::Miss;
-use policy::compat::Compat;
+use model::compat::Compat;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -140,7 +140,7 @@ async fn over_h2(routes: &str, requests: Value) -> (Value, Vec<Value>) {
     });
     let case: Case = serde_json::from_value(case).unwrap();
     let sleeper = std::path::Path::new("/bin/true");
-    let mut stage = Stage::set(&case, policy::compat::Compat::Strict, sleeper).await.unwrap();
+    let mut stage = Stage::set(&case, model::compat::Compat::Strict, sleeper).await.unwrap();
     let got = crate::replay::cases::steps::take(&mut stage, &case.steps[0]).await.unwrap();
     tokio::time::sleep(Duration::from_millis(50)).await;
     (got, log.requests())

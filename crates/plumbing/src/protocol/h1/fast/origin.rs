@@ -3,7 +3,7 @@
 use super::line::Line;
 use crate::message::flags::is;
 use crate::message::forwarded::{self, Hops};
-use policy::compat::Compat;
+use model::compat::Compat;
 
 /// Lines of `X-Forwarded-For` in a fast request; one with more takes the general path.
 const FOR_LINES_MAX: usize = 4;

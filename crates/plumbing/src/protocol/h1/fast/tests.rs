@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use fastrand::Rng;
 use http::header::{CONTENT_LENGTH, HeaderValue};
 use http::{HeaderName, Method, Version};
-use policy::compat::Compat;
+use model::compat::Compat;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 9));

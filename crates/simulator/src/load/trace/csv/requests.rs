@@ -104,7 +104,7 @@ impl Durations {
         let unit = UNITS.iter().find(|(names, _)| names.split(',').any(|name| name == suffix)).map(|(_, unit)| *unit);
         let seconds = match unit.or(suffix.is_empty().then_some(self.unit)) {
             Some(unit) => numbers::parse(digits, self.decimal).map(|count| count * unit),
-            None => policy::duration::parse(text).ok().map(|span| span.as_secs_f64()),
+            None => model::duration::parse(text).ok().map(|span| span.as_secs_f64()),
         };
         let invalid = || Error::at(record.line, format!("{} is not a request's duration", quote(text)));
         seconds.filter(|seconds| SECONDS.contains(seconds)).map(Some).ok_or_else(invalid)

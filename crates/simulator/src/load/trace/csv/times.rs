@@ -172,7 +172,7 @@ fn numeric(text: &str, column_unit: f64) -> Option<i64> {
         }
         ("", _) => number(digits)? * column_unit,
         (_, Some(unit)) => number(digits)? * unit as f64,
-        (_, None) => policy::duration::parse(text).ok()?.as_millis() as f64,
+        (_, None) => model::duration::parse(text).ok()?.as_millis() as f64,
     };
     (millis.abs() < MILLIS_MAX).then(|| millis.round() as i64)
 }

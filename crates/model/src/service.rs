@@ -4,10 +4,10 @@
 //! situation, so the next one repairs a lost one. These types may gain fields and variants; their
 //! frozen counterparts are in `released`.
 
+use crate::doze::Doze;
 use crate::moment::Moment;
+use crate::profile::Profile;
 use crate::revision::{Aggregation, Bounds, NO_LIMIT, RevisionId, ScaleSpec, Timeouts, WindowSpec};
-use crate::scaling::backlog::Profile;
-use crate::scaling::doze::Doze;
 use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,8 +4,8 @@ use super::Fallback::{Derived, Text};
 use super::Kind::{Choice, Count, Duration, Number, Percent};
 use super::Platform::{File, Local, Simulator};
 use super::{Setting, Value};
-use crate::model::service::USUAL_TIMEOUT;
 use crate::revision::{Metric, NO_LIMIT, WindowSpec};
+use crate::service::USUAL_TIMEOUT;
 
 /// An upper bound from here on only guards against overflow, and is not documented.
 pub const UNBOUNDED: f64 = i32::MAX as f64;

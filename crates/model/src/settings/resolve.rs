@@ -2,8 +2,8 @@
 
 use super::table::*;
 use super::{Fallback, Platform, Setting, Value};
-use crate::model::service::ServiceSpec;
 use crate::revision::{Metric, WindowSpec};
+use crate::service::ServiceSpec;
 use std::sync::LazyLock;
 use std::time::Duration;
 

@@ -1,7 +1,5 @@
 //! The parts of snapshots and orders: paths, start failures, routes and a cluster's addresses.
 
-pub use crate::released::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
-
 use crate::moment::Moment;
 use crate::revision::RevisionId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,5 @@
 //! A revision's identity, limits and scaling settings.
 
-pub use crate::released::model::RevisionSpec;
-
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

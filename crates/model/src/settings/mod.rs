@@ -12,7 +12,7 @@ pub use resolve::{Given, Problem, change, idle_time, sleep_after};
 pub use table::*;
 
 use crate::duration;
-use crate::model::service::ServiceSpec;
+use crate::service::ServiceSpec;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

@@ -1,10 +1,11 @@
 //! What is learned of a service: how long a request takes at a pod, and how long a pod takes to start.
 
-use super::estimate::TOLERANCE;
 use crate::duration;
 use std::fmt;
 use std::time::Duration;
 
+/// Requests that take this many times the estimate contradict it.
+pub const TOLERANCE: f64 = 2.0;
 /// Longer times are not believed.
 const TIME_MAX: Duration = Duration::from_secs(86_400);
 
@@ -57,7 +58,7 @@ impl fmt::Display for Profile {
 }
 
 /// A time in seconds, rounded to three digits.
-pub(super) fn rounded(seconds: f64) -> Option<Duration> {
+pub fn rounded(seconds: f64) -> Option<Duration> {
     let nanos = Duration::try_from_secs_f64(seconds).ok()?.clamp(Duration::from_micros(1), TIME_MAX).as_nanos() as u64;
     let unit = 10_u64.pow(nanos.ilog10() - 2);
     Some(Duration::from_nanos((nanos + unit / 2) / unit * unit))
