@@ -1,13 +1,13 @@
 //! The activator's settings.
 
 use crate::env::ingress::IngressSettings;
+use http_proxy::message::trust::Trust;
+use http_proxy::net::tls::upstream::Roots;
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use model::revision::RevisionId;
 use observe::Observer;
-use plumbing::internal::ClientTimeouts;
-use plumbing::message::trust::Trust;
-use plumbing::net::tls::upstream::Roots;
-use plumbing::server::serve::Settings;
 use policy::probing;
 use routes::config::RouteConfig;
 use std::net::IpAddr;

@@ -1,10 +1,10 @@
 //! The activator's drain: requests finish, those still queued are rejected, then tunnels close.
 
 use crate::{Activator, Scope};
-use plumbing::internal::DrainRules;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve::Port;
-use plumbing::server::tunnel;
+use http_proxy::server::serve::Port;
+use http_proxy::server::serve::port::DrainRules;
+use http_proxy::server::tunnel;
+use runtime::shutdown::Shutdown;
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;

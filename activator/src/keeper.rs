@@ -6,7 +6,7 @@
 //! until the activator has restarted and asks for them again.
 
 use parking_lot::Mutex;
-use plumbing::net::listen::listen;
+use runtime::net::listen::listen;
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage};
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};

@@ -13,29 +13,27 @@ use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use activator::{Activator, IngressSettings, Sockets};
 use futures::future::BoxFuture;
+use http_proxy::message::trust::Ranges;
+use http_proxy::net::tls::Acceptor;
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use http_proxy::server::serve::Port;
+use http_proxy::server::side;
+use http_proxy::server::worker::Workers;
+use model::duration;
 use model::service::Snapshot;
 use model::world::Holding;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
-use platform::file;
-use platform::internal::cgroup;
-use plumbing::config::env::{Env, help_or_version};
-use plumbing::config::errors::ConfigErrors;
-use plumbing::internal::ClientTimeouts;
-use plumbing::message::trust::Ranges;
-use plumbing::net::fds::{self, Budget};
-use plumbing::net::listen::listen;
-use plumbing::net::tls::Acceptor;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::signals::Signals;
-use plumbing::runtime::{clock, critical};
-use plumbing::server::serve::Port;
-use plumbing::server::side;
-use plumbing::server::worker::Workers;
-use plumbing::telemetry::log_writer::FlushGuard;
-use plumbing::telemetry::metrics;
-use plumbing::telemetry::stats::{self, StatSource};
-use plumbing::{duration, telemetry};
+use runtime::config::env::{Env, help_or_version};
+use runtime::config::errors::ConfigErrors;
+use runtime::net::fds::{self, Budget};
+use runtime::net::listen::listen;
+use runtime::shutdown::Shutdown;
+use runtime::signals::Signals;
+use runtime::telemetry::log_writer::FlushGuard;
+use runtime::telemetry::stats::{self, StatSource};
+use runtime::telemetry::{self, metrics};
+use runtime::{cgroup, clock, critical};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -241,7 +239,7 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
         Workers::start(settings.workers, &workers, &budget, settings.http1).map_err(|error| error.to_string())?;
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let (sink, source) = stats::link();
-    plumbing::internal::memory::set_limit(memory_limit);
+    http_proxy::admission::memory::set_limit(memory_limit);
     let (reach, reached) = watch::channel(Reach::NeverYet);
     let stats = (source, reach);
     #[cfg(feature = "kube")]
@@ -326,7 +324,7 @@ fn join_files(
     let Platform::File(path) = &settings.platform;
     let stop = workers.clone();
     let (snapshots, routes) =
-        platform::internal::file::follow(file::Source { path: path.clone(), now: clock::now }, async move {
+        snapshot_file::follow::follow(snapshot_file::Source { path: path.clone(), now: clock::now }, async move {
             stop.stopping().await
         });
     critical::spawn("snapshot file", snapshots.ended);

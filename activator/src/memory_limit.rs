@@ -31,7 +31,7 @@ pub fn default(config: &Config, available: Option<usize>) -> usize {
 mod tests {
     use super::*;
     use crate::config::AuthServers;
-    use plumbing::message::trust::Trust;
+    use http_proxy::message::trust::Trust;
 
     #[test]
     fn the_default_follows_the_cgroup_and_a_raised_limit_on_held_bytes() {

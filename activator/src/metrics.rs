@@ -1,8 +1,8 @@
 //! The activator's metric names, and their handles made once.
 
+use http_proxy::admission::memory;
+use http_proxy::message::reason_code::{ReasonCode, ReasonKind};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
-use plumbing::internal::memory;
-use plumbing::message::reason_code::{ReasonCode, ReasonKind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 

@@ -4,10 +4,10 @@ use activator::Activator;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Response, StatusCode};
+use http_proxy::body::Body;
+use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
-use plumbing::body::Body;
-use plumbing::server::side;
-use plumbing::telemetry::log_writer;
+use runtime::telemetry::log_writer;
 
 /// `contact`: whether the API server responds, on a platform that checks it.
 pub(crate) fn respond(

@@ -13,10 +13,10 @@ use kubernetes::internal::{
 };
 use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
 use model::stat::StatBatch;
-use plumbing::config::env::Env;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::{clock, critical};
-use plumbing::telemetry::stats::{self, StatSink, StatSource};
+use runtime::config::env::Env;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSink, StatSource};
+use runtime::{clock, critical};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

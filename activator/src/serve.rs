@@ -1,11 +1,11 @@
 //! Runs an activator: its background tasks, its listeners and its drain.
 
 use crate::{Activator, Sockets, drain, proxy, stats, sync};
+use http_proxy::server::worker::Workers;
 use model::service::Snapshot;
-use plumbing::runtime::critical;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::Workers;
 use routes::config::RouteConfig;
+use runtime::critical;
+use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::sync::watch;
 

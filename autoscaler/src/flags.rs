@@ -2,7 +2,7 @@
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use plumbing::config::errors::ConfigErrors;
+use runtime::config::errors::ConfigErrors;
 use std::ffi::OsString;
 
 pub(crate) const PLATFORM: &str = "ZEROSCALE_PLATFORM";

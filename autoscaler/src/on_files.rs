@@ -8,15 +8,15 @@ use autoscaler::stats::grpc::accept as serve_stats;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::websocket::Sinks;
 use autoscaler::stats::{forward, grpc, scrape, websocket};
+use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
-use platform::file;
-use platform::internal::file::{follow, write_orders};
-use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::{clock, critical};
-use plumbing::server::side;
-use plumbing::telemetry::stats;
-use plumbing::telemetry::stats::{StatSink, StatSource};
+use runtime::net::fds::Budget;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats;
+use runtime::telemetry::stats::{StatSink, StatSource};
+use runtime::{clock, critical};
+use snapshot_file::follow::follow;
+use snapshot_file::orders::write_orders;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -44,7 +44,7 @@ pub(crate) fn start(
         settings.diagnostics.map(|address| open("diagnostics", flags::DIAGNOSTICS, address)).transpose()?;
 
     let snapshots = follow(
-        file::Source { path: options.snapshots.clone(), now: clock::now },
+        snapshot_file::Source { path: options.snapshots.clone(), now: clock::now },
         platform_stop.clone().cancelled_owned(),
     )
     .0;

@@ -9,15 +9,15 @@ use autoscaler::Autoscaler;
 use autoscaler::scaler::task::Links;
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
+use http_proxy::server::side;
 use knative::config::MeshConfig;
-use kubernetes::knative::autoscaler::{self as platform, Buckets, Holder};
+use kubernetes::knative::autoscaler::{self as knative_platform, Buckets, Holder};
 use kubernetes::names::DIAGNOSTICS_PORT;
 use metrics_exporter_prometheus::PrometheusHandle;
-use plumbing::config::env::Env;
-use plumbing::net::fds::Budget;
-use plumbing::runtime::critical;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::side;
+use runtime::config::env::Env;
+use runtime::critical;
+use runtime::net::fds::Budget;
+use runtime::shutdown::Shutdown;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -73,7 +73,7 @@ pub(crate) async fn start(
     let private = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
 
     let compat = settings.config.compat;
-    let config = platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
+    let config = knative_platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
     // No stats arrive during the drain, so the buckets are handed over as it begins.
     let draining = shutdown.clone();
     let platform =

@@ -6,9 +6,8 @@
 use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
 use autoscaler::scaler::task::Links;
-use autoscaler::stats::grpc::Access;
-use autoscaler::stats::grpc::accept as serve_stats;
 use autoscaler::stats::grpc::intake::Intake;
+use autoscaler::stats::grpc::{Access, accept as serve_stats};
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
 use kubernetes::auth::Authenticator;
 use kubernetes::cluster::Cluster;
@@ -19,12 +18,12 @@ use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
 use kubernetes::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::revision::RevisionId;
-use plumbing::config::env::Env;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::{clock, critical};
-use plumbing::telemetry::stats;
 use policy::collect::Silence;
 use policy::signal::{Reading, SignalSpec};
+use runtime::config::env::Env;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats;
+use runtime::{clock, critical};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -61,7 +60,7 @@ pub(crate) fn await_release() -> Result<(), String> {
 pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| error.to_string())?.block_on(async {
-        let mut signals = plumbing::runtime::signals::Signals::new().map_err(|error| error.to_string())?;
+        let mut signals = runtime::signals::Signals::new().map_err(|error| error.to_string())?;
         tokio::select! {
             result = kubernetes::internal::run_doze_agent(options) => result,
             _ = signals.next() => Ok(()),

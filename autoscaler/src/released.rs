@@ -1,17 +1,16 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
 use crate::scaler::task;
-use crate::stats::grpc::{self, intake};
-use crate::stats::grpc::{Access, Limits};
+use crate::stats::grpc::{self, Access, Limits, intake};
 use crate::{Autoscaler, keda};
 use model::moment::Moment;
 use model::stat::StatBatch;
 use parking_lot::Mutex;
-use platform::internal::bridge;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{StatSink, StatSource};
 use policy::released::convert::Converter;
 use policy::world::{Frontends, Order, Snapshot};
+use runtime::released::bridge;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{StatSink, StatSource};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};

@@ -12,9 +12,9 @@ use autoscaler::stats::forward::Owners;
 use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
 use model::compat::Compat;
-use plumbing::config::env::Env;
-use plumbing::config::errors::ConfigErrors;
-use plumbing::telemetry::Format;
+use runtime::config::env::Env;
+use runtime::config::errors::ConfigErrors;
+use runtime::telemetry::Format;
 use std::ffi::OsString;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -192,7 +192,7 @@ fn positive(env: &mut Env, name: &str) -> Option<usize> {
 }
 
 fn tick(text: &str) -> Result<Duration, String> {
-    let tick = plumbing::duration::parse(text)?;
+    let tick = model::duration::parse(text)?;
     let fits = (Duration::from_millis(100)..=Duration::from_secs(60)).contains(&tick);
     if fits { Ok(tick) } else { Err(format!("`{text}` is not between 100ms and 60s")) }
 }

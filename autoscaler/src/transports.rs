@@ -6,8 +6,8 @@ use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::scrape;
 use autoscaler::stats::websocket::Limits;
 use model::compat::Compat;
-use plumbing::config::env::Env;
 use policy::mesh::MeshMode;
+use runtime::config::env::Env;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 

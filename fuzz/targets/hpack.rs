@@ -3,5 +3,5 @@
 
 libfuzzer_sys::fuzz_target!(|input: (u8, Vec<&[u8]>)| {
     let (step, blocks) = input;
-    plumbing::protocol::http2::fuzzing::check_hpack(&blocks, usize::from(step) + 1);
+    http_proxy::protocol::http2::fuzzing::check_hpack(&blocks, usize::from(step) + 1);
 });

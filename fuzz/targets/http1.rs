@@ -3,7 +3,7 @@
 #![no_main]
 
 use http::Method;
-use plumbing::protocol::h1::fuzzing::{End, read_answer, read_request, write_answer, write_request};
+use http_proxy::protocol::h1::fuzzing::{End, read_answer, read_request, write_answer, write_request};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let [kind, step, message @ ..] = input else { return };

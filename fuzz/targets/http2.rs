@@ -3,7 +3,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use plumbing::protocol::http2::fuzzing::Bare;
+use http_proxy::protocol::http2::fuzzing::Bare;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const SETTINGS: &[u8] = b"\0\0\0\x04\0\0\0\0\0";

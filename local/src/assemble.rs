@@ -10,25 +10,27 @@ use activator::config::{AuthServers, Config, FirstRequestListener, Routes};
 use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
+use http_proxy::config::http1::Http1;
+use http_proxy::message::secret::Secret;
+use http_proxy::server::worker::Workers;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::compat::Compat;
 use model::service::Snapshot;
 use model::world::Holding;
 use parking_lot::Mutex;
-use platform::internal::process::{self, Callers, Control};
-use platform::internal::{Platform, cgroup};
-use platform::process::{ReaperCommand, Sink};
-use plumbing::config::http1::Http1;
-use plumbing::internal::Secret;
-use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::{clock, critical};
-use plumbing::server::worker::Workers;
-use plumbing::telemetry::{metrics, stats};
 use policy::collect::Silence;
+use runtime::net::fds::Budget;
+use runtime::platform::Platform;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::{metrics, stats};
+use runtime::{cgroup, clock, critical};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use supervisor::Sink;
+use supervisor::callers::Callers;
+use supervisor::config::ReaperCommand;
+use supervisor::control::Control;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -101,8 +103,8 @@ pub(crate) fn start(
 
     let (sidecars, requests) = mpsc::channel(SIDECAR_REQUESTS_MAX);
     let platform_stop = CancellationToken::new();
-    let links = process::Links { sidecars, holding: held, now: clock::now };
-    let mut config = process::Config::new(settings.services.clone(), settings.routes.clone(), reaper);
+    let links = supervisor::config::Links { sidecars, holding: held, now: clock::now };
+    let mut config = supervisor::config::Config::new(settings.services.clone(), settings.routes.clone(), reaper);
     config.max_pods = settings.max_pods;
     config.lease_ports = settings.compat == Compat::Better;
     config.rest_after_exit = settings.compat == Compat::Better;
@@ -112,7 +114,7 @@ pub(crate) fn start(
     let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
     let (Platform { world, orders, ended }, pods) =
-        process::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
+        supervisor::setup::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
     let activities = Activities::default();
     let sidecars = Sidecars {
@@ -137,7 +139,7 @@ pub(crate) fn start(
     let front = Shutdown::new();
     let mut config = activator_config(&settings, ingress);
     config.on_first_request = Some(naming_wakers(autoscaler.clone()));
-    plumbing::internal::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
+    http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
     let links = activator::serve::Links { world: world.clone(), workers };
     let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };

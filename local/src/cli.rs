@@ -68,7 +68,7 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    plumbing::duration::parse(text)
+    model::duration::parse(text)
 }
 
 #[derive(Debug, Args)]

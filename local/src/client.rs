@@ -3,7 +3,7 @@
 use anyhow::Context;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
-use plumbing::internal::{SimpleClient, read_body};
+use http_proxy::client::simple::{SimpleClient, read_body};
 use std::fmt;
 use std::io::ErrorKind;
 use std::os::unix::fs::FileTypeExt;

@@ -5,8 +5,8 @@ use autoscaler::diagnostics::explain::changes::Changes;
 use clap::Parser;
 use model::service::ServiceSpec;
 use model::settings::{self, ALL, Given, Kind, Platform, Setting};
-use platform::file::Source;
 use serde_json::{Value, json};
+use snapshot_file::Source;
 
 type Values = Vec<(&'static Setting, String)>;
 
@@ -87,8 +87,8 @@ fn snapshot_file(values: &Values) -> ServiceSpec {
     values.iter().for_each(|(setting, text)| put(&mut revision, setting.file, text));
     let file = written(&json!({"revisions": [revision]}));
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        let source = Source { path: file.path().into(), now: plumbing::runtime::clock::now };
-        let (mut snapshots, _) = platform::internal::file::follow(source, std::future::pending());
+        let source = Source { path: file.path().into(), now: runtime::clock::now };
+        let (mut snapshots, _) = snapshot_file::follow::follow(source, std::future::pending());
         assert_eq!(snapshots.health.wait_for(|health| health.good + health.bad > 0).await.unwrap().fault, None);
         (*snapshots.world.borrow().revisions.values().next().unwrap().spec).clone()
     })

@@ -32,7 +32,7 @@ pub(crate) struct InjectFlags {
 }
 
 fn range(text: &str) -> Result<String, String> {
-    text.parse::<plumbing::message::trust::Ranges>().map(|_| text.trim().to_owned())
+    text.parse::<http_proxy::message::trust::Ranges>().map(|_| text.trim().to_owned())
 }
 
 pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {

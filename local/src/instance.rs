@@ -18,14 +18,14 @@ use crate::settings::Settings;
 use crate::{EXIT_USAGE, admin};
 use flags::{InstanceFlags, LogFormat};
 use model::revision::RevisionId;
-use platform::process::ReaperCommand;
-use plumbing::net::fds::{self, Budget};
-use plumbing::runtime::critical;
-use plumbing::runtime::signals::{Ending, Signals};
-use plumbing::telemetry::{self, Format, log_writer};
+use runtime::critical;
+use runtime::net::fds::{self, Budget};
+use runtime::signals::{Ending, Signals};
+use runtime::telemetry::{self, Format, log_writer};
 use sd_notify::NotifyState;
 use state::State;
 use std::process::ExitCode;
+use supervisor::config::ReaperCommand;
 use tokio::net::TcpListener;
 
 /// Hidden first argument by which this program becomes the reaper.

@@ -22,7 +22,7 @@
 /// on a closed pipe nor blocks on a full one.
 macro_rules! report {
     ($($message:tt)*) => {
-        plumbing::telemetry::log_writer::stderr().push(format!("zeroscale: {}\n", format_args!($($message)*)).as_bytes())
+        runtime::telemetry::log_writer::stderr().push(format!("zeroscale: {}\n", format_args!($($message)*)).as_bytes())
     };
 }
 
@@ -69,9 +69,9 @@ fn main() -> ExitCode {
     // Internal commands bypass clap, whose completion scripts would offer them even if hidden.
     let command = std::env::args_os().nth(1).unwrap_or_default();
     if command == instance::REAPER_ARGUMENT {
-        return platform::process::reaper::serve();
+        return supervisor::reaper::serve();
     }
-    let _flush = plumbing::telemetry::log_writer::FlushGuard::install();
+    let _flush = runtime::telemetry::log_writer::FlushGuard::install();
     if command == demo::sample_app::ARGUMENT {
         return demo::sample_app::main();
     }

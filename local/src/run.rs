@@ -11,7 +11,7 @@ pub(crate) use crate::instance::{end, on_runtime, prepare};
 use crate::settings::Settings;
 use crate::signals::Links;
 use flags::RunFlags;
-use plumbing::runtime::signals::Signals;
+use runtime::signals::Signals;
 use std::process::ExitCode;
 
 pub(crate) fn main(flags: &RunFlags) -> ExitCode {

@@ -2,15 +2,15 @@
 
 use crate::instance::flags::{CompatFlag, InstanceFlags};
 pub(crate) use crate::run::service::from_flags;
+use http_proxy::client::AppProtocol;
+use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
 use model::service::ServiceSpec;
 use model::settings::{BUSY_CPU, Platform, QUIET_AFTER, Setting};
 use model::world::Routes;
-use platform::internal::process::App;
-use plumbing::client::AppProtocol;
-use plumbing::internal::ClientTimeouts;
-use plumbing::message::trust::{Ranges, Trust};
 use std::time::Duration;
+use supervisor::config::App;
 
 /// Longest service name: a revision's and a pod's are made from it and must
 /// stay within the 63 bytes of a DNS label.

@@ -2,22 +2,22 @@
 
 use crate::instance::activities::Activities;
 use crate::settings::Settings;
+use http_proxy::client::AppProtocol;
+use http_proxy::message::secret::Secret;
+use http_proxy::message::trust::Trust;
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use http_proxy::server::worker::{Worker, Workers};
 use model::world::Protocol;
 use observe::Observer;
-use platform::internal::process::{self, SidecarRequest};
-use platform::process::Seat;
-use plumbing::client::AppProtocol;
-use plumbing::internal::{ClientTimeouts, Secret};
-use plumbing::message::trust::Trust;
-use plumbing::net::listen::listen;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::{Worker, Workers};
-use plumbing::telemetry::stats::StatSink;
 use policy::probe::Manner;
 use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
+use runtime::net::listen::listen;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::StatSink;
 use std::io;
 use std::net::Ipv4Addr;
 use std::time::Duration;
+use supervisor::config::{Seat, SidecarRequest};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -100,12 +100,14 @@ impl Sidecars {
         config.limit_to(app.spec.container_concurrency);
         config.timeouts = app.spec.timeouts;
         config.readiness = match &app.readiness {
-            process::Check::Http { path, .. } => Readiness::http(*upstream, path),
+            supervisor::config::Check::Http { path, .. } => Readiness::http(*upstream, path),
             _ => Readiness::tcp(*upstream),
         };
         for probe in &mut config.readiness.probes {
             probe.manner = Manner::Once { limit: app.probing.attempt };
-            if let (Check::Http(get), process::Check::Http { headers, .. }) = (&mut probe.check, &app.readiness) {
+            if let (Check::Http(get), supervisor::config::Check::Http { headers, .. }) =
+                (&mut probe.check, &app.readiness)
+            {
                 get.headers.clone_from(headers);
             }
         }

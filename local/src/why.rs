@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
     let zone = time::zone();
     let asked = run::on_runtime(async {
-        let at = flags.at.as_deref().map(|at| time::parse(at, plumbing::runtime::clock::now(), &zone)).transpose();
+        let at = flags.at.as_deref().map(|at| time::parse(at, runtime::clock::now(), &zone)).transpose();
         let at = match at {
             Ok(at) => at,
             Err(error) => return Ok(Err(error)),

@@ -2,7 +2,7 @@
 
 use model::moment::Moment;
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::collections::BTreeMap;
 
 /// The sidecar writes it, and its owner reads it.

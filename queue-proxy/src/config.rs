@@ -1,11 +1,11 @@
 //! The sidecar's configuration.
 
 use crate::readiness::{Readiness, Target};
+use http_proxy::message::trust::Trust;
+use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
 use model::world::PodName;
-use plumbing::message::trust::Trust;
-use plumbing::server::serve::Settings;
 use policy::drain::Rules;
 use std::net::SocketAddr;
 use std::time::Duration;

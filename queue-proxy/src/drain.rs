@@ -2,10 +2,10 @@
 //! admin port, and last the stats port.
 
 use crate::sidecar::Sidecar;
+use http_proxy::server::tunnel;
 use model::revision::NO_LIMIT;
 use model::service::USUAL_TIMEOUT;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::tunnel;
+use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;

@@ -4,7 +4,7 @@
 //! nothing else.
 
 use http::HeaderMap;
-use plumbing::internal::Secret;
+use http_proxy::message::secret::Secret;
 use std::net::IpAddr;
 
 pub(crate) fn is_link_local_caller(peer: IpAddr, secret: Option<&Secret>, headers: &HeaderMap) -> bool {

@@ -6,8 +6,8 @@
 
 use crate::sidecar::Sidecar;
 use http::HeaderMap;
-use plumbing::duration;
-use plumbing::message::headers::LEASE;
+use http_proxy::message::headers::LEASE;
+use model::duration;
 use std::time::Duration;
 
 /// The longest lease, so that a dead app's lease expires.

@@ -2,21 +2,21 @@
 //!
 //! It runs one worker on the main thread, leaving the other cores to the app.
 
+use http_proxy::net::tls::Acceptor;
+use http_proxy::server::worker::Worker;
+use model::duration;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
-use plumbing::config::env::{Env, help_or_version};
-use plumbing::duration;
-use plumbing::net::fds::{self, Budget};
-use plumbing::net::listen::listen;
-use plumbing::net::tls::Acceptor;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::signals::Signals;
-use plumbing::runtime::{clock, critical};
-use plumbing::server::worker::Worker;
-use plumbing::telemetry::log_writer::FlushGuard;
 use queue_proxy::env::{self, Ports, Settings};
 use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Options, Sockets};
+use runtime::config::env::{Env, help_or_version};
+use runtime::net::fds::{self, Budget};
+use runtime::net::listen::listen;
+use runtime::shutdown::Shutdown;
+use runtime::signals::Signals;
+use runtime::telemetry::log_writer::FlushGuard;
+use runtime::{clock, critical};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;

@@ -3,9 +3,10 @@
 
 use crate::activity::Activity;
 use crate::readiness::Target;
-use plumbing::client::AppProtocol;
-use plumbing::config::env::Env;
-use plumbing::internal::{ClientTimeouts, Secret};
+use http_proxy::client::AppProtocol;
+use http_proxy::message::secret::Secret;
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use runtime::config::env::Env;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -5,9 +5,9 @@
 
 use crate::readiness::{Target, connect};
 use crate::report::WireReport;
+use http_proxy::protocol::grpc::{Call, Link};
+use model::duration;
 use model::revision::RevisionId;
-use plumbing::duration;
-use plumbing::protocol::grpc::{Call, Link};
 use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,7 +99,7 @@ impl Push {
     async fn connection(&mut self, receiver: &str, failures: Option<u32>) -> (String, bool) {
         let opened = timeout(CONNECT_TIMEOUT, async {
             let stream = connect(&self.receiver).await?;
-            plumbing::net::socket::keepalive::on_upstream(&stream);
+            runtime::net::keepalive::on_upstream(&stream);
             Link::open(stream).await.map_err(|error| error.to_string())
         });
         let mut link = match opened.await {
@@ -115,7 +115,7 @@ impl Push {
                 _ = self.reports.changed() => {}
             }
             let message = self.message();
-            let headers = match plumbing::config::token::headers(self.token_file.as_deref()) {
+            let headers = match runtime::config::token::headers(self.token_file.as_deref()) {
                 Ok(headers) => headers,
                 Err(error) => return (error, taken),
             };

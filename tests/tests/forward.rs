@@ -5,9 +5,9 @@ use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
 use model::compat::Compat;
 use model::revision::RevisionId;
 use model::stat::StatBatch;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{self, StatSink, StatSource};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSink, StatSource};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ struct Replica {
 
 impl Replica {
     fn start(address: &str) -> Replica {
-        let listener = plumbing::net::listen::listen(address.parse().unwrap()).unwrap();
+        let listener = runtime::net::listen::listen(address.parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let ((into, direct), (forwarded, of_replicas)) = (stats::link(), stats::link());
         let (local, decided) = stats::link();
@@ -145,7 +145,7 @@ async fn replicas_that_disagree_do_not_pass_stats_in_circles() {
     let (mut there, back) = (at(other.address), at(one.address));
     one.told(&[there.clone(), there.clone(), there.take()]);
     other.told(&[back.clone(), back.clone(), back]);
-    let recorder = plumbing::telemetry::metrics::install().unwrap();
+    let recorder = runtime::telemetry::metrics::install().unwrap();
     let before = forwarded(&recorder.render());
     one.into.send(batch());
     sleep(Duration::from_secs(3)).await;

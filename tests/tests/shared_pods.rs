@@ -75,7 +75,7 @@ fn told(what: &str, mut times: Vec<Duration>) {
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 fn handbacks() -> u64 {
-    let text = plumbing::telemetry::metrics::install().unwrap().render();
+    let text = runtime::telemetry::metrics::install().unwrap().render();
     let of_line =
         |line: &str| line.strip_prefix("zeroscale_activator_handbacks_total{")?.rsplit_once(' ')?.1.parse::<u64>().ok();
     text.lines().filter_map(of_line).sum()
@@ -103,7 +103,7 @@ async fn two_activators_and_two_pods_of_one_slot_the_second_request_is_at_the_fr
 #[tokio::test]
 async fn three_activators_and_five_pods_each_request_finds_a_pod_and_each_waiter_the_slot_that_frees() {
     let _alone = ALONE.lock().await;
-    plumbing::telemetry::metrics::install().unwrap();
+    runtime::telemetry::metrics::install().unwrap();
     let site = Site::new(3, 5, 1).await;
     let (mut starts, mut follows) = (Vec::new(), Vec::new());
     for round in 0..100 {

@@ -1,8 +1,8 @@
 //! The settings of the ingress ports.
 
+use http_proxy::message::trust::{Ranges, Trust};
 use model::revision::NO_LIMIT;
-use plumbing::config::env::Env;
-use plumbing::message::trust::{Ranges, Trust};
+use runtime::config::env::Env;
 use std::time::Duration;
 
 /// How the ingress ports treat their clients.

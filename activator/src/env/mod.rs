@@ -11,17 +11,17 @@ pub use crate::released::env::{Settings, read};
 
 use crate::config::{AuthServers, Cluster, Config};
 use crate::stats::websocket;
+use http_proxy::config::http1::Http1;
+use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::net::tls;
 use model::compat::Compat;
+use model::duration;
 use observe::config::{Metrics, Tracing};
 use observe::{Component, Identity};
-use plumbing::config::env::Env;
-use plumbing::config::http1::Http1;
-use plumbing::duration;
-use plumbing::message::trust::{Ranges, Trust};
-use plumbing::net::tls;
-use plumbing::telemetry::Format;
 use policy::mesh::MeshMode;
 use policy::probing;
+use runtime::config::env::Env;
+use runtime::telemetry::Format;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -215,7 +215,7 @@ fn bounds(env: &mut Env, config: &mut Config) {
             *bound = most;
         }
     }
-    if let Some(limit) = plumbing::internal::read_head_limit(env) {
+    if let Some(limit) = http_proxy::config::head_limit::read_head_limit(env) {
         config.serve.head_bytes_max = limit;
     }
     config.wakes_per_caller_max = env.own_form::<u32>("ZEROSCALE_WAKES_PER_CALLER", "number");

@@ -10,7 +10,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
-use plumbing::net::tls::client::InMemory;
+use runtime::tls::client::InMemory;
 use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr};

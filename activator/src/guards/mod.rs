@@ -6,11 +6,12 @@ pub(crate) mod passwords;
 mod weak_map;
 
 use auth_client::AuthClient;
+use http_proxy::admission::budget::{Budget, Reserve};
+use http_proxy::admission::memory;
 use limits::Rate;
 use passwords::Verified;
-use plumbing::admission::quota::Quota;
-use plumbing::internal::{Budget, Reserve, memory};
 use routes::guards::{AuthServer, ExternalAuth, Guards};
+use runtime::quota::Quota;
 use std::sync::Arc;
 use weak_map::WeakMap;
 

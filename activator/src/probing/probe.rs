@@ -1,17 +1,16 @@
 //! One readiness probe, in the form that Knative's activator sends.
 
-use crate::revision::Revision;
-use crate::revision::passthrough;
 use crate::revision::pods::Pod;
 use crate::revision::readiness::ProbeResult;
+use crate::revision::{Revision, passthrough};
 use bytes::Bytes;
 use http::Request;
 use http::header::{HOST, HeaderValue, USER_AGENT};
+use http_proxy::body::Body;
+use http_proxy::client::{Received, SendOptions};
+use http_proxy::message::headers;
+use http_proxy::server::worker::Worker;
 use hyper::body::Body as _;
-use plumbing::body::Body;
-use plumbing::client::{Received, SendOptions};
-use plumbing::message::headers;
-use plumbing::server::worker::Worker;
 use policy::probing::Answer;
 use std::future::poll_fn;
 use std::net::SocketAddr;

@@ -5,9 +5,9 @@ use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use crate::revision::probe_budget::ProbePermit;
 use crate::revision::readiness::{Due, ProbeResult};
-use plumbing::runtime::clock;
-use plumbing::server::worker::Worker;
+use http_proxy::server::worker::Worker;
 use policy::probing::{Answer, Probe};
+use runtime::clock;
 use std::future::pending;
 use std::sync::Arc;
 

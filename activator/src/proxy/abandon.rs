@@ -3,9 +3,9 @@
 use super::context::{Admission, Session};
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
-use plumbing::admission::limiter::Permit;
-use plumbing::body::deadline::Deadlines;
-use plumbing::internal::Awaited;
+use http_proxy::admission::limiter::Permit;
+use http_proxy::body::deadline::Deadlines;
+use http_proxy::client::abandoned::Awaited;
 
 /// What a call to a pod borrows. The request is abandoned if this is dropped before [`AtPod::finish`].
 pub(super) struct AtPod<'c, T: AsMut<Awaited>> {

@@ -3,11 +3,11 @@
 
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
+use http_proxy::body::meter::{Ended, Meter};
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
 use input::message::is_unprintable;
-use plumbing::body::meter::{Ended, Meter};
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::telemetry::log_writer;
+use runtime::telemetry::log_writer;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -3,9 +3,9 @@
 use super::context::{InboundRequest, RequestContext};
 use super::upstream::{self, AttemptOutcome, Target};
 use crate::probing::ejection;
-use plumbing::admission::limiter::{Permit, RequeueCause};
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
+use http_proxy::admission::limiter::{Permit, RequeueCause};
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 
 pub(super) async fn send(
     ctx: &mut RequestContext,

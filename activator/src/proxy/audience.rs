@@ -5,11 +5,11 @@ use super::context::Session;
 use crate::routing::Found;
 use crate::routing::ingress::PortTable;
 use crate::routing::rules::LiveRule;
-use plumbing::message::browser;
-use plumbing::message::head::bare_host;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::message::browser;
+use http_proxy::message::head::bare_host;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 use routes::rule::Audience;
 use std::sync::atomic::Ordering;
 

@@ -1,9 +1,9 @@
 //! Who is behind a request, when its peer may be a proxy.
 
 use super::context::Session;
-use plumbing::message::browser;
-use plumbing::message::head::bare_host;
-use plumbing::message::view::RequestHead;
+use http_proxy::message::browser;
+use http_proxy::message::head::bare_host;
+use http_proxy::message::view::RequestHead;
 use routes::rule::Audience;
 use std::net::IpAddr;
 

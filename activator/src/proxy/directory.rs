@@ -6,9 +6,9 @@ use super::wake_rules::is_navigation;
 use super::{client, reject};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
-use plumbing::body::Body;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::body::Body;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 
 /// The response to a request without a destination.
 #[cold]

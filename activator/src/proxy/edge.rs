@@ -6,9 +6,9 @@ use super::client;
 use super::context::Session;
 use super::offer::random_hex;
 use crate::routing::variables;
-use plumbing::internal::{describes_client, is_same_name};
-use plumbing::message::headers::peer_line;
-use plumbing::message::view::RequestHead;
+use http_proxy::message::headers::peer_line;
+use http_proxy::message::spelling::{describes_client, is_same_name};
+use http_proxy::message::view::RequestHead;
 use std::cell::Cell;
 
 const REQUEST_ID: &str = "x-request-id";

@@ -8,15 +8,15 @@ use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
 use crate::routing::filters::Matched;
+use http_proxy::admission::limiter::{Acquisition, Permit};
+use http_proxy::body::Body;
+use http_proxy::client::FastOutcome;
+use http_proxy::client::abandoned::Awaited;
+use http_proxy::message::view::RequestHead;
+use http_proxy::protocol::h1::{Answered, Answering, FastRequest};
 use model::world::Protocol;
-use plumbing::admission::limiter::{Acquisition, Permit};
-use plumbing::body::Body;
-use plumbing::client::FastOutcome;
-use plumbing::internal::Awaited;
-use plumbing::message::view::RequestHead;
-use plumbing::protocol::h1::{Answered, Answering, FastRequest};
-use plumbing::runtime::clock;
 use policy::admission::retry::Repeat;
+use runtime::clock;
 use std::future::{poll_fn, ready};
 
 pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {

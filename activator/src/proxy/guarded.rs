@@ -1,8 +1,8 @@
 //! What a request keeps of its guards until its response has ended.
 
 use http::{HeaderName, HeaderValue};
-use plumbing::admission::quota::Permit;
-use plumbing::message::view::Headers;
+use http_proxy::message::view::Headers;
+use runtime::quota::Permit;
 use std::cell::RefCell;
 
 #[derive(Default)]

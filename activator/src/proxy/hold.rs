@@ -1,9 +1,10 @@
 //! Counts a waiting request against the limits on held requests and on their memory.
 
 use crate::revision::Revision;
-use plumbing::body::replay::ReplayBody;
-use plumbing::internal::{Charge, HeldMemory};
-use plumbing::protocol::h1::Interim;
+use http_proxy::admission::budget::Charge;
+use http_proxy::body::held::HeldMemory;
+use http_proxy::body::replay::ReplayBody;
+use http_proxy::protocol::h1::Interim;
 
 /// The parts of a request that take memory while it waits.
 #[derive(Default)]

@@ -7,9 +7,9 @@ use super::context::Session;
 use super::reject;
 use crate::routing::filters::Matched;
 use http::Response;
-use plumbing::body::Body;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
+use http_proxy::body::Body;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
 use routes::Target;
 use routes::rule::Rule;
 

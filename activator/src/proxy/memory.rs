@@ -4,12 +4,12 @@
 use super::context::{InboundRequest, Session};
 use crate::revision::Revision;
 use http::Response;
-use plumbing::body::Body;
-use plumbing::internal::memory::TLS_BYTES;
-use plumbing::internal::{Charge, memory_of_fields};
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::admission::budget::Charge;
+use http_proxy::admission::memory::{TLS_BYTES, of_fields as memory_of_fields};
+use http_proxy::body::Body;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 
 /// A held request, without its head and body.
 const WAITING_BYTES: usize = 2 << 10;

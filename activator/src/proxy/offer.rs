@@ -2,7 +2,7 @@
 //! attempt's nonce, so that an app cannot forge one and have a request run twice.
 
 use http::header::{HeaderMap, HeaderValue};
-use plumbing::message::headers;
+use http_proxy::message::headers;
 
 /// 64 random bits in hex, new for each attempt.
 pub(crate) fn nonce() -> HeaderValue {

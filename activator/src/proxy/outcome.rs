@@ -4,11 +4,11 @@ use super::context::RequestContext;
 use crate::probing::ejection;
 use crate::revision::Revision;
 use http::{HeaderMap, StatusCode};
+use http_proxy::admission::limiter::Permit;
+use http_proxy::body::meter::{Ended, Meter};
+use http_proxy::message::headers::REASON;
+use http_proxy::message::reason_code::ReasonCode;
 use model::moment::Moment;
-use plumbing::admission::limiter::Permit;
-use plumbing::body::meter::{Ended, Meter};
-use plumbing::message::headers::REASON;
-use plumbing::message::reason_code::ReasonCode;
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::uri::{self, Authority, PathAndQuery, Scheme};
 use http::{Extensions, Method, Request, Uri, Version, request};
-use plumbing::body::replay::ReplayBody;
-use plumbing::message::target::AsItCame;
-use plumbing::protocol::h1::{Interim, OnUpgrade};
+use http_proxy::body::replay::ReplayBody;
+use http_proxy::message::target::AsItCame;
+use http_proxy::protocol::h1::{Interim, OnUpgrade};
 
 pub(super) struct Parked {
     /// Length-prefixed pieces: path and query, scheme, authority, then header names and values.

@@ -6,12 +6,12 @@ use crate::health::Health;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue, USER_AGENT, X_CONTENT_TYPE_OPTIONS};
 use http::{Response, StatusCode};
-use plumbing::body::Body;
-use plumbing::message::headers;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::downstream::Downstream;
-use plumbing::server::probe;
-use plumbing::server::refusal::Refusal;
+use http_proxy::body::Body;
+use http_proxy::message::headers;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::probe;
+use http_proxy::server::refusal::Refusal;
 
 /// The kinds of probe, in Knative's order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,21 +8,23 @@ use crate::Activator;
 use http::header::{CONNECTION, CONTENT_TYPE, EXPECT};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version};
+use http_proxy::admission::memory::of_fields as memory_of_fields;
+use http_proxy::body::Body;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::body::replay::ReplayBody;
+use http_proxy::body::upload::Upload;
+use http_proxy::message::flags::HeaderFlags;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::target::{self, AsItCame};
+use http_proxy::message::upgrade::decline_http2;
+use http_proxy::message::view::RequestHead;
+use http_proxy::message::{head, headers, scrape};
+use http_proxy::protocol::h1::FastRequest;
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::grpc_status;
+use http_proxy::server::refusal::Refusal;
 use hyper::body::Body as _;
 use observe::{RequestFacts, RequestTelemetry};
-use plumbing::body::Body;
-use plumbing::body::incoming::Incoming;
-use plumbing::body::replay::ReplayBody;
-use plumbing::internal::{self, Upload};
-use plumbing::message::flags::HeaderFlags;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::target::{self, AsItCame};
-use plumbing::message::view::RequestHead;
-use plumbing::message::{head, headers, scrape};
-use plumbing::protocol::h1::FastRequest;
-use plumbing::server::downstream::Downstream;
-use plumbing::server::grpc_status;
-use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -58,7 +60,7 @@ pub(super) fn general(
     let is_http10 = parts.version == Version::HTTP_10;
     let forwarded = flags.have(HeaderFlags::ORIGIN) || is_http10 && is_as_from_nginx(&parts);
     let session = Session::new(activator, downstream, telemetry, Instant::now());
-    let head_bytes = memory::own_head_bytes(internal::memory_of_fields(&parts.headers) + parts.target().len());
+    let head_bytes = memory::own_head_bytes(memory_of_fields(&parts.headers) + parts.target().len());
     let mut session = Box::new(Session { is_grpc, forwarded, is_http10, head_bytes, ..session });
     if let Some(target) = scrape::discovered_target(&parts, flags)
         && session.activator.shared.listener.service_port() == Some(target.port())
@@ -67,7 +69,7 @@ pub(super) fn general(
     }
 
     if flags.have(HeaderFlags::HOP) && !session.activator.shared.behavior.forward_h2c_upgrade {
-        internal::decline_http2(&mut parts.headers);
+        decline_http2(&mut parts.headers);
     }
     let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
     let interim = incoming.interim();

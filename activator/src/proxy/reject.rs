@@ -5,10 +5,10 @@ use super::respond;
 use crate::Activator;
 use crate::revision::Revision;
 use http::{Response, StatusCode};
-use plumbing::body::Body;
-use plumbing::internal::Upload;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
+use http_proxy::body::Body;
+use http_proxy::body::upload::Upload;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 
 /// Knative's text, used in both modes.
 const TIMEOUT_TEXT: &str = "activator request timeout";

@@ -6,17 +6,18 @@ use super::memory;
 use super::outcome::{self, Cutoff, WithCutoff};
 use super::upstream::{self, UpstreamResponse};
 use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
-use plumbing::admission::limiter::Permit;
-use plumbing::body::deadline::Deadlines;
-use plumbing::body::{Body, Origin};
-use plumbing::client::Home;
-use plumbing::internal::{TunnelOptions, Upload, open_tunnel};
-use plumbing::message::headers;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
-use plumbing::runtime::clock;
-use plumbing::server::{grpc_status, tunnel};
+use http_proxy::admission::limiter::Permit;
+use http_proxy::body::deadline::Deadlines;
+use http_proxy::body::upload::Upload;
+use http_proxy::body::{Body, Origin};
+use http_proxy::client::Home;
+use http_proxy::message::headers;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
+use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
+use http_proxy::server::{grpc_status, tunnel};
 use policy::admission::server_errors::is_server_error;
+use runtime::clock;
 use std::sync::atomic::Ordering;
 
 pub(super) fn respond(

@@ -11,10 +11,10 @@ use crate::routing::table::Contents;
 use crate::routing::{self, Destination, Found};
 use http::Response;
 use http::header::LOCATION;
-use plumbing::body::Body;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::body::Body;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
 /// The request's revision, or the response to a request that needs none.

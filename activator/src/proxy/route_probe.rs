@@ -6,8 +6,8 @@ use super::route::{self, Routed};
 use crate::{Listener, Scope, routing};
 use http::HeaderValue;
 use http::request::Parts;
-use plumbing::message::headers::{NETWORK_HASH, NETWORK_PROBE};
-use plumbing::server::probe;
+use http_proxy::message::headers::{NETWORK_HASH, NETWORK_PROBE};
+use http_proxy::server::probe;
 
 const PROBE: HeaderValue = HeaderValue::from_static("probe");
 

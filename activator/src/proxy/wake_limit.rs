@@ -2,9 +2,9 @@
 
 use crate::guards::limits::client_key;
 use crate::revision::Revision;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 use pingora_limits::rate::Rate;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
 use std::net::IpAddr;
 use std::time::Duration;
 

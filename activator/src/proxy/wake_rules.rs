@@ -6,9 +6,9 @@ use super::{reject, respond};
 use crate::revision::Revision;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Method, Response, StatusCode};
-use plumbing::body::Body;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
+use http_proxy::body::Body;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
 use routes::StaticResponse;
 use std::time::Duration;
 

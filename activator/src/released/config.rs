@@ -1,10 +1,10 @@
 //! The released `Config`, which lacks what the released setters add.
 
 use crate::config::{self as current, AuthServers, Cluster};
+use http_proxy::message::trust::Trust;
+use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use observe::Observer;
-use plumbing::message::trust::Trust;
-use plumbing::server::serve::Settings;
 use std::sync::Arc;
 use std::time::Duration;
 

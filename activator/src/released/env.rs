@@ -2,11 +2,11 @@
 
 use super::config::Config;
 use crate::env::{Autoscaler, Platform, Ports, ProgramSettings, read_settings};
+use http_proxy::config::http1::Http1;
+use http_proxy::net::tls;
 use observe::Identity;
-use plumbing::config::env::Env;
-use plumbing::config::http1::Http1;
-use plumbing::net::tls;
-use plumbing::telemetry::Format;
+use runtime::config::env::Env;
+use runtime::telemetry::Format;
 use std::time::Duration;
 
 #[derive(Clone)]

@@ -1,7 +1,8 @@
 //! The limits on requests and their memory: for all revisions, and each revision's part of them.
 
 use crate::config::Config;
-use plumbing::internal::{Budget, Reserve, memory};
+use http_proxy::admission::budget::{Budget, Reserve};
+use http_proxy::admission::memory;
 use std::sync::Arc;
 
 /// What a revision can hold although others have used up the totals: a page's worth of requests.

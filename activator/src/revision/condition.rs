@@ -1,7 +1,7 @@
 //! A pod's recent failures, and whose sidecar it has.
 
-use plumbing::message::headers;
-use plumbing::message::reason_code::ReasonCode;
+use http_proxy::message::headers;
+use http_proxy::message::reason_code::ReasonCode;
 use policy::eject::FailureKind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 

@@ -1,8 +1,8 @@
 //! Knative's `system-internal-tls` towards pods. The port decides whether a connection is
 //! encrypted, so the setting can change while requests are in flight.
 
+use http_proxy::net::tls::upstream::{Roots, UpstreamTls};
 use model::revision::RevisionId;
-use plumbing::net::tls::upstream::{Roots, UpstreamTls};
 use std::sync::Arc;
 
 /// The TLS ports of a sidecar and of a private Service.

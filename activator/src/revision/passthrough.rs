@@ -3,9 +3,9 @@
 
 use http::header::HeaderValue;
 use http::request::Parts;
+use http_proxy::message::headers::PASSTHROUGH;
+use http_proxy::message::target;
 use model::revision::RevisionId;
-use plumbing::message::headers::PASSTHROUGH;
-use plumbing::message::target;
 use policy::names::passthrough_host;
 
 /// Marks a request to a pod of this revision.

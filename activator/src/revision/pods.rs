@@ -3,11 +3,12 @@
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
 use http::HeaderMap;
+use http_proxy::admission::limiter::Limiter;
+use http_proxy::client::abandoned::Abandoned;
+use http_proxy::message::secret::{SECRET, Secret};
 use model::world::PodName;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
-use plumbing::admission::limiter::Limiter;
-use plumbing::internal::{Abandoned, SECRET, Secret};
 use policy::admit::PodKey;
 use policy::eject::{self, FailureKind};
 use std::collections::{BTreeMap, HashMap};
@@ -331,8 +332,8 @@ impl Pods {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http_proxy::admission::limiter::{Acquisition, Permit};
     use model::world::Holding;
-    use plumbing::admission::limiter::{Acquisition, Permit};
     use policy::admit::Bounds;
     use policy::pick::Rule;
     use tokio::sync::watch;

@@ -1,10 +1,10 @@
 //! While pods cannot be started, requests fail at once. One at a time is still queued, as a trial that
 //! triggers another start.
 
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 use model::world::{Trouble, TroubleKind};
 use parking_lot::Mutex;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
 use policy::admit::Refused;
 use std::sync::Arc;
 use std::time::Duration;

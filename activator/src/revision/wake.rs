@@ -3,10 +3,10 @@
 use crate::metrics::{Metrics, PHASES};
 use crate::revision::Revision;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http_proxy::message::headers;
 use model::revision::RevisionId;
 use observe::RequestTelemetry;
-use plumbing::message::headers;
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};

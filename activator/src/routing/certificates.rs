@@ -1,9 +1,10 @@
 //! Chooses among the certificates of an ingress port.
 
 use super::hosts::{HostMap, Names};
-use plumbing::net::tls::internal::dns_names;
-use plumbing::net::tls::{self, CertifiedKey};
 use routes::{Certificate, Host};
+use runtime::tls::CertifiedKey;
+use runtime::tls::pem;
+use runtime::tls::pem::dns_names;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ impl Certificates {
         if seen.as_ref() == Some(pair) {
             return valid;
         }
-        let parsed = tls::certified_key(&pair.chain, &pair.key).inspect_err(|error| {
+        let parsed = pem::certified_key(&pair.chain, &pair.key).inspect_err(|error| {
             tracing::error!(certificate = %pair.name, error, keeping_previous = valid.is_some(), "invalid certificate");
         });
         parsed.ok().map(|key| Arc::new(Parsed::new(key))).or(valid)

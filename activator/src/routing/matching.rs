@@ -4,9 +4,9 @@ use super::hosts::HostMap;
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
 use http::StatusCode;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
 /// The longest target that a `Uri` holds.

@@ -1,10 +1,10 @@
 //! Fills in the variables of a rewrite, an auth URL or a sign-in URL.
 
 use super::{Destination, matching, path};
-use plumbing::message::head::without_port;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::message::view::RequestHead;
-use plumbing::server::refusal::Refusal;
+use http_proxy::message::head::without_port;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
+use http_proxy::server::refusal::Refusal;
 use routes::rule::Rewrite;
 use routes::template::{Template, Variable};
 use std::borrow::Cow;

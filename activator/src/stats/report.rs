@@ -2,12 +2,12 @@
 
 use crate::Activator;
 use crate::revision::Revision;
+use http_proxy::server::worker::Worker;
 use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
-use plumbing::server::worker::Worker;
 use policy::timeline::MeterReport;
+use runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -6,9 +6,9 @@ use crate::scaler::decider::Decider;
 use crate::scaler::durations::Durations;
 use model::revision::{Metric, RevisionId};
 use model::service::{Pod, ServiceView};
-use plumbing::telemetry::prometheus::{self, header, sample};
 use policy::scaling::doze;
 use policy::signal::State;
+use runtime::telemetry::prometheus::{self, header, sample};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
 use model::moment::Moment;
-use plumbing::runtime::clock;
+use runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;

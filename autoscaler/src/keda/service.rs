@@ -6,12 +6,12 @@ use crate::Autoscaler;
 use futures::stream::{self, BoxStream, StreamExt};
 use model::revision::{Metric, ScaleSpec};
 use model::service::Snapshot;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
 use proto::externalscaler::{
     GetMetricSpecResponse, GetMetricsRequest, GetMetricsResponse, IsActiveResponse, MetricSpec, MetricValue,
     ScaledObjectRef,
 };
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};

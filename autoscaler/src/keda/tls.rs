@@ -1,7 +1,7 @@
 //! TLS for KEDA's connections, with optional client certificates.
 
 use parking_lot::Mutex;
-use plumbing::net::tls::certified_key;
+use runtime::tls::pem::certified_key;
 use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

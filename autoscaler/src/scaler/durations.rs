@@ -1,6 +1,6 @@
 //! A revision's histogram of scrape durations.
 
-use plumbing::telemetry::prometheus::Histogram;
+use runtime::telemetry::prometheus::Histogram;
 use std::time::Duration;
 
 /// Upper bounds in seconds, Knative's.

@@ -7,14 +7,14 @@
 use super::Autoscaler;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
 use policy::active::{Active, Activity};
 use policy::decider::Status;
 use policy::saved::{Saved, SavedLoad};
 use policy::scale::SavedMemory;
 use policy::steady::Steady;
 use policy::world;
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -3,9 +3,9 @@
 use super::Autoscaler;
 use crate::stats::forward::Owners;
 use model::service::{Order, Snapshot};
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::StatSource;
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::StatSource;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 

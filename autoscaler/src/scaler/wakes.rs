@@ -4,9 +4,9 @@ use crate::Autoscaler;
 use crate::scaler::demand::SignalsReport;
 use model::moment::Moment;
 use model::revision::RevisionId;
-use plumbing::runtime::clock;
 use policy::scaling::needs::{Need, State};
 use policy::signal;
+use runtime::clock;
 use std::time::Duration;
 
 /// A request's description and its stat arrive by different ways, at most this far apart.

@@ -1,7 +1,7 @@
 //! Slots of the sidecar's limiter.
 
 use criterion::Criterion;
-use plumbing::admission::limiter::{Acquisition, Limiter};
+use http_proxy::admission::limiter::{Acquisition, Limiter};
 use policy::admit::{Bounds, PodKey};
 use policy::pick::Rule;
 use std::future::Future;

@@ -2,9 +2,9 @@
 
 use criterion::{BatchSize, Criterion};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http_proxy::message::headers;
+use http_proxy::message::trust::Trust;
 use model::compat::Compat;
-use plumbing::message::headers;
-use plumbing::message::trust::Trust;
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -16,12 +16,12 @@ pub mod summary;
 mod viewers;
 
 use bytes::Bytes;
+use http_proxy::server::side;
 use model::Model;
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::side;
 use ring::rand::{SecureRandom, SystemRandom};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

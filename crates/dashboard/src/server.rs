@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{Method, Response, StatusCode};
 use http_body_util::Full;
-use plumbing::message::reason_code::ReasonCode;
+use http_proxy::message::reason_code::ReasonCode;
 use std::net::IpAddr;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;

@@ -9,7 +9,7 @@ use crate::startup::Startup;
 use crate::view::{self, Inputs};
 use k8s_openapi::jiff::Timestamp;
 use model::service::{ServiceView, Snapshot};
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -2,11 +2,11 @@
 
 use super::request::{End, Outcome, RequestTelemetry};
 use http::{HeaderMap, Response};
+use http_proxy::body::Body;
+use http_proxy::body::meter::{Ended, Meter};
 use hyper::body::Body as _;
 use model::moment::Moment;
-use plumbing::body::Body;
-use plumbing::body::meter::{Ended, Meter};
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;

@@ -2,9 +2,9 @@
 
 use http::header::{self, AsHeaderName, HeaderMap, HeaderName, HeaderValue};
 use http::request;
+use http_proxy::message::flags::HeaderFlags;
+use http_proxy::message::headers::{KUBELET_PROBE, NETWORK_PROBE};
 use model::compat::Compat;
-use plumbing::message::flags::HeaderFlags;
-use plumbing::message::headers::{KUBELET_PROBE, NETWORK_PROBE};
 use std::borrow::Cow;
 use std::net::SocketAddr;
 

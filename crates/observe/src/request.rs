@@ -8,11 +8,11 @@ use super::observer::Inner;
 use super::request_log::Captured;
 use super::trace::{Ended, RequestTrace};
 use http::{HeaderMap, HeaderName, HeaderValue};
+use http_proxy::message::view::Headers;
+use http_proxy::protocol::h1::FastRequest;
 use model::compat::Compat;
 use model::moment::Moment;
-use plumbing::message::view::Headers;
-use plumbing::protocol::h1::FastRequest;
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -339,7 +339,7 @@ impl RequestTelemetry {
     /// Records `grpc-status` from the response's headers or trailers. Knative has no such label.
     pub(super) fn record_grpc_status(&mut self, fields: &HeaderMap) {
         if let Some(live) = self.live.as_mut().filter(|live| live.inner.compat == Compat::Better) {
-            live.grpc_status = plumbing::server::grpc_status::code(fields).or(live.grpc_status);
+            live.grpc_status = http_proxy::server::grpc_status::code(fields).or(live.grpc_status);
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::observer::{NO_REQUEST_LOG, Observer, Setup};
 use model::compat::Compat;
-use plumbing::runtime::shutdown::Shutdown;
+use runtime::shutdown::Shutdown;
 use std::time::Duration;
 
 /// How long the final export may delay the exit.

@@ -51,7 +51,7 @@ fn statuses(observer: &Observer) -> (Vec<String>, Vec<String>) {
 fn seen(compat: Compat, end: Option<Outcome>) -> (String, String) {
     let observer = counting(compat);
     let mut telemetry = begin(&observer, &parts(&[]));
-    telemetry.at_app(&mut HeaderMap::new(), plumbing::runtime::clock::now());
+    telemetry.at_app(&mut HeaderMap::new(), runtime::clock::now());
     match end {
         Some(outcome) => telemetry.finish(outcome),
         None => drop(telemetry),
@@ -97,7 +97,7 @@ fn trace_headers_pass_untouched_when_traces_are_off() {
     let observer = counting(Compat::Better);
     let mut parts = parts(&[("traceparent", PARENT)]);
     let mut telemetry = begin(&observer, &parts);
-    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    telemetry.at_app(&mut parts.headers, runtime::clock::now());
     assert_eq!(parts.headers["traceparent"], PARENT);
     telemetry.finish(outcome(200, End::Whole));
 }
@@ -107,7 +107,7 @@ fn passed_on(rate: &str, parent: &[(&str, &str)]) -> String {
     let text = format!(r#"{{"tracing":{{"protocol":"http/protobuf","samplingRate":{rate}}}}}"#);
     let mut parts = parts(parent);
     let mut telemetry = begin(&start(&text, Compat::Better).0, &parts);
-    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    telemetry.at_app(&mut parts.headers, runtime::clock::now());
     telemetry.finish(outcome(200, End::Whole));
     parts.headers["traceparent"].to_str().unwrap().to_owned()
 }

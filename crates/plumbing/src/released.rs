@@ -47,12 +47,10 @@ pub mod replay {
     pub use crate::body::replay::{ReplayBody as Kept, *};
 }
 
-pub(crate) mod fast_path;
+pub use http_proxy::released::{reason, refuse, socket};
+
+#[doc(hidden)]
+pub mod grpc_stream;
 pub(crate) mod handler;
-pub mod reason;
-pub mod refuse;
-pub(crate) mod requeue;
 pub(crate) mod service;
-pub mod socket;
 pub mod websocket;
-pub(crate) mod with_reason;

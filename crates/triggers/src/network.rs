@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::fields::{Fields, invalid};
 use crate::trigger::Invalid;
-use plumbing::net::tls::client::{InMemory, Stream};
+use runtime::tls::client::{InMemory, Stream};
 use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};

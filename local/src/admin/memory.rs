@@ -2,10 +2,10 @@
 
 use crate::signals::usage;
 use model::service::Snapshot;
-use platform::internal::process::Control;
-use platform::process::PodProcess;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use supervisor::PodProcess;
+use supervisor::control::Control;
 use tokio::time::Instant;
 
 /// The kernel walks each process's page tables for a reading, so a dashboard's polls share one for this long.

@@ -11,12 +11,12 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Snapshot;
-use platform::internal::process::{Control, Limit};
-use plumbing::runtime::clock;
+use runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use supervisor::control::{Control, Limit};
 use tokio::sync::{Mutex, watch};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -167,7 +167,7 @@ impl Source {
 
     /// All metrics, in Prometheus text format.
     pub(super) fn metrics(&self) -> String {
-        self.recorder.render() + &plumbing::telemetry::log_writer::exposition() + &self.autoscaler.own_exposition()
+        self.recorder.render() + &runtime::telemetry::log_writer::exposition() + &self.autoscaler.own_exposition()
     }
 
     pub(super) fn autoscaler(&self) -> &Autoscaler {

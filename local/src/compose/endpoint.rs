@@ -3,8 +3,8 @@
 use super::engine::{Engine, Error};
 use super::inspect;
 use bollard::models::{ContainerInspectResponse, EndpointSettings, NetworkSettings};
-use platform::internal::process::Endpoint;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use supervisor::container::existing::Endpoint;
 
 /// The ways into a running container.
 pub(super) struct Network {

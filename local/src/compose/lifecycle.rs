@@ -9,12 +9,14 @@ use super::listing::{Listing, Shared};
 use bollard::container::LogOutput;
 use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum};
 use futures::StreamExt;
-use platform::internal::process::{self, ContainerCgroup, ContainerRequest, ContainerState};
 use std::convert::Infallible;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::container::ContainerCgroup;
+use supervisor::container::existing;
+use supervisor::container::existing::{ContainerRequest, ContainerState};
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
@@ -35,7 +37,7 @@ const SIGNALLED: [i32; 3] = [130, 137, 143];
 struct Lifecycle {
     shared: Arc<Shared>,
     claim: Claim,
-    named: process::Container,
+    named: existing::Container,
     state: watch::Sender<ContainerState>,
 }
 
@@ -101,7 +103,7 @@ impl Lifecycle {
 
     /// `None` while the container is left alone.
     async fn try_start(&self) -> Result<Option<Started>, Error> {
-        let process::Container { project, service, is_job, .. } = &self.named;
+        let existing::Container { project, service, is_job, .. } = &self.named;
         let listing = Listing::read(self.engine(), std::slice::from_ref(project)).await?;
         let Some(Listed { container, is_running }) = listing.current(project, service).cloned() else {
             return Err(Error::NotFound("it has been removed; run `docker compose create`".to_owned()));

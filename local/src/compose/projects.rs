@@ -6,7 +6,7 @@ use super::listing::{Listing, Shared};
 use super::{ComposeFlags, Described, adopt, lifecycle, socket};
 use crate::instance::actions::Actions;
 use crate::instance::state::stable_hash;
-use plumbing::runtime::critical;
+use runtime::critical;
 use std::collections::BTreeSet;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};

@@ -4,9 +4,9 @@
 use super::schedule::Schedule;
 use super::tally::Tally;
 use http::{HeaderMap, Request};
+use http_proxy::client::simple::{SimpleClient, read_body};
+use http_proxy::message::headers::{COLD_START, REASON};
 use parking_lot::Mutex;
-use plumbing::internal::{SimpleClient, read_body};
-use plumbing::message::headers::{COLD_START, REASON};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

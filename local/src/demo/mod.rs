@@ -26,8 +26,8 @@ use crate::settings::{self, Settings};
 use crate::{EXIT_USAGE, admin, run};
 use anyhow::Context;
 use clap::Parser;
-use plumbing::runtime::signals::{Ending, Signals};
 use pod_history::PodHistory;
+use runtime::signals::{Ending, Signals};
 use schedule::Schedule;
 use screen::Screen;
 use std::io::Write;
@@ -74,7 +74,7 @@ const LOAD_MAX: Duration = Duration::from_secs(3600);
 #[derive(Debug, clap::Args)]
 pub(crate) struct DemoFlags {
     /// How long to send requests (1s to 1h)
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = plumbing::duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = model::duration::parse)]
     pub(crate) load: Duration,
     /// Show it in the dashboard, and repeat the load until Ctrl-C
     #[arg(long)]
@@ -113,7 +113,7 @@ fn settings(flags: &[&str]) -> Result<Settings, Vec<String>> {
 /// Installs no logger, because log lines would overwrite the view.
 async fn play(flags: &DemoFlags, settings: Settings) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?;
-    let listener = plumbing::net::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
+    let listener = runtime::net::listen::listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))
         .context("cannot listen on 127.0.0.1")?;
     let (reaper, budget) = run::prepare();
     // Lets `status` and `why` find the demo from another terminal. Only the dashboard needs it.
@@ -145,7 +145,7 @@ async fn in_terminal(
     let screen = Screen::start(source.clone(), tally.clone(), schedule.peak())?;
     let played = tokio::select! {
         history = show(&components, schedule, &tally, |stage| screen.enter(stage)) => Ok(history),
-        error = plumbing::runtime::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
+        error = runtime::critical::ended() => Ok(Err(anyhow::Error::msg(error))),
         ending = signals.next() => Err(ending),
     };
     let peak_rates = screen.close();

@@ -4,10 +4,10 @@ use super::actions::Actions;
 use crate::signals::usage::{self, Histories};
 use model::service::{ServiceView, Snapshot};
 use model::world::PodName;
-use platform::process::PodProcess;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::PodProcess;
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 

@@ -4,10 +4,10 @@ use super::setting_flags::SettingFlags;
 use crate::cli::duration;
 use activator::memory_limit::parse as parse_memory_limit;
 use clap::{Args, ValueEnum};
+use http_proxy::client::AppProtocol;
+use http_proxy::config::head_limit::head_limit;
 use model::service::USUAL_TIMEOUT;
 use model::settings::{Given, TIMEOUT};
-use plumbing::client::AppProtocol;
-use plumbing::internal::head_limit;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -129,7 +129,7 @@ pub(crate) enum CompatFlag {
 }
 
 fn listen_address(text: &str) -> Result<SocketAddr, String> {
-    plumbing::net::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
+    runtime::net::listen::parse_address(text, Ipv4Addr::LOCALHOST.into())
 }
 
 pub(crate) fn idle_time(text: &str) -> Result<Duration, String> {

@@ -1,10 +1,10 @@
 //! The apps' recent output, for `zeroscale logs`. Readers poll, so one that stalls holds nothing up.
 
-use platform::process::{Line, Stream};
-use plumbing::runtime::clock;
+use runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use supervisor::{Line, Stream};
 
 /// For all services together. The service with the most loses its oldest lines first.
 const BYTES_MAX: usize = 4 << 20;

@@ -2,9 +2,9 @@
 
 use super::actions::{Action, Actions};
 use model::revision::RevisionId;
-use platform::internal::process::Limit;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use supervisor::control::Limit;
 
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 

@@ -6,12 +6,12 @@ use super::turns::{self, Candidate, Cost, Waiter};
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::{Pod, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT};
-use platform::internal::process::Limit;
-use plumbing::runtime::clock;
 use policy::signal::State;
+use runtime::clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::control::Limit;
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A service's wait goes on through a gap this long between its held requests, as when a waiting page reloads.

@@ -4,7 +4,7 @@
 
 use anyhow::Context;
 use listenfd::ListenFd;
-use plumbing::net::listen::listen;
+use runtime::net::listen::listen;
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;

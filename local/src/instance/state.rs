@@ -5,7 +5,7 @@ use super::flags::InstanceFlags;
 use crate::settings::Settings;
 use autoscaler::Autoscaler;
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufReader, BufWriter};

@@ -7,8 +7,8 @@ use anyhow::{Context, anyhow, bail};
 use autoscaler::diagnostics::record::Ask;
 use autoscaler::diagnostics::record::answer::PATH;
 use http::Request;
+use http_proxy::client::simple::read_body;
 use hyper::body::Incoming;
-use plumbing::internal::read_body;
 use std::time::Duration;
 
 /// Covers connecting and receiving the response head.

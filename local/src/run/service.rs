@@ -9,10 +9,9 @@ use crate::signals::Signals;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
 use model::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET};
-use platform::internal::process::{App, Check};
-use platform::process::Probing;
 use policy::scaling::doze;
 use std::path::Path;
+use supervisor::config::{App, Check, Probing};
 
 /// Resolves the flags of a service that scales on requests alone.
 ///

@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use dashboard::Dashboard;
 use http::{Request, StatusCode};
-use plumbing::internal::{SimpleClient, read_body};
+use http_proxy::client::simple::{SimpleClient, read_body};
 use std::fmt;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -293,7 +293,7 @@ impl Reader<'_> {
             Some((path, bytes.ok()?))
         });
         let ((path, chain), (_, key)) = chain.zip(key)?;
-        plumbing::net::tls::certified_key(&chain, &key).map_err(|error| entry.error(error)).ok()?;
+        runtime::tls::pem::certified_key(&chain, &key).map_err(|error| entry.error(error)).ok()?;
         let pair = Arc::new(Certificate { name: path.to_string_lossy().into(), chain, key });
         let hosts = Some(hosts(&entry.get("hosts"))).filter(|hosts| !hosts.is_empty()).unwrap_or(vec![Host::Any]);
         Some(hosts.into_iter().map(|host| (host, pair.clone())).collect())

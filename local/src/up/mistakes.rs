@@ -2,9 +2,9 @@
 
 use super::template::Template;
 use super::yaml::Field;
-use platform::internal::process::program_obstacle;
 use std::ffi::OsStr;
 use std::path::Path;
+use supervisor::program::obstacle as program_obstacle;
 
 const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "ksh", "zsh", "fish"];
 /// The first words of a script that are not programs.

@@ -2,9 +2,9 @@
 
 use super::yaml::{self, Field};
 use http::{HeaderName, HeaderValue};
-use platform::internal::process::{Check, WorkerProbe};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
+use supervisor::config::{Check, WorkerProbe};
 
 const KEYS: &str = "httpGet tcpSocket exec grpc periodSeconds timeoutSeconds failureThreshold initialDelaySeconds
     successThreshold terminationGracePeriodSeconds";

@@ -15,12 +15,12 @@ use model::revision::RevisionId;
 use model::service::ServiceSpec;
 use model::settings::{self, Given, Platform, sleep_after};
 use model::world::Protocol;
-use platform::internal::process::{App, Container, Startup};
-use platform::process::Probing;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::scaling::doze;
 use policy::signal::Requests;
 use std::time::Duration;
+use supervisor::config::{App, Probing, Startup};
+use supervisor::container::existing::Container;
 
 /// The flags, and the template's settings that are not Knative's annotations.
 fn given(template: &Template, defaults: &Defaults) -> Given {

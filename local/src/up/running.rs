@@ -7,9 +7,9 @@ use super::triggers::Triggers;
 use crate::instance::actions::Actions;
 use crate::signals;
 use model::service::Dependency;
-use platform::internal::process::App;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use supervisor::config::App;
 
 /// What the platform should have of one revision.
 #[derive(Clone, PartialEq)]

@@ -5,7 +5,7 @@ use super::defaults::Defaults;
 use super::manifest::{self, Edit};
 use crate::compose::Described;
 use crate::instance::overview::Overview;
-use platform::file::Watch;
+use snapshot_file::Watch;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;

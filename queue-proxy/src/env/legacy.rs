@@ -2,7 +2,7 @@
 //! that ends when the response begins.
 
 use model::revision::{NO_LIMIT, Timeouts};
-use plumbing::config::env::Env;
+use runtime::config::env::Env;
 use serde_json::json;
 
 const METRICS_BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";

@@ -13,14 +13,14 @@ pub(crate) use ports::target;
 
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
+use http_proxy::config::http1::Http1;
+use http_proxy::message::trust::{Ranges, Trust};
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::USUAL_TIMEOUT;
 use observe::{Component, Identity};
-use plumbing::config::env::Env;
-use plumbing::config::http1::Http1;
-use plumbing::message::trust::{Ranges, Trust};
 use policy::drain::Rules;
+use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct Settings {
     /// The listen addresses.
     pub ports: Ports,
     /// TLS of the main port; `None` when there are no certificates.
-    pub tls: Option<plumbing::net::tls::Settings>,
+    pub tls: Option<http_proxy::net::tls::Settings>,
     /// The pod and revision names, for telemetry.
     pub identity: Identity,
     /// Request metrics, traces and logs.
@@ -84,11 +84,11 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
 }
 
 /// As in Knative, TLS is enabled, and its variables are read, only if certificates exist.
-fn tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<plumbing::net::tls::Settings> {
+fn tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<http_proxy::net::tls::Settings> {
     let folder = env.raw("ZEROSCALE_CERT_DIR").filter(|text| !text.is_empty()).unwrap_or(CERT_DIR).to_owned();
-    let files = plumbing::net::tls::Settings::of(Path::new(&folder));
+    let files = http_proxy::net::tls::Settings::of(Path::new(&folder));
     let there = exists(&files.certificate) && exists(&files.key);
-    there.then(|| plumbing::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
+    there.then(|| http_proxy::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
 }
 
 fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
@@ -103,7 +103,7 @@ fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     if let Some(depth) = env.own_form("ZEROSCALE_QUEUE_DEPTH", "number of requests") {
         config.queue_depth = depth;
     }
-    if let Some(limit) = plumbing::internal::read_head_limit(env) {
+    if let Some(limit) = http_proxy::config::head_limit::read_head_limit(env) {
         config.serve.head_bytes_max = limit;
     }
     let settle = env.duration("ZEROSCALE_DRAIN_SETTLE");

@@ -3,7 +3,7 @@
 use crate::readiness::Target;
 use model::compat::Compat;
 use observe::config::Metrics;
-use plumbing::config::env::Env;
+use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Knative's fixed ports.

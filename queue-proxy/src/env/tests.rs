@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::readiness::{Check, Probe, Target};
-use plumbing::config::errors::ConfigErrors;
-use plumbing::config::http1::Http1;
-use plumbing::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
+use http_proxy::config::http1::Http1;
+use http_proxy::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
 use policy::probe::Manner;
+use runtime::config::errors::ConfigErrors;
 
 /// What a stock controller passes.
 const STOCK: [(&str, &str); 18] = [

@@ -3,12 +3,12 @@
 use crate::kubelet;
 use crate::sidecar::Sidecar;
 use http::{Request, Response, StatusCode};
+use http_proxy::body::Body;
+use http_proxy::message::trust::UNKNOWN_PEER;
+use http_proxy::server::side;
 use hyper::body::Incoming;
-use plumbing::body::Body;
-use plumbing::message::trust::UNKNOWN_PEER;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::side;
 use policy::drain::Phase;
+use runtime::shutdown::Shutdown;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::TcpListener;

@@ -4,10 +4,10 @@ use crate::report::{Latest, WireReport};
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
+use http_proxy::body::Body;
+use http_proxy::server::side;
 use hyper::body::Incoming;
-use plumbing::body::Body;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::side;
+use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 

@@ -1,9 +1,9 @@
 //! The request metrics port (9091), in Prometheus' text format.
 
+use http_proxy::body::Body;
+use http_proxy::server::side;
 use observe::metrics::{self, Metrics};
-use plumbing::body::Body;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::side;
+use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 

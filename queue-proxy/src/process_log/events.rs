@@ -4,7 +4,7 @@
 use super::ProcessLog;
 use super::config::Level;
 use super::line::{Line, Location};
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::fmt::{Debug, Write};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;

@@ -16,8 +16,8 @@ use line::Format;
 use observe::Identity;
 #[cfg(test)]
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
-use plumbing::telemetry::log_writer::{self, LogWriter};
+use runtime::clock;
+use runtime::telemetry::log_writer::{self, LogWriter};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::{Arc, OnceLock};

@@ -2,7 +2,7 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use plumbing::internal::Awaited;
+use http_proxy::client::abandoned::Awaited;
 
 /// Lends the context to a call to the app. The request is abandoned if this is dropped before [`AtApp::finish`].
 pub(super) struct AtApp<'c, 'a, T: AsMut<Awaited>> {

@@ -3,8 +3,8 @@
 use super::context::RequestContext;
 use super::reject::Rejection;
 use http::Method;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 
 /// Whether this is the request of a browser's `EventSource`, whose response is not meant to end.
 pub(super) fn is_event_source(method: &Method, accept: Option<&[u8]>) -> bool {

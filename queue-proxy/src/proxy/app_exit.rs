@@ -6,9 +6,9 @@
 use super::version;
 use crate::sidecar::Sidecar;
 use http::{Request, Response};
-use plumbing::body::Body;
-use plumbing::client::{Pool, Received, SendError};
-use plumbing::internal::Delivery;
+use http_proxy::body::Body;
+use http_proxy::client::delivery::Delivery;
+use http_proxy::client::{Pool, Received, SendError};
 use std::pin::pin;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;

@@ -3,12 +3,12 @@
 use super::reject::Rejection;
 use crate::sidecar::{InFlightGuard, Sidecar};
 use http::HeaderValue;
+use http_proxy::admission::limiter::Permit;
+use http_proxy::admission::limiter::departure::WaitingClient;
+use http_proxy::body::deadline::Deadlines;
+use http_proxy::server::downstream::Downstream;
 use model::moment::Moment;
 use observe::RequestTelemetry;
-use plumbing::admission::limiter::Permit;
-use plumbing::body::deadline::Deadlines;
-use plumbing::internal::WaitingClient;
-use plumbing::server::downstream::Downstream;
 use policy::admission::server_errors::is_server_error;
 use std::future::poll_fn;
 use std::pin::Pin;

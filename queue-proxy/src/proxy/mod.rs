@@ -26,13 +26,13 @@ pub(crate) use version::AppVersion;
 use crate::sidecar::Sidecar;
 use http::header::ACCEPT;
 use http::{HeaderValue, Request, Response};
+use http_proxy::body::Body;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::body::upload::Upload;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::refusal::Refusal;
 use observe::End;
-use plumbing::body::Body;
-use plumbing::body::incoming::Incoming;
-use plumbing::internal::Upload;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::downstream::Downstream;
-use plumbing::server::refusal::Refusal;
 use std::sync::Arc;
 
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {

@@ -4,13 +4,13 @@ use crate::sidecar::Sidecar;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
-use plumbing::body::Body;
-use plumbing::message::head::Probe;
-use plumbing::message::headers;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::downstream::Downstream;
-use plumbing::server::probe;
-use plumbing::server::refusal::Refusal;
+use http_proxy::body::Body;
+use http_proxy::message::head::Probe;
+use http_proxy::message::headers;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::probe;
+use http_proxy::server::refusal::Refusal;
 use std::time::Duration;
 
 /// The longest that a probe may wait for a free slot.

@@ -2,10 +2,10 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use plumbing::admission::limiter::Acquisition;
-use plumbing::internal::WaitingClient;
-use plumbing::message::view::RequestHead;
-use plumbing::runtime::clock;
+use http_proxy::admission::limiter::Acquisition;
+use http_proxy::admission::limiter::departure::WaitingClient;
+use http_proxy::message::view::RequestHead;
+use runtime::clock;
 use tokio::time::Instant;
 
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {

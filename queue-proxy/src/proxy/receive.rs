@@ -7,19 +7,21 @@ use crate::kubelet;
 use crate::sidecar::Sidecar;
 use http::header::{CONTENT_LENGTH, COOKIE, EXPECT, HeaderValue};
 use http::{HeaderMap, Method, Request, Version, request};
+use http_proxy::body::Body;
+use http_proxy::body::deadline::Deadlines;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::body::upload::Upload;
+use http_proxy::client::warm_up::WARM_UP;
+use http_proxy::message::flags::HeaderFlags;
+use http_proxy::message::head::{Head, Probe};
+use http_proxy::message::target::{self, AsItCame};
+use http_proxy::message::upgrade::decline_http2;
+use http_proxy::message::{headers, scrape};
+use http_proxy::protocol::h1::{FastRequest, Interim};
+use http_proxy::server::downstream::Downstream;
 use hyper::body::Body as _;
 use observe::RequestFacts;
-use plumbing::body::Body;
-use plumbing::body::deadline::Deadlines;
-use plumbing::body::incoming::Incoming;
-use plumbing::internal::{self, Upload};
-use plumbing::message::flags::HeaderFlags;
-use plumbing::message::head::{Head, Probe};
-use plumbing::message::target::{self, AsItCame};
-use plumbing::message::{headers, scrape};
-use plumbing::protocol::h1::{FastRequest, Interim};
-use plumbing::runtime::clock;
-use plumbing::server::downstream::Downstream;
+use runtime::clock;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -61,7 +63,7 @@ pub(super) fn receive<'a>(
     let is_startup_probe = is_link_local_probe(sidecar, downstream, &parts.headers);
     let flags = headers::receive(&mut parts.headers, downstream.ip(), trust);
     if flags.have(HeaderFlags::HOP) && !sidecar.settings.forward_h2c_upgrade {
-        internal::decline_http2(&mut parts.headers);
+        decline_http2(&mut parts.headers);
     }
     let protocol = if flags.have(HeaderFlags::CONNECTION) { headers::upgrade_protocol(&parts.headers) } else { None };
     let upgrade = protocol.and_then(|protocol| Some(Box::new((body.on_upgrade()?, protocol))));
@@ -81,7 +83,7 @@ pub(super) fn receive<'a>(
     if is_startup_probe {
         head.probe = Some(Probe::Readiness);
     }
-    let is_warm_up = || !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&internal::WARM_UP);
+    let is_warm_up = || !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&WARM_UP);
     let is_exempt_probe = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up());
     // Prometheus finds this port in the Service's EndpointSlices, and would keep the service awake.
     let is_scrape = scrape::discovered_target(&parts, flags).is_some() && sidecar.options.is_injected();

@@ -3,12 +3,12 @@
 use super::context::RequestContext;
 use crate::sidecar::Sidecar;
 use http::{HeaderValue, Response, StatusCode};
+use http_proxy::body::Body;
+use http_proxy::client::SendError;
+use http_proxy::message::headers;
+use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::server::refusal::Refusal;
 use observe::End;
-use plumbing::body::Body;
-use plumbing::client::SendError;
-use plumbing::message::headers;
-use plumbing::message::reason_code::ReasonCode;
-use plumbing::server::refusal::Refusal;
 
 /// Why a request gets no response from the app.
 pub(super) enum Rejection {

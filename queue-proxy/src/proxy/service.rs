@@ -3,14 +3,14 @@
 use super::{fast, proxy};
 use crate::sidecar::Sidecar;
 use http::{Request, Response};
-use plumbing::body::Body;
-use plumbing::body::incoming::Incoming;
-use plumbing::internal::ClientTimeouts;
-use plumbing::protocol::h1::{Answered, FastRequest, Rules};
-use plumbing::server::downstream::Downstream;
-use plumbing::server::grpc_status;
-use plumbing::server::serve::{self, HttpService, Port, Settings};
-use plumbing::server::worker::Workers;
+use http_proxy::body::Body;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::protocol::h1::{Answered, FastRequest, Rules};
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::grpc_status;
+use http_proxy::server::serve::{self, HttpService, Port, Settings};
+use http_proxy::server::worker::Workers;
 use std::pin::Pin;
 use std::sync::Arc;
 

@@ -4,11 +4,11 @@
 use super::context::RequestContext;
 use super::receive::InboundRequest;
 use super::reject::Rejection;
+use http_proxy::body::Body;
+use http_proxy::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
+use http_proxy::message::flags::HeaderFlags;
+use http_proxy::message::reason_code::ReasonCode;
 use hyper::body::Body as _;
-use plumbing::body::Body;
-use plumbing::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
-use plumbing::message::flags::HeaderFlags;
-use plumbing::message::reason_code::ReasonCode;
 use std::future::poll_fn;
 
 /// A longer body, or one of unknown length, may be a stream that waits for the response. With

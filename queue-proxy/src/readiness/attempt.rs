@@ -54,7 +54,7 @@ pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), Prob
 pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
     let stream = match literal(&target.host) {
-        Some(ip) => plumbing::client::dial(SocketAddr::new(ip, target.port)).await,
+        Some(ip) => http_proxy::client::dial(SocketAddr::new(ip, target.port)).await,
         // Name resolution costs a blocking thread, so IP addresses skip it.
         None => TcpStream::connect(authority.as_str()).await,
     };

@@ -10,9 +10,9 @@ use http::header::{
 };
 use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
+use http_proxy::client::simple::send_probe;
 use model::compat::Compat;
-use plumbing::internal::send_probe;
-use plumbing::net::tls::client::{Connector, Stream, Verify};
+use runtime::tls::client::{Connector, Stream, Verify};
 use std::error::Error;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, timeout_at};

@@ -3,7 +3,7 @@
 use super::attempt::{ProbeError, connect};
 use super::get::USER_AGENT;
 use super::spec::Target;
-use plumbing::protocol::grpc::{self, Call, CallError};
+use http_proxy::protocol::grpc::{self, Call, CallError};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use std::time::Duration;
 use tokio::net::TcpStream;

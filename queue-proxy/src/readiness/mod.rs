@@ -11,14 +11,14 @@ pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 
 pub(crate) use attempt::connect;
 use attempt::{ProbeError, Terms, attempt};
+use http_proxy::scheduling::wheel::Wheel;
+use http_proxy::server::worker::Worker;
 use model::compat::Compat;
 use model::moment::Moment;
 use parking_lot::Mutex;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::runtime::wheel::Wheel;
-use plumbing::server::worker::Worker;
 use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use share::Share;
 use std::future::Future;
 use std::pin::Pin;
@@ -158,7 +158,7 @@ impl Prober {
             biased;
             outcome = attempt(&probe.check, &terms) => outcome,
             () = wheel.sleep(limit) => {
-                Err(ProbeError::Failed(format!("no response within {}", plumbing::duration::text(limit))))
+                Err(ProbeError::Failed(format!("no response within {}", model::duration::text(limit))))
             }
         }
     }
@@ -168,7 +168,7 @@ impl Prober {
         let new = container.last_error.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
         match (self.in_pod, self.compat) {
             // Like Knative, strict mode writes a plain line each time, even into a JSON log.
-            (true, Compat::Strict) => plumbing::telemetry::log_writer::stderr().push(format!("{message}\n").as_bytes()),
+            (true, Compat::Strict) => runtime::telemetry::log_writer::stderr().push(format!("{message}\n").as_bytes()),
             (true, Compat::Better) if new => tracing::warn!(error = message, "the app is not ready"),
             (true, Compat::Better) => {}
             (false, _) => tracing::debug!(error = message, "the app is not ready"),
@@ -187,7 +187,7 @@ impl Prober {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plumbing::net::fds::Budget;
+    use runtime::net::fds::Budget;
     use tokio::net::TcpListener;
     use tokio::time::Instant;
 

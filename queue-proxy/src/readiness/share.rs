@@ -1,8 +1,8 @@
 //! Lets concurrent callers share one running probe.
 
+use http_proxy::server::worker::Worker;
 use parking_lot::Mutex;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::Worker;
+use runtime::shutdown::Shutdown;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -61,7 +61,7 @@ impl Drop for Done {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use plumbing::net::fds::Budget;
+    use runtime::net::fds::Budget;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 

@@ -64,7 +64,7 @@ pub fn size(limits: Limits) -> anyhow::Result<Report> {
 /// Memory at the start, and with idle connections after a request each.
 pub async fn memory(limits: Limits, connections: usize) -> anyhow::Result<Report> {
     let mut report = Report::new(1);
-    plumbing::net::fds::raise()?;
+    runtime::net::fds::raise()?;
     let program = SidecarProcess::start(App::start().await.address, &[METRICS_ON]);
     sleep(SETTLE).await;
     let at_start = resident(&program)?;

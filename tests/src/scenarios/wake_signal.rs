@@ -9,7 +9,7 @@ use crate::support::report::{Report, median_and_worst, show};
 use crate::support::*;
 use anyhow::Context;
 use model::revision::RevisionId;
-use plumbing::telemetry::stats::StatSource;
+use runtime::telemetry::stats::StatSource;
 use std::collections::HashMap;
 use std::io::Write;
 use std::net::TcpStream;

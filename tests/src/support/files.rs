@@ -44,7 +44,7 @@ impl PlatformFiles {
 
     /// The pods that are ordered for the revision of that name.
     pub fn wanted(&self, name: &str) -> Option<u32> {
-        let orders = platform::file::read_orders(&self.orders).ok()?;
+        let orders = snapshot_file::orders::read_orders(&self.orders).ok()?;
         orders.iter().find(|order| &*order.revision.name == name).map(|order| order.wanted)
     }
 }

@@ -75,9 +75,5 @@ pub fn stat(pod: &str, average_concurrency: f64, request_count: f64) -> Stat {
 
 /// An activator's report on one revision. Tests tell reports apart by `count`.
 pub fn batch(count: f64, revision: &str, poke: bool) -> StatBatch {
-    StatBatch {
-        at: plumbing::runtime::clock::now(),
-        stats: vec![(id(revision), stat("activator-1", 1.0, count))],
-        poke,
-    }
+    StatBatch { at: runtime::clock::now(), stats: vec![(id(revision), stat("activator-1", 1.0, count))], poke }
 }

@@ -2,7 +2,7 @@
 
 use super::{PlatformFiles, Process, SidecarProcess, Variables, snapshot_text, testapp, write_atomically};
 use model::world::Path;
-use platform::file::read_orders;
+use snapshot_file::orders::read_orders;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread::JoinHandle;

@@ -13,7 +13,7 @@
 
 use super::TestActivator;
 use crate::campaign::{Arguments, Failure};
-use plumbing::net::fds;
+use runtime::net::fds;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};

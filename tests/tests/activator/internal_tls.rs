@@ -1,7 +1,7 @@
 //! TLS from the activator to the sidecar program, as with Knative's `system-internal-tls`.
 
 use activator::Cluster;
-use plumbing::net::tls::upstream::Roots;
+use http_proxy::net::tls::upstream::Roots;
 use policy::world::Snapshot;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::net::{Ipv4Addr, SocketAddr};

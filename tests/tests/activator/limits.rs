@@ -2,8 +2,8 @@
 
 use model::compat::Compat;
 use model::world::{Path, Trouble, TroubleKind};
-use plumbing::net::fds::Budget;
 use policy::world::PodPhase;
+use runtime::net::fds::Budget;
 use std::time::Duration;
 use tests::support::wire::frames;
 use tests::support::*;

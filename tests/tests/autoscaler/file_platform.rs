@@ -1,10 +1,11 @@
 //! The file platform: activators and autoscalers that stand alone, their file
 //! rewritten under load, and the whole loop over several processes.
 
-use platform::file::{Health, Source, snapshots};
-use plumbing::net::fds::Budget;
-use plumbing::runtime::clock;
+use platform::file::snapshots;
 use policy::world::Snapshot;
+use runtime::clock;
+use runtime::net::fds::Budget;
+use snapshot_file::{Health, Source};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;

@@ -5,13 +5,13 @@
 use crate::support::{call, push_stats};
 use activator::stats::grpc as client;
 use autoscaler::stats::grpc::{self, Limits};
+use http_proxy::protocol::grpc::CallError;
 use model::stat::StatBatch;
-use plumbing::protocol::grpc::CallError;
-use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{self, StatSink, StatSource};
+use plumbing::released::grpc_stream::{Event, Opening, Stream};
 use proto::report::{Batch, REPORT};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSink, StatSource};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::fixtures::batch;
@@ -29,7 +29,7 @@ struct Ingest {
 
 impl Ingest {
     async fn start(address: &str, limits: Limits) -> Ingest {
-        let listener = plumbing::net::listen::listen(address.parse().unwrap()).unwrap();
+        let listener = runtime::net::listen::listen(address.parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let (sink, stats) = stats::link();
         let shutdown = Shutdown::new();

@@ -6,10 +6,10 @@ use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::stat::StatBatch;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{self, StatSource};
 use proto::stats::{WireStatMessage, WireStatMessages};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSource};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl Server {
     }
 
     fn at(address: &str, limits: Limits, compat: Compat) -> Server {
-        let listener = plumbing::net::listen::listen(address.parse().unwrap()).unwrap();
+        let listener = runtime::net::listen::listen(address.parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let (sink, stats) = stats::link();
         let (_, owners) = watch::channel(Arc::new(Owners::default()));

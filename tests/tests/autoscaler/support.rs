@@ -1,8 +1,8 @@
 //! Calls and files that these tests share.
 
 use autoscaler::scaler::state;
+use http_proxy::protocol::grpc::{Call, CallError, unary};
 use model::world::Path;
-use plumbing::protocol::grpc::{Call, CallError, unary};
 use policy::active::{Active, Activity};
 use policy::decider::Status;
 use policy::saved::{Saved, SavedLoad};
@@ -31,7 +31,7 @@ pub(crate) async fn call(to: std::net::SocketAddr, path: &str, message: &[u8]) -
 
 /// Writes a state file in which `default/rev` has had three pods and 25 requests for a minute.
 pub(crate) fn write_state(path: &str) {
-    let now = plumbing::runtime::clock::now();
+    let now = runtime::clock::now();
     let saved = Saved {
         at: now,
         load: SavedLoad { seconds: vec![(25.0, 50.0); 60], silent: 0 },

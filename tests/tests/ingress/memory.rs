@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// `fills_budget`: the requests wait, and together exceed the budget for that.
 async fn flood(shape: Shape, fills_budget: bool) {
     let _cpu = cpu::reserve();
-    plumbing::net::fds::raise().unwrap();
+    runtime::net::fds::raise().unwrap();
     let (requests, growth_max) = if is_full_size() { (10_000, 220 << 20) } else { (2500, 110 << 20) };
     let app = crate::stalls::app().await;
     let sidecar = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
@@ -119,7 +119,7 @@ fn all_shapes() -> Vec<(Shape, usize, bool)> {
 /// Some requests must be refused with `reason`.
 async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order: impl FnOnce(&mut Vec<usize>)) {
     let _cpu = cpu::reserve();
-    plumbing::net::fds::raise().unwrap();
+    runtime::net::fds::raise().unwrap();
     let (divisor, limit) = if is_full_size() { (1, "") } else { (4, "44") };
     let app = crate::stalls::app().await;
     let stuck = listen(|stream| async move { (std::future::pending::<()>().await, stream).0 }).await;
@@ -241,7 +241,7 @@ async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
 #[tokio::test]
 async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
     let _cpu = cpu::reserve();
-    plumbing::net::fds::raise().unwrap();
+    runtime::net::fds::raise().unwrap();
     let mut file = File { revisions: vec![revision("r", "hosts: [r]", &[])], ..File::default() };
     let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
     let mut clients = Vec::new();
@@ -259,7 +259,7 @@ async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
 #[tokio::test]
 async fn idle_connections_cannot_use_up_the_limit() {
     let _cpu = cpu::reserve();
-    plumbing::net::fds::raise().unwrap();
+    runtime::net::fds::raise().unwrap();
     let file = File::with(&[crate::support::ALL_TO_A]).await;
     let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
     let mut clients = Vec::new();

@@ -2,8 +2,8 @@
 
 use crate::support::{File, Ingress, revision, upstream};
 use bytes::Bytes;
-use plumbing::client::AppProtocol;
-use plumbing::internal::ClientTimeouts;
+use http_proxy::client::AppProtocol;
+use http_proxy::server::client_timeouts::ClientTimeouts;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::wire::frames::{self, END_STREAM, GET, fields, frame, kind};

@@ -1,14 +1,14 @@
 //! How connections are opened, shared and closed.
 
 use crate::support::{Client, Proxies};
+use http_proxy::body::Body;
+use http_proxy::protocol::websocket::GOING_AWAY;
+use http_proxy::server::serve::{Port, Settings, serve_port};
+use http_proxy::server::worker::{Worker, Workers};
 use model::compat::Compat;
-use plumbing::body::Body;
-use plumbing::net::fds::Budget;
-use plumbing::protocol::websocket::GOING_AWAY;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::serve::{Port, Settings, serve_port};
-use plumbing::server::worker::{Worker, Workers};
 use queue_proxy::Readiness;
+use runtime::net::fds::Budget;
+use runtime::shutdown::Shutdown;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::wire::h1::{self, Conn};
@@ -125,12 +125,12 @@ async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
     .await;
     let sidecar = TestSidecar::with(app, 1, |_, options| options.hold_slot = true).await;
     let free_slots = async |wait_ms| {
-        let header = plumbing::message::headers::AWAIT_SLOT;
+        let header = http_proxy::message::headers::AWAIT_SLOT;
         let probe = format!(
             "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n{header}: {wait_ms}\r\n\r\n"
         );
         let response = h1::fetch(sidecar.address, probe.as_bytes()).await.unwrap();
-        response.field(plumbing::message::headers::FREE.as_str()).to_owned()
+        response.field(http_proxy::message::headers::FREE.as_str()).to_owned()
     };
     let client = send(sidecar.address, GET).await;
     let mut at_app = seen.recv().await.unwrap();

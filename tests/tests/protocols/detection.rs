@@ -1,7 +1,7 @@
 //! The choice of HTTP version towards the app.
 
 use crate::support::{Client, Peer, Proxies, payload};
-use plumbing::client::AppProtocol;
+use http_proxy::client::AppProtocol;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,7 +1,7 @@
 //! Hosts, trailers, `Connection`, `Upgrade` and HEAD get the same treatment in both versions and both proxies.
 
 use crate::support::{Peer, Proxies, Recorder};
-use plumbing::client::AppProtocol;
+use http_proxy::client::AppProtocol;
 use std::net::SocketAddr;
 use tests::support::wire::frames::{END_STREAM, GET, frame, kind};
 use tests::support::wire::{h1, h2c};

@@ -2,7 +2,7 @@
 
 use crate::support::{Recorded, Recorder};
 use fastrand::Rng;
-use plumbing::client::AppProtocol;
+use http_proxy::client::AppProtocol;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use tests::support::wire::frames::{self, END_STREAM, PREFACE, fields, frame, kind};

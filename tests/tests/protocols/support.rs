@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, request};
 use http_body_util::BodyExt;
+use http_proxy::client::AppProtocol;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use plumbing::client::AppProtocol;
 use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

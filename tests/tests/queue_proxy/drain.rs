@@ -329,7 +329,7 @@ async fn an_injected_sidecar_ends_a_request_without_a_timeout_at_the_drains_boun
     let sidecar = TestSidecar::with(app.await, 0, |config, options| {
         config.timeouts.total = model::revision::NO_LIMIT;
         options.token_file = Some("/no/such/token".into());
-        options.app_protocol = plumbing::client::AppProtocol::Http1;
+        options.app_protocol = http_proxy::client::AppProtocol::Http1;
     });
     let sidecar = sidecar.await;
     let mut client = send(sidecar.address, GET).await;

@@ -1,6 +1,6 @@
 //! The same exchanges through our HTTP/1 codec and through the hyper fallback.
 
-use plumbing::config::http1::Http1;
+use http_proxy::config::http1::Http1;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tests::support::*;
@@ -12,8 +12,8 @@ use tokio::time::timeout;
 /// Each test once for either.
 macro_rules! either {
     ($($name:ident),* $(,)?) => {
-        mod ours { $(#[tokio::test] async fn $name() { super::$name(plumbing::config::http1::Http1::Own).await; })* }
-        mod by_hyper { $(#[tokio::test] async fn $name() { super::$name(plumbing::config::http1::Http1::Hyper).await; })* }
+        mod ours { $(#[tokio::test] async fn $name() { super::$name(http_proxy::config::http1::Http1::Own).await; })* }
+        mod by_hyper { $(#[tokio::test] async fn $name() { super::$name(http_proxy::config::http1::Http1::Hyper).await; })* }
     };
 }
 

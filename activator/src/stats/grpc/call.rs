@@ -44,7 +44,7 @@ impl Call {
         let mut client = StatsClient::new(channel).max_decoding_message_size(RECEIPT_BYTES_MAX);
         let (batches, queued) = mpsc::channel(SENT_MAX);
         let mut request = Request::new(ReceiverStream::new(queued));
-        let token = plumbing::config::token::headers(token_file)?;
+        let token = runtime::config::token::headers(token_file)?;
         *request.metadata_mut() = MetadataMap::from_headers(token.into_iter().collect());
         let events = async move {
             let receipts = client.report(request).await?.into_inner();
@@ -81,7 +81,7 @@ async fn connect(address: String) -> Result<Channel, tonic::transport::Error> {
         .timeout(CONNECT_TIMEOUT)
         .map_response(|stream: TcpStream| {
             let _ = stream.set_nodelay(true);
-            plumbing::net::socket::keepalive::on_upstream(&stream);
+            runtime::net::keepalive::on_upstream(&stream);
             TokioIo::new(stream)
         })
         .service_fn(move |_| TcpStream::connect(address.clone()));

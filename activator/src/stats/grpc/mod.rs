@@ -11,13 +11,13 @@ mod outbox;
 
 use call::{Call, Event};
 use metrics::{Counter, Gauge, counter, gauge};
+use model::duration;
 use model::stat::StatBatch;
 use outbox::Outbox;
-use plumbing::duration;
-use plumbing::runtime::clock;
-use plumbing::telemetry::stats::StatSource;
 use proto::report::Batch;
 use proto::stats::WireStatMessages;
+use runtime::clock;
+use runtime::telemetry::stats::StatSource;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};

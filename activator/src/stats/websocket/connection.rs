@@ -1,12 +1,12 @@
 //! Sends batches on one connection, and confirms the delivery of pokes with pings.
 
 use super::Link;
+use http_proxy::protocol::websocket::client::{Client, Event};
 use model::compat::Compat;
 use model::stat::StatBatch;
-use plumbing::protocol::websocket::client::{Client, Event};
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
 use proto::stats::WireStatMessages;
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use std::time::Duration;
 use tokio::time::timeout;
 

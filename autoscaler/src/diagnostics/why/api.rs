@@ -4,7 +4,7 @@
 use super::{Explanation, Refused, Why, time, words};
 use crate::Autoscaler;
 use model::moment::Moment;
-use plumbing::runtime::clock;
+use runtime::clock;
 use serde::{Deserialize, Serialize};
 
 /// The endpoint's path prefix.

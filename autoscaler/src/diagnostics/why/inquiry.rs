@@ -22,7 +22,6 @@ use model::revision::RevisionId;
 use model::service::ServiceView;
 use model::settings::{CONCURRENCY, DOZE};
 use model::world::Path;
-use plumbing::runtime::clock;
 use policy::active::Active;
 use policy::collect::Collection;
 use policy::decider::Status;
@@ -33,6 +32,7 @@ use policy::scaling::capacity;
 use policy::scaling::forecast::{self, Beat, Course, Edge, When, forecast};
 use policy::signal::{Rule, SignalSpec};
 use policy::zero::ZeroState;
+use runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ pub fn zone() -> TimeZone {
 pub fn parse(text: &str, now: Moment, zone: &TimeZone) -> Result<Moment, String> {
     let invalid = || format!("`{text}` is not a valid time; use -5m (five minutes ago), 9:30 or 2026-05-04T09:30:00Z");
     if let Some(span) = text.strip_prefix('-') {
-        return plumbing::duration::parse(span).map(|span| now - span).map_err(|_| invalid());
+        return model::duration::parse(span).map(|span| now - span).map_err(|_| invalid());
     }
     if let Ok(time) = text.parse::<Timestamp>() {
         return i64::try_from(time.as_nanosecond()).map(Moment::from_unix_nanos).map_err(|_| invalid());

@@ -1,7 +1,7 @@
 //! The WebSocket connection to another replica.
 
 use futures::FutureExt;
-use plumbing::protocol::websocket::client::{Client, Event};
+use http_proxy::protocol::websocket::client::{Client, Event};
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -10,11 +10,11 @@ mod queue;
 
 pub use owners::{Owner, Owners};
 
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{Report, StatSink, StatSource};
 use policy::forward::AGE_MAX;
 use queue::{BucketQueue, Item, count_drops};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{Report, StatSink, StatSource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

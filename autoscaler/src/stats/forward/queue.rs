@@ -6,11 +6,11 @@ use metrics::counter;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::StatSink;
 use policy::forward::{GivenUp, Outbox, Parcel};
 use proto::stats::{WireStatMessage, WireStatMessages};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::StatSink;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Duration, sleep};
@@ -138,7 +138,7 @@ fn note(outcome: Result<(), GivenUp>) {
 fn message(item: &Item) -> WireStatMessage {
     let mut stat = proto::stats::Stat::of(&item.stat, Duration::ZERO);
     // Without a timestamp, the receiver would count the stat in the second of its arrival.
-    stat.timestamp = plumbing::runtime::clock::to_wall(item.at).unix_seconds();
+    stat.timestamp = runtime::clock::to_wall(item.at).unix_seconds();
     let RevisionId { namespace, name } = &item.revision;
     WireStatMessage { namespace: namespace.as_bytes().to_vec(), name: name.as_bytes().to_vec(), stat: Some(stat) }
 }

@@ -4,7 +4,7 @@ use super::{Kind, Shared, Slot, refused};
 use crate::stats::rate::Rate;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
-use plumbing::admission::quota::{Permit, Quota};
+use runtime::quota::{Permit, Quota};
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;

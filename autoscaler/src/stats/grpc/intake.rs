@@ -5,8 +5,8 @@ use crate::Autoscaler;
 use model::moment::Moment;
 use model::service::Order;
 use model::stat::StatBatch;
-use plumbing::runtime::clock;
-use plumbing::telemetry::stats::{Report, StatSink};
+use runtime::clock;
+use runtime::telemetry::stats::{Report, StatSink};
 use tokio::sync::mpsc;
 
 /// The destination of received stats.

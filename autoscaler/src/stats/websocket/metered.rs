@@ -5,7 +5,7 @@
 
 use super::Shared;
 use bytes::{Buf, Bytes, BytesMut};
-use plumbing::protocol::websocket::Frames;
+use http_proxy::protocol::websocket::Frames;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;

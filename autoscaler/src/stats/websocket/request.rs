@@ -4,8 +4,8 @@ use crate::stats::forward::Owners;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, SEC_WEBSOCKET_VERSION, USER_AGENT};
 use http::{Request, Response};
-use plumbing::body::Body;
-use plumbing::protocol::websocket::accept::accept;
+use http_proxy::body::Body;
+use http_proxy::protocol::websocket::accept::accept;
 
 const KUBELET: &str = "kube-probe/";
 const KUBELET_MARK: &str = "k-kubelet-probe";

@@ -1,7 +1,7 @@
 //! The chart's values for the controller.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
-use plumbing::config::env::Env;
+use runtime::config::env::Env;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 

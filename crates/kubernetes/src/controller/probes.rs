@@ -9,7 +9,7 @@ use crate::cluster::pod::PodInfo;
 use crate::names::{ACTIVATOR, WEBHOOK_PORT};
 use futures::future::{join_all, try_join_all};
 use http::{Request, StatusCode};
-use plumbing::internal::{SimpleClient, read_body};
+use http_proxy::client::simple::{SimpleClient, read_body};
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use crate::ingress::sources::Sources;
 use crate::publish::{self, Reader};
 use crate::{names, signals};
 use kube::runtime::events::Reporter;
-use platform::internal::Platform;
+use runtime::platform::Platform;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

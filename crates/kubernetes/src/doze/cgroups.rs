@@ -1,6 +1,6 @@
 //! Finds containers' cgroups in a node's tree, under the cgroupfs and systemd drivers.
 
-use platform::internal::cgroup::Cgroup;
+use runtime::cgroup::Cgroup;
 use std::path::{Path, PathBuf};
 
 /// A node that itself runs in a container adds levels above the kubelet's four.

@@ -175,7 +175,7 @@ impl Entry for SecretInfo {
 
 impl SecretInfo {
     pub(super) fn error(&self) -> Option<&str> {
-        self.error.get_or_init(|| plumbing::net::tls::certified_key(&self.pair.chain, &self.pair.key).err()).as_deref()
+        self.error.get_or_init(|| runtime::tls::pem::certified_key(&self.pair.chain, &self.pair.key).err()).as_deref()
     }
 }
 

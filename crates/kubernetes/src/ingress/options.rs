@@ -1,6 +1,6 @@
 //! The chart's values for the ingress.
 
-use plumbing::config::env::Env;
+use runtime::config::env::Env;
 
 /// Both programs must have the same.
 #[derive(Clone, Copy, Debug, Default)]

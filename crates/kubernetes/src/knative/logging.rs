@@ -1,7 +1,7 @@
 //! The log level from `config-logging`.
 
 use super::config_maps::{ConfigMaps, Data};
-use plumbing::telemetry::{self, Level};
+use runtime::telemetry::{self, Level};
 
 /// Applies the component's level now, and each change while the future runs.
 pub(super) fn follow(maps: &ConfigMaps, component: &'static str) -> impl Future<Output = ()> + use<> {

@@ -15,7 +15,7 @@ use super::component::Component;
 use super::trace::Sampler;
 use json::Fields;
 use model::compat::Compat;
-use plumbing::config::env::Env;
+use runtime::config::env::Env;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 use variables::Variables;

@@ -14,7 +14,7 @@ pub struct Dropped {
 impl Dropped {
     /// Dropped lines of the request log and the process log.
     pub fn lines(&self) -> u64 {
-        plumbing::telemetry::log_writer::dropped()
+        runtime::telemetry::log_writer::dropped()
     }
 
     pub fn spans(&self) -> u64 {

@@ -27,10 +27,10 @@ pub(crate) use reading::Reading;
 pub(crate) use registry::Registry;
 
 use super::component::Component;
+use http_proxy::message::flags::HeaderFlags;
 use model::compat::Compat;
 use model::moment::Moment;
-use plumbing::message::flags::HeaderFlags;
-use plumbing::runtime::clock;
+use runtime::clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 

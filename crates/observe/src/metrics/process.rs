@@ -1,6 +1,6 @@
 //! Process metrics, with the Prometheus clients' standard names.
 
-use plumbing::telemetry::prometheus;
+use runtime::telemetry::prometheus;
 use std::fs;
 
 /// `USER_HZ`, the unit of times in `/proc`, which is 100 on Linux.

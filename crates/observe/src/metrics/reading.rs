@@ -12,7 +12,7 @@ use crate::component::Component;
 use crate::facts::split_host;
 use model::compat::Compat;
 use model::moment::Moment;
-use plumbing::runtime::clock;
+use runtime::clock;
 
 /// All series at one time.
 pub(crate) struct Reading {

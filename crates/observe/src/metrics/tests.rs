@@ -2,7 +2,7 @@ use super::*;
 use crate::facts::RequestFacts;
 use crate::identity::{Identity, Resource};
 use http::{Request, StatusCode};
-use plumbing::message::flags::HeaderFlags;
+use http_proxy::message::flags::HeaderFlags;
 use std::time::Duration;
 
 fn metrics(compat: Compat, depth: Option<Depth>) -> Metrics {

@@ -1,12 +1,11 @@
 //! Renders metrics with the names, labels and number format of Knative's Prometheus exporter.
 
-use super::Metrics;
 use super::counters::Dropped;
 use super::instruments::Scope;
-use super::process;
 use super::reading::{Attribute, Family, Point, Sample};
+use super::{Metrics, process};
 use crate::go_text;
-use plumbing::telemetry::prometheus::{self, Histogram, header, sample};
+use runtime::telemetry::prometheus::{self, Histogram, header, sample};
 use std::collections::BTreeMap;
 
 /// Renders a component's whole metrics page.

@@ -4,8 +4,8 @@ use super::export::{SendError, Signal};
 use super::{grpc, http};
 use crate::config::{Export, Protocol, exporter_variable};
 use bytes::Bytes;
-use plumbing::net::tls::client::{Connector, Stream, Verify};
-use plumbing::protocol::grpc::Link;
+use http_proxy::protocol::grpc::Link;
+use runtime::tls::client::{Connector, Stream, Verify};
 use std::path::PathBuf;
 use tokio::net::TcpStream;
 
@@ -22,7 +22,7 @@ impl Connection {
         let endpoint = &export.endpoint;
         let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await.map_err(SendError::transport)?;
         let _ = stream.set_nodelay(true);
-        plumbing::net::socket::keepalive::on_upstream(&stream);
+        runtime::net::keepalive::on_upstream(&stream);
         let stream: Box<dyn Stream> = match endpoint.tls {
             true => connector(export.protocol, signal)?.connect(&endpoint.host, stream).await.map_err(|error| {
                 SendError::Transport(format!(

@@ -6,9 +6,9 @@ use super::http::fields;
 use super::messages::{RetryInfo, RpcStatus};
 use crate::config::Export;
 use bytes::Bytes;
-use plumbing::net::tls::client::Stream;
-use plumbing::protocol::grpc::{Call, CallError, Link};
+use http_proxy::protocol::grpc::{Call, CallError, Link};
 use prost::Message;
+use runtime::tls::client::Stream;
 use std::time::Duration;
 
 /// CANCELLED, DEADLINE_EXCEEDED, ABORTED, OUT_OF_RANGE, UNAVAILABLE and DATA_LOSS.

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
-use plumbing::net::tls::client::Stream;
+use runtime::tls::client::Stream;
 use std::time::{Duration, SystemTime};
 use tokio::task::AbortHandle;
 

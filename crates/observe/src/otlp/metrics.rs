@@ -124,7 +124,7 @@ pub(super) fn scope(scope: Scope) -> InstrumentationScope {
 }
 
 pub(super) fn nanos(at: Moment) -> u64 {
-    u64::try_from(plumbing::runtime::clock::to_wall(at).unix_nanos()).unwrap_or_default()
+    u64::try_from(runtime::clock::to_wall(at).unix_nanos()).unwrap_or_default()
 }
 
 fn whole(count: u64) -> i64 {

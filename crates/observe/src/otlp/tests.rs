@@ -144,7 +144,7 @@ fn serve(observer: &Observer) {
     let facts = RequestFacts { parts: &parts, target: None, peer, by_agent: true, tls: false, body_length: Some(0) };
     let mut telemetry = observer.begin(&facts);
     telemetry.queued();
-    telemetry.at_app(&mut parts.headers, plumbing::runtime::clock::now());
+    telemetry.at_app(&mut parts.headers, runtime::clock::now());
     telemetry.answered(200);
     telemetry.finish(Outcome { status: 200, end: End::Whole, response_bytes: 2 });
 }

@@ -3,8 +3,8 @@
 use crate::facts::RequestFacts;
 use crate::identity::Identity;
 use http::{HeaderName, HeaderValue, Method};
-use plumbing::message::view::RequestHead;
-use plumbing::protocol::h1::FastRequest;
+use http_proxy::message::view::RequestHead;
+use http_proxy::protocol::h1::FastRequest;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 

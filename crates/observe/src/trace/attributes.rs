@@ -3,7 +3,7 @@
 use crate::component::Component;
 use crate::facts::{RequestFacts, split_host, text};
 use crate::metrics::{Attribute, Method, method_name};
-use plumbing::message::flags::HeaderFlags;
+use http_proxy::message::flags::HeaderFlags;
 
 /// The method attribute, plus the original text if the method is non-standard.
 pub(super) fn of_method(method: &str) -> Vec<(&'static str, Attribute)> {

@@ -7,8 +7,8 @@ use crate::facts::{RequestFacts, text};
 use crate::identity::Identity;
 use crate::metrics::{Attribute, Scope};
 use model::moment::Moment;
-use plumbing::runtime::clock;
-use plumbing::telemetry::trace_context::{Context, SpanId};
+use runtime::clock;
+use runtime::telemetry::trace_context::{Context, SpanId};
 use std::borrow::Cow;
 use std::time::Duration;
 

@@ -6,11 +6,11 @@ use super::sampler::Sampler;
 use crate::component::Component;
 use crate::facts::RequestFacts;
 use http::header::HOST;
+use http_proxy::message::view::{Headers, RequestHead};
+use http_proxy::protocol::h1::FastRequest;
+use http_proxy::server::downstream::Downstream;
 use model::moment::Moment;
-use plumbing::message::view::{Headers, RequestHead};
-use plumbing::protocol::h1::FastRequest;
-use plumbing::server::downstream::Downstream;
-use plumbing::telemetry::trace_context::{Context, hex, new_span, new_trace};
+use runtime::telemetry::trace_context::{Context, hex, new_span, new_trace};
 use std::time::Duration;
 
 const TRACEPARENT: &str = "traceparent";

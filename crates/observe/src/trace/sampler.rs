@@ -1,6 +1,6 @@
 //! Which traces are recorded.
 
-use plumbing::telemetry::trace_context::{Context, TraceId};
+use runtime::telemetry::trace_context::{Context, TraceId};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Sampler {

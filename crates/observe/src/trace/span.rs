@@ -2,7 +2,7 @@
 
 use crate::metrics::{Attribute, Scope};
 use model::moment::Moment;
-use plumbing::telemetry::trace_context::{Context, SpanId};
+use runtime::telemetry::trace_context::{Context, SpanId};
 use std::borrow::Cow;
 
 /// A span kind, with OpenTelemetry's numbering.

@@ -4,7 +4,7 @@ use super::span::Span;
 use crate::go_text;
 use crate::metrics::Attribute;
 use model::moment::Moment;
-use plumbing::telemetry::trace_context::{SpanId, hex};
+use runtime::telemetry::trace_context::{SpanId, hex};
 use std::fmt::Write;
 
 const NO_TRACE: &str = "00000000000000000000000000000000";
@@ -95,7 +95,7 @@ fn write_attributes<'a>(out: &mut String, all: impl Iterator<Item = (&'a str, At
 }
 
 fn write_time(out: &mut String, at: Moment) {
-    crate::go_time::rfc3339_nanos(out, plumbing::runtime::clock::to_wall(at));
+    crate::go_time::rfc3339_nanos(out, runtime::clock::to_wall(at));
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
     use crate::metrics::Scope;
     use crate::trace::span::Kind;
-    use plumbing::telemetry::trace_context::Context;
+    use runtime::telemetry::trace_context::Context;
 
     /// Recorded from `stdouttrace` 1.47 of OpenTelemetry for Go, but for the scope's version.
     const GOLDEN: &str = r#"{"Name":"HTTP GET","SpanContext":{"TraceID":"7ed46786f940cb8935e162db55e39549","SpanID":"c9ba8eedae32d245","TraceFlags":"01","TraceState":"","Remote":false},"Parent":{"TraceID":"7ed46786f940cb8935e162db55e39549","SpanID":"8602840099880e9b","TraceFlags":"01","TraceState":"","Remote":false},"SpanKind":3,"StartTime":"2026-11-30T04:19:49.063448397Z","EndTime":"2026-11-30T04:19:49.06397Z","Attributes":[{"Key":"http.request.method","Value":{"Type":"STRING","Value":"GET"}},{"Key":"server.port","Value":{"Type":"INT64","Value":38259}}],"Events":null,"Links":null,"Status":{"Code":"Unset","Description":""},"DroppedAttributes":0,"DroppedEvents":0,"DroppedLinks":0,"ChildSpanCount":0,"Resource":[{"Key":"service.name","Value":{"Type":"STRING","Value":"svc1"}}],"InstrumentationScope":{"Name":"knative.dev/serving/pkg/queue","Version":"","SchemaURL":"","Attributes":null},"InstrumentationLibrary":{"Name":"knative.dev/serving/pkg/queue","Version":"","SchemaURL":"","Attributes":null}}"#;

@@ -1,11 +1,11 @@
 //! The file platform's released entry points. All need a tokio runtime with I/O and time.
 
-use super::bridge;
-use crate::file::follow::{self, follow};
-use crate::file::orders::write_orders;
-use crate::file::{Health, Source};
 use policy::world::{Order, Snapshot};
 use routes::RouteConfig;
+use runtime::released::bridge;
+use snapshot_file::follow::{self, follow};
+use snapshot_file::orders::write_orders;
+use snapshot_file::{Health, Source};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -54,3 +54,6 @@ pub fn pruned_orders(
 ) -> (mpsc::Sender<Order>, JoinHandle<()>) {
     write_orders(path, bridge::import(world), shutdown)
 }
+
+#[cfg(test)]
+mod tests;

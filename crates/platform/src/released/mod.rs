@@ -1,10 +1,10 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
-pub mod bridge;
 pub(crate) mod file;
 pub(crate) mod process;
 
 use policy::world::{Order, Snapshot};
+use runtime::released::bridge;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -20,8 +20,8 @@ pub struct Platform {
     pub ended: JoinHandle<()>,
 }
 
-impl From<crate::internal::Platform> for Platform {
-    fn from(platform: crate::internal::Platform) -> Platform {
+impl From<runtime::platform::Platform> for Platform {
+    fn from(platform: runtime::platform::Platform) -> Platform {
         let world = bridge::export(platform.world);
         let orders = bridge::relay(platform.orders, Into::into);
         Platform { world, orders, ended: platform.ended }

@@ -1,9 +1,6 @@
 //! The process platform's released configuration and entry points.
 
-use super::{Platform, bridge};
-use crate::internal::process::{self as current, App, SidecarRequest};
-use crate::process::config::Check;
-use crate::process::{Backoff, Output, PodProcess, Probing, ReaperCommand, Seat};
+use super::Platform;
 use http::{HeaderName, HeaderValue};
 use model::moment::Moment;
 use model::revision::RevisionId;
@@ -11,6 +8,7 @@ use model::service::{ServiceSpec, Snapshot};
 use model::world::{Holding, PodName, Protocol, Routes};
 use policy::revision::RevisionSpec;
 use policy::world;
+use runtime::released::bridge;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
@@ -18,6 +16,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::config::{App, Check, Probing, ReaperCommand, Seat, SidecarRequest};
+use supervisor::{Backoff, Output, PodProcess};
+use supervisor::{config, control, setup};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +29,7 @@ pub struct Config {
     /// Passed on in every snapshot.
     pub routes: Routes,
     /// Most pods of all services together, terminating ones included (default 64); 0 =
-    /// [`crate::process::HARD_MAX_PODS`].
+    /// [`supervisor::HARD_MAX_PODS`].
     pub max_pods: u32,
     /// How the reaper process is started.
     pub guard: ReaperCommand,
@@ -180,7 +181,7 @@ pub fn start_controlled(
     };
     let apps = services.into_iter().map(app).collect();
     let sidecar_timeout = seat_timeout;
-    let config = current::Config {
+    let config = config::Config {
         apps,
         routes,
         max_pods,
@@ -201,8 +202,8 @@ pub fn start_controlled(
         spec: Arc::new((&*app.spec).into()),
         reply,
     });
-    let links = current::Links { sidecars, holding: links.holding, now: links.now };
-    let (platform, current) = current::start(config, links, shutdown)?;
+    let links = config::Links { sidecars, holding: links.holding, now: links.now };
+    let (platform, current) = setup::start(config, links, shutdown)?;
     let published = platform.world.clone();
     let platform = Platform::from(platform);
     let control = Control { current, probing, fixed_ports, published, converted: platform.world.clone() };
@@ -234,7 +235,7 @@ fn app(service: Service, extras: Extras, probing: Probing, fixed_ports: &BTreeMa
 /// A handle to a process platform. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Control {
-    current: current::Control,
+    current: control::Control,
     probing: Probing,
     fixed_ports: BTreeMap<RevisionId, u16>,
     published: watch::Receiver<Arc<Snapshot>>,

@@ -1,14 +1,14 @@
 //! The released `h1::Handler` trait, and the functions that serve a connection with one.
 
-use crate::net::socket::Socket;
-use crate::protocol::h1::{
-    Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Resumed, Rules,
-    Settings, resume_connection, serve_connection,
-};
-use crate::runtime::wheel::Wheel;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body::Body;
+use http_proxy::net::socket::Socket;
+use http_proxy::protocol::h1::{
+    Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Resumed, Rules,
+    Settings, resume_connection, serve_connection,
+};
+use http_proxy::scheduling::wheel::Wheel;
 use std::fmt::Display;
 use std::time::Duration;
 

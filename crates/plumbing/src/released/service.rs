@@ -1,13 +1,13 @@
 //! The released `Service` trait, and the function that serves one.
 
-use crate::body::Body;
-use crate::body::incoming::Incoming;
-use crate::protocol::h1::{Answered, FastRequest, Rules};
-use crate::runtime::shutdown::Shutdown;
-use crate::server::downstream::Downstream;
-use crate::server::serve::{HttpService, Port, Settings, serve_port};
-use crate::server::worker::Workers;
 use http::{Request, Response};
+use http_proxy::body::Body;
+use http_proxy::body::incoming::Incoming;
+use http_proxy::protocol::h1::{Answered, FastRequest, Rules};
+use http_proxy::server::downstream::Downstream;
+use http_proxy::server::serve::{HttpService, Port, Settings, serve_port};
+use http_proxy::server::worker::Workers;
+use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 
 /// Handles requests.

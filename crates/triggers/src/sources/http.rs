@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
-use plumbing::net::tls::client::InMemory;
 use reqwest::{Client, Url, redirect};
+use runtime::tls::client::InMemory;
 use std::net::IpAddr;
 
 /// The keys that [`Request::new`] reads as connection settings.

@@ -2,7 +2,7 @@
 
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap};
 use http::{Method, Version, request};
-use plumbing::message::target::AsItCame;
+use http_proxy::message::target::AsItCame;
 use std::fmt;
 
 /// A connection from its beginning to its end.
@@ -92,7 +92,7 @@ fn length(head: &[u8]) -> usize {
 fn is_ignored_trailer(name: &str) -> bool {
     const GUARDED: [&str; 5] = ["k-", "knative-serving-", "x-zeroscale-", "proxy-", "keep-alive"];
     TOO_LATE.contains(&name)
-        || plumbing::internal::describes_client(name.as_bytes())
+        || http_proxy::message::spelling::describes_client(name.as_bytes())
         || GUARDED.iter().any(|prefix| name.starts_with(prefix))
 }
 

@@ -6,14 +6,14 @@ use http::header::{CONTENT_LENGTH, HeaderValue};
 use http::{Method, Request, Response, StatusCode, request};
 use http_body::Body;
 use http_body_util::{BodyExt, Full};
-use hyper_util::rt::TokioIo;
-use model::compat::Compat;
-use plumbing::message::trust::Trust;
-use plumbing::message::{headers, target};
-use plumbing::protocol::h1::{
+use http_proxy::message::trust::Trust;
+use http_proxy::message::{headers, target};
+use http_proxy::protocol::h1::{
     Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Incoming, RequestHandler, Rules, Settings,
 };
-use plumbing::runtime::wheel::Wheel;
+use http_proxy::scheduling::wheel::Wheel;
+use hyper_util::rt::TokioIo;
+use model::compat::Compat;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -155,7 +155,7 @@ async fn ours(
         idle_seconds: None,
     };
     let served = async {
-        let end = plumbing::protocol::h1::serve_connection(server, conditions, std::future::pending(), handler);
+        let end = http_proxy::protocol::h1::serve_connection(server, conditions, std::future::pending(), handler);
         // Its socket is with what it ended with, if it is anywhere.
         matches!(end.await, End::Http2(_))
     };
@@ -177,7 +177,7 @@ async fn hypers(input: &[u8]) -> io::Result<Heard> {
         Ok::<_, Infallible>(response)
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.half_close(true).max_headers(plumbing::protocol::h1::limits::FIELDS_MAX);
+    builder.half_close(true).max_headers(http_proxy::protocol::h1::limits::FIELDS_MAX);
     let served = async { builder.serve_connection(TokioIo::new(server), service).await };
     let (got, _) = tokio::join!(exchange(client, input), served);
     let mut heard = Heard { steps: steps.take().into_iter().map(Step::from).collect(), ..Heard::default() };

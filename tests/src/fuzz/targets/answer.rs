@@ -7,7 +7,7 @@ use super::http1::{self, WORDS, passed_on, whole};
 use crate::simulation::draw::Draw;
 use http::header::{CONNECTION, CONTENT_LENGTH, DATE, TRANSFER_ENCODING};
 use http::{Method, StatusCode};
-use plumbing::protocol::h1::fuzzing::{End, read_answer, write_answer};
+use http_proxy::protocol::h1::fuzzing::{End, read_answer, write_answer};
 
 pub(in super::super) const TARGET: Target = Target {
     name: "answer",

@@ -6,8 +6,8 @@ use super::super::words::{about, must, one, seen};
 use crate::simulation::draw::Draw;
 use http::HeaderValue;
 use http::header::{FORWARDED, HeaderMap, HeaderName};
+use http_proxy::message::forwarded;
 use model::compat::Compat;
-use plumbing::message::forwarded;
 
 pub(in super::super) const TARGET: Target = Target {
     name: "forwarded",

@@ -3,7 +3,7 @@
 use super::super::words::{must, one};
 use crate::simulation::draw::Draw;
 use http::header::{HeaderMap, HeaderName};
-use plumbing::protocol::h1::fuzzing::{End, Read};
+use http_proxy::protocol::h1::fuzzing::{End, Read};
 
 /// Inputs up to this length are split at every place, others at some.
 const EVERY_PLACE: usize = 64;

@@ -5,7 +5,7 @@ use super::super::words::{about, must, seen};
 use crate::simulation::draw::Draw;
 use crate::support::wire::frames::{ACK, END_HEADERS, END_STREAM, PREFACE, fields, frame, kind};
 use bytes::Bytes;
-use plumbing::protocol::http2::fuzzing::Bare;
+use http_proxy::protocol::http2::fuzzing::Bare;
 
 pub(in super::super) const TARGET: Target = Target {
     name: "http2",

@@ -5,7 +5,7 @@ use super::super::words::{about, must, one, seen};
 use super::http1::{self, WORDS, passed_on, whole};
 use crate::simulation::draw::Draw;
 use http::header::{CONTENT_LENGTH, HOST, HeaderValue, TRANSFER_ENCODING};
-use plumbing::protocol::h1::fuzzing::{End, read_request, write_request};
+use http_proxy::protocol::h1::fuzzing::{End, read_request, write_request};
 
 pub(in super::super) const TARGET: Target = Target {
     name: "request",

@@ -12,7 +12,7 @@ use crate::support::wire::dual::{self, Call, Reply};
 use crate::support::*;
 use anyhow::Context;
 use crowd::Crowd;
-use plumbing::net::fds;
+use runtime::net::fds;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};

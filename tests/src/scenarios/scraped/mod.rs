@@ -45,7 +45,7 @@ const GROWTH_MAX: u64 = 24 << 20;
 /// When nothing runs, or something does not come in time.
 pub async fn run(settings: Settings) -> Result<Report> {
     // As many connections as pods.
-    plumbing::net::fds::raise().context("file descriptors")?;
+    runtime::net::fds::raise().context("file descriptors")?;
     let pods = Pods::start();
     let files = PlatformFiles::default();
     write_atomically(&files.snapshots, &text(settings));

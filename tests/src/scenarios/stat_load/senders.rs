@@ -5,7 +5,7 @@
 use super::{Settings, id, pod_name};
 use crate::support::*;
 use anyhow::{Context, Result, bail};
-use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
+use plumbing::released::grpc_stream::{Event, Opening, Stream};
 use proto::encode;
 use proto::report::{Batch, REPORT};
 use proto::stats::{WireStatMessage, WireStatMessages};
@@ -147,6 +147,6 @@ async fn one(
     }
 }
 
-fn ended(error: plumbing::protocol::grpc::CallError) -> anyhow::Error {
+fn ended(error: http_proxy::protocol::grpc::CallError) -> anyhow::Error {
     anyhow::anyhow!("a stream has ended: {error:?}")
 }

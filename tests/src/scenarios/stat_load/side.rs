@@ -6,9 +6,9 @@ use anyhow::{Context, Result};
 use autoscaler::stats::grpc::{self, Intake, Limits};
 use autoscaler::{Autoscaler, Config, Links, Tick};
 use platform::file;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats;
 use policy::world::Snapshot;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ pub(super) struct Side {
 impl Side {
     pub(super) fn start(streams: usize) -> Result<Side> {
         // As in the program: series of revisions are part of what they cost.
-        plumbing::telemetry::metrics::install().map_err(anyhow::Error::msg)?;
+        runtime::telemetry::metrics::install().map_err(anyhow::Error::msg)?;
         let autoscaler = Autoscaler::new(Config::default());
         let (world, seen) = watch::channel(Arc::new(Snapshot::default()));
         let shutdown = Shutdown::new();

@@ -2,14 +2,14 @@
 
 use crate::support::{ANY_PORT, PlatformFiles, Process, TIMEOUT, Variables, binaries, closed_address, fixtures};
 use activator::{Activator, Config, Links, Sockets};
+use http_proxy::message::trust::Trust;
+use http_proxy::server::worker::{Worker, Workers};
 use model::world::{Holding, Network, Path, Routes, Trouble};
-use plumbing::message::trust::Trust;
-use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::{Worker, Workers};
-use plumbing::telemetry::stats::{self, StatSource};
 use policy::revision::RevisionSpec;
 use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
+use runtime::net::fds::Budget;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSource};
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;

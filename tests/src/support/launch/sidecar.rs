@@ -5,15 +5,15 @@ use crate::support::wire::h1;
 use crate::support::{
     ANY_PORT, App, Process, TIMEOUT, Variables, binaries, closed_address, fixtures, poll, port_after,
 };
+use http_proxy::config::http1::Http1;
+use http_proxy::message::trust::Trust;
+use http_proxy::server::worker::Worker;
 use observe::Observer;
-use plumbing::config::http1::Http1;
-use plumbing::message::trust::Trust;
-use plumbing::net::fds::Budget;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::server::worker::Worker;
-use plumbing::telemetry::stats::{self, StatSource};
 use proto::stats::Stat;
 use queue_proxy::{Config, Links, Options, Sockets};
+use runtime::net::fds::Budget;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSource};
 use std::net::SocketAddr;
 use std::process::Command;
 use tokio::net::TcpListener;

@@ -5,9 +5,9 @@ mod server;
 
 use activator::stats::websocket::{self, Reach};
 use model::compat::Compat;
-use plumbing::runtime::shutdown::Shutdown;
-use plumbing::telemetry::stats::{self, StatSink};
 use proto::stats::WireStatMessages;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSink};
 use server::{Behavior, Received, Server};
 use std::net::TcpListener;
 use std::time::Duration;

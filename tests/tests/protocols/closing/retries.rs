@@ -177,7 +177,7 @@ async fn a_full_listen_backlog_holds_requests_beyond_the_connect_timeout() {
             (kind, outcome)
         });
     }
-    let stall = plumbing::client::CONNECT_TIMEOUT + ms(1000);
+    let stall = http_proxy::client::CONNECT_TIMEOUT + ms(1000);
     let early = tokio::time::timeout(stall, posts.join_next()).await;
     assert!(early.is_err(), "{early:?}");
     let _app = App::on(listener);

@@ -5,8 +5,8 @@ mod ejection;
 mod order;
 
 use activator::Cluster;
+use http_proxy::message::trust::Trust;
 use model::compat::Compat;
-use plumbing::message::trust::Trust;
 use policy::world::{Frontend, Frontends};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -9,8 +9,6 @@ use jiff::tz::TimeZone;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::service::Snapshot;
-use plumbing::runtime::clock;
-use plumbing::runtime::shutdown::Shutdown;
 use policy::collect::Silence;
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
 use policy::signal::{
@@ -18,6 +16,8 @@ use policy::signal::{
     Usage,
 };
 use rig::{Rig, queue};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
@@ -306,7 +306,7 @@ async fn a_reading_wakes_the_running_decision_loop() {
     autoscaler.set_signals(&id(), Some(worker().into()), clock::now());
     let (_world, world) = watch::channel(Rig::new(worker()).snapshot().into());
     let (orders, mut ordered) = mpsc::channel::<model::service::Order>(8);
-    let (_stats, stats) = plumbing::telemetry::stats::link();
+    let (_stats, stats) = runtime::telemetry::stats::link();
     tokio::spawn(crate::scaler::task::run(
         autoscaler.clone(),
         crate::scaler::task::Links { world, orders, stats },

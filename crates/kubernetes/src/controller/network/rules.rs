@@ -4,11 +4,11 @@ use crate::api::Labels;
 use crate::cluster::Name;
 use crate::cluster::cache::{Entry, Key};
 use crate::names;
+use http_proxy::message::trust::Ranges;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::{Selector, SelectorExt};
-use plumbing::message::trust::Ranges;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

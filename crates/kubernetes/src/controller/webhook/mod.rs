@@ -29,8 +29,8 @@ use hyper_util::rt::TokioIo;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::DynamicObject;
 use kube::core::admission::{AdmissionRequest, AdmissionResponse, AdmissionReview};
-use plumbing::internal::accept::{self, Limits};
-use plumbing::runtime::shutdown::Shutdown;
+use runtime::net::accept::{self, Limits};
+use runtime::shutdown::Shutdown;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -88,8 +88,8 @@ impl Webhook {
                 .status(StatusCode::BAD_REQUEST)
                 .header(CONTENT_TYPE, "text/plain")
                 .header(
-                    plumbing::message::headers::REASON,
-                    plumbing::message::reason_code::ReasonCode::Malformed.name(),
+                    http_proxy::message::headers::REASON,
+                    http_proxy::message::reason_code::ReasonCode::Malformed.name(),
                 )
                 .body(format!("invalid AdmissionReview: {error}\n").into()),
         }

@@ -15,10 +15,10 @@ use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, NotUsed, Object};
 use model::profile::Profile;
 use model::world::Path;
-use plumbing::runtime::clock;
 use policy::active::Activity;
 use policy::reconciler::Takeover;
 use policy::zero::Target;
+use runtime::clock;
 use serde::Deserialize;
 use std::sync::Arc;
 

@@ -2,10 +2,10 @@
 
 use http::header::USER_AGENT;
 use http::{Request, StatusCode};
+use http_proxy::client::simple::{SimpleClient, read_body};
+use http_proxy::message::headers::NETWORK_PROBE;
 use knative::pa::PodAutoscaler;
 use knative::sks::Protocol;
-use plumbing::internal::{SimpleClient, read_body};
-use plumbing::message::headers::NETWORK_PROBE;
 use std::io;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! The client's opening handshake (RFC 6455, section 4.1).
 
-pub use crate::protocol::websocket::accept::accept_of;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+pub use http_proxy::protocol::websocket::accept::accept_of;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

@@ -2,17 +2,15 @@
 
 use super::super::app::h2::{fields, header_map};
 use super::super::case::{H2, H2Request, Port, TIMEOUT_MS};
-use super::super::latin;
 use super::super::stage::Stage;
-use super::super::tls;
-use super::super::wire;
+use super::super::{latin, tls, wire};
 use super::illegal_fields::{inject, is_illegal};
 use anyhow::Context;
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{Reason, SendStream};
 use http::{HeaderMap, Request};
-use plumbing::net::tls::client::Stream;
+use runtime::tls::client::Stream;
 use serde_json::{Map, Value, json};
 use std::future::poll_fn;
 use std::io;

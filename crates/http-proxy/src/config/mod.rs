@@ -1,0 +1,4 @@
+//! The settings that both proxies read.
+
+pub mod head_limit;
+pub mod http1;

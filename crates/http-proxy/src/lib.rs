@@ -1,0 +1,21 @@
+//! HTTP for both proxies, in two layers.
+//!
+//! The lower layer does not know how HTTP is encoded, and imports nothing from the upper one:
+//! [`scheduling`], [`config`], [`net`], [`admission`] and [`message`].
+//!
+//! The upper layer moves requests: [`server`] accepts them, [`client`] sends them upstream,
+//! [`protocol`] holds the codecs that both use, and [`body`] streams between them.
+//!
+//! This crate is no API, and may change in any release. `plumbing` has the released paths.
+#![doc(hidden)]
+
+pub mod admission;
+pub mod body;
+pub mod client;
+pub mod config;
+pub mod message;
+pub mod net;
+pub mod protocol;
+pub mod released;
+pub mod scheduling;
+pub mod server;

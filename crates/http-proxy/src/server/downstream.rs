@@ -1,0 +1,140 @@
+//! Facts about an accepted connection.
+
+use crate::protocol::h1::{DisconnectHint, Guess};
+use crate::server::worker::Worker;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// A client connection, as request tasks see it.
+pub struct Downstream {
+    pub peer: SocketAddr,
+    /// The worker that serves the connection.
+    pub worker: Worker,
+    /// Descriptors are scarce: respond with `fd_limit` and close.
+    pub fds_scarce: bool,
+    pub tls: bool,
+    /// A PROXY protocol header has said that the client used TLS.
+    pub(crate) had_tls_at_balancer: bool,
+    local: Option<SocketAddr>,
+    /// Requests in progress.
+    requests: AtomicU32,
+    /// All requests so far; wraps.
+    begun: AtomicU32,
+    pub(crate) server_name: OnceLock<Box<str>>,
+    /// See [`super::client_timeouts::ClientTimeouts::millis`].
+    timeouts: [AtomicU32; 2],
+}
+
+impl Downstream {
+    pub(crate) fn new(
+        peer: SocketAddr,
+        local: Option<SocketAddr>,
+        worker: Worker,
+        fds_scarce: bool,
+        tls: bool,
+    ) -> Downstream {
+        Downstream {
+            peer,
+            worker,
+            fds_scarce,
+            tls,
+            had_tls_at_balancer: false,
+            local,
+            requests: AtomicU32::new(0),
+            begun: AtomicU32::new(0),
+            server_name: OnceLock::new(),
+            timeouts: Default::default(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn set_timeouts(&self, millis: [u32; 2]) {
+        self.timeouts.iter().zip(millis).for_each(|(place, millis)| place.store(millis, Ordering::Relaxed));
+    }
+
+    /// Turns the client timeouts off for a peer that applies them to its own client.
+    #[doc(hidden)]
+    #[inline]
+    pub fn disable_client_timeouts(&self) {
+        self.set_timeouts([0; 2]);
+    }
+
+    /// True if a PROXY protocol header has said that the client used TLS to reach the load balancer.
+    #[doc(hidden)]
+    #[inline]
+    pub fn had_tls_at_balancer(&self) -> bool {
+        self.had_tls_at_balancer
+    }
+
+    pub(crate) fn body_timeout(&self) -> Option<Duration> {
+        self.timeout(0)
+    }
+
+    pub(crate) fn send_timeout(&self) -> Option<Duration> {
+        self.timeout(1)
+    }
+
+    fn timeout(&self, index: usize) -> Option<Duration> {
+        Some(Duration::from_millis(self.timeouts[index].load(Ordering::Relaxed).into())).filter(|span| !span.is_zero())
+    }
+
+    /// A dummy for tests.
+    #[cfg(test)]
+    pub(crate) fn anybody() -> Arc<Downstream> {
+        let worker = Worker::here(&runtime::shutdown::Shutdown::new(), runtime::net::fds::Budget::unlimited());
+        Arc::new(Downstream::new(SocketAddr::from(([127, 0, 0, 1], 1)), None, worker, false, false))
+    }
+
+    /// Counts a request until the guard is dropped.
+    pub(crate) fn begin(self: &Arc<Self>) -> Busy {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.begun.fetch_add(1, Ordering::Relaxed);
+        Busy(self.clone())
+    }
+
+    pub(crate) fn requests_begun(&self) -> u32 {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    /// The name that the client sent in its TLS handshake (SNI), in lower case.
+    pub fn server_name(&self) -> Option<&str> {
+        self.server_name.get().map(|name| &**name)
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) > 0
+    }
+
+    pub(crate) fn has_several_requests(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) > 1
+    }
+
+    /// The peer's IP address, with IPv4-mapped addresses converted to IPv4.
+    pub fn ip(&self) -> IpAddr {
+        self.peer.ip().to_canonical()
+    }
+
+    /// The inode of the peer's socket, if the peer is a process of our own user on this machine.
+    /// Makes system calls.
+    #[doc(hidden)]
+    pub fn socket_of_own_user(&self) -> Option<u32> {
+        let (inode, user) = self.worker.sockets().identify(self.peer, self.local?)?;
+        (user == rustix::process::geteuid().as_raw()).then_some(inode)
+    }
+
+    /// Asks the kernel whether a client on this machine has closed its socket.
+    pub(crate) fn guess(&self, _: DisconnectHint) -> Guess {
+        self.local.map_or(Guess::Unknown, |local| self.worker.sockets().guess(self.peer, local))
+    }
+}
+
+/// Counts a request until its response has ended.
+pub(crate) struct Busy(pub(crate) Arc<Downstream>);
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.requests.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,289 @@
+//! The requests of one connection: its TLS handshake, HTTP/1, the wait of a queued request, and HTTP/2.
+
+use super::HttpService;
+#[cfg(feature = "hyper-http1")]
+use super::by_hyper;
+use super::connection::Served;
+use super::stage::{CurrentStage, Stage};
+use crate::admission::memory;
+use crate::body::Body;
+use crate::body::incoming::Incoming;
+use crate::net::socket::{self, Socket};
+use crate::net::tls::Acceptor;
+use crate::protocol::h1::limits::UNFINISHED_TIME_MAX;
+use crate::protocol::h1::{
+    self, Answered, ConnectionOptions, DisconnectHint, End, FastRequest, Guess, Held, Resumed, Upgraded,
+};
+use crate::protocol::http2;
+use crate::server::blocked_write::{BlockedWrite, Progress};
+use crate::server::downstream::{Busy, Downstream};
+use http::{Request, Response};
+use runtime::net::fds::Room;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::net::TcpStream;
+
+/// How long a connection may take to send its request while memory is scarce.
+const SURPLUS_LINGER: Duration = Duration::from_secs(2);
+
+/// A phase of a connection. Each is boxed, so a queued request keeps only the state for waiting.
+pub(super) type Part<'c> = Pin<Box<dyn Future<Output = Next> + Send + 'c>>;
+
+/// The next phase.
+pub(super) enum Next {
+    None,
+    Http2(Upgraded),
+    Held(Held<Body>),
+    Resumed(Resumed<Body>),
+}
+
+impl From<End<Body>> for Next {
+    fn from(end: End<Body>) -> Next {
+        match end {
+            End::Closed | End::Upgraded => Next::None,
+            End::Http2(socket) => Next::Http2(socket),
+            End::Held(held) => Next::Held(held),
+        }
+    }
+}
+
+/// The requests of one connection.
+pub(super) struct Requests<'c, S> {
+    pub(super) port: &'c Served<S>,
+    pub(super) downstream: &'c Arc<Downstream>,
+    pub(super) stage: &'c CurrentStage,
+    /// It came while memory was scarce, and is retired from the start: its request is served, but it cannot stay idle.
+    pub(super) is_surplus: bool,
+}
+
+impl<S> Requests<'_, S> {
+    /// How long the connection may still wait for a request; `None` while there is no such limit.
+    fn linger(&self) -> Option<Duration> {
+        if !self.stage.has_reached(Stage::Retired) {
+            return None;
+        }
+        let is_remote = !self.downstream.ip().is_loopback();
+        Some(if self.is_surplus {
+            self.port.linger.max(SURPLUS_LINGER)
+        } else if is_remote && self.stage.has_reached(Stage::PortClosed) {
+            self.port.remote_linger
+        } else {
+            self.port.linger
+        })
+    }
+
+    /// A timer for a connection that has not reached its first request. It starts with the linger.
+    fn drain_deadline(&self) -> impl FnMut(&mut Context<'_>) -> Poll<()> {
+        let mut timer = None;
+        move |cx| {
+            let Some(linger) = self.linger() else { return Poll::Pending };
+            let start = || self.downstream.worker.wheel().sleep(linger + UNFINISHED_TIME_MAX);
+            Pin::new(timer.get_or_insert_with(start)).poll(cx)
+        }
+    }
+
+    async fn handshake(&self, stream: TcpStream, acceptor: &Acceptor) -> io::Result<Socket> {
+        let mut poll_deadline = self.drain_deadline();
+        // The idle timer bounds an unused connection, so the handshake's timeout starts with its first byte.
+        if self.port.idle_timeout.is_some() && !socket::await_input(&stream, poll_fn(&mut poll_deadline)).await {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        let stream = acceptor.accept_before(stream, self.downstream.worker.wheel(), poll_deadline).await?;
+        if let Some(name) = stream.get_ref().1.server_name() {
+            self.downstream.server_name.get_or_init(|| name.into());
+        }
+        Ok(Socket::Tls(Box::new(stream.into())))
+    }
+}
+
+impl<S: HttpService> Requests<'_, S> {
+    fn answer(
+        &self,
+        request: Request<Incoming>,
+    ) -> Answering<impl Future<Output = Response<Body>> + Send + 'static + use<S>> {
+        let answer = Box::pin(self.port.service.general(self.downstream.clone(), request));
+        Answering { answer, busy: Some(self.downstream.begin()) }
+    }
+
+    pub(super) fn part<'c>(&'c self, next: Next) -> Option<Part<'c>> {
+        Some(match next {
+            Next::None => return None,
+            Next::Http2(socket) => Box::pin(self.http2(socket)),
+            Next::Held(held) => {
+                Box::pin(Queued { downstream: self.downstream, held: Some(held), _busy: self.downstream.begin() })
+            }
+            Next::Resumed(resumed) => Box::pin(self.resumed(resumed)),
+        })
+    }
+
+    /// Serves HTTP/1, until the connection ends or turns out to be HTTP/2, or
+    /// its request is held.
+    pub(super) async fn http1(&self, stream: std::net::TcpStream) -> Next {
+        let Ok(stream) = TcpStream::from_std(stream) else { return Next::None };
+        let Served { tls, .. } = self.port;
+        let socket = match tls {
+            None => Socket::Plain(stream),
+            Some(acceptor) => match Box::pin(self.handshake(stream, acceptor)).await {
+                Ok(socket) => socket,
+                Err(error) => {
+                    tracing::debug!(peer = %self.downstream.peer, %error, "a TLS handshake failed");
+                    return Next::None;
+                }
+            },
+        };
+        #[cfg(feature = "hyper-http1")]
+        if self.downstream.worker.http1() == crate::config::http1::Http1::Hyper {
+            let Served { settings, shutdown, .. } = self.port;
+            let answer = |request| self.answer(request);
+            let wheel = self.downstream.worker.wheel();
+            let peer = self.downstream.peer;
+            let http1 = by_hyper::serve(socket, settings, wheel, shutdown, peer, &answer);
+            // hyper would wait for an unfinished head until its timeout.
+            let mut poll_deadline = self.drain_deadline();
+            let unused =
+                poll_fn(|cx| if self.downstream.requests_begun() == 0 { poll_deadline(cx) } else { Poll::Pending });
+            let served = async {
+                tokio::select! { biased; upgraded = http1 => upgraded, () = unused => None }
+            };
+            return Box::pin(served).await.map_or(Next::None, Next::Http2);
+        }
+        h1::serve_connection(socket, self.conditions(), self.drain(), self).await.into()
+    }
+
+    /// Responds to a queued request, then serves the rest.
+    async fn resumed(&self, (held, answering): Resumed<Body>) -> Next {
+        let busy = self.downstream.begin();
+        let answering = Box::pin(async move { Some(keeping(answering.await?, busy)) });
+        h1::resume_connection((held, answering), self.conditions(), self.drain(), self).await.into()
+    }
+
+    fn conditions(&self) -> ConnectionOptions<'_, impl Fn(DisconnectHint) -> Guess> {
+        ConnectionOptions {
+            settings: &self.port.http1,
+            wheel: self.downstream.worker.wheel(),
+            gone: |hint| self.downstream.guess(hint),
+            // Where descriptors are scarce each request is refused, on the general path.
+            fast_path: if self.downstream.fds_scarce { None } else { self.port.service.rules(self.downstream) },
+            idle_seconds: self.port.idle_seconds,
+        }
+    }
+
+    /// Ready once the next HTTP/1 response is the last.
+    fn drain(&self) -> impl Future<Output = ()> + Unpin {
+        once(|| self.stage.has_reached(Stage::Announced))
+    }
+
+    async fn http2(&self, socket: Upgraded) -> Next {
+        let _memory = self.port.service.charges_connections().then(memory::Connection::http2);
+        if self.port.memory_room() != Room::Free {
+            self.stage.advance(Stage::Retired);
+        }
+        let settings = &self.port.settings;
+        let limits = http2::Limits {
+            streams_max: settings.h2_streams_max,
+            head_bytes_max: settings.head_bytes_max,
+            head_timeout: settings.head_timeout,
+            strict: self.port.service.is_strict(),
+        };
+        let begin = |request: Request<http2::Incoming>| {
+            let answer = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
+            if self.downstream.fds_scarce {
+                // HTTP/2 has no `Connection: close`, and every later request would be refused too.
+                self.stage.advance(Stage::Retired);
+            }
+            (answer, self.downstream.begin())
+        };
+        // A client that gets GOAWAY before it could open a stream would reconnect for as long as the port is open.
+        let is_leaving = || match self.downstream.requests_begun() {
+            0 => self.stage.has_reached(Stage::Retired),
+            _ => self.stage.has_reached(Stage::Announced),
+        };
+        if let Err(error) = http2::serve(socket, self.downstream, limits, once(is_leaving), begin).await {
+            tracing::debug!(peer = %self.downstream.peer, %error, "a connection ended with an error");
+        }
+        Next::None
+    }
+}
+
+/// Ready once a condition on the stage holds. It needs no waker, because the connection's own task advances the stage.
+fn once(holds: impl Fn() -> bool + Unpin) -> impl Future<Output = ()> + Unpin {
+    poll_fn(move |_| if holds() { Poll::Ready(()) } else { Poll::Pending })
+}
+
+/// Waits until a queued request may proceed. Smaller than the equivalent `async fn`.
+struct Queued<'c> {
+    downstream: &'c Downstream,
+    /// `None` after completion.
+    held: Option<Held<Body>>,
+    _busy: Busy,
+}
+
+impl Future for Queued<'_> {
+    type Output = Next;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Next> {
+        let Queued { downstream, held, .. } = &mut *self;
+        let gone = |hint| downstream.guess(hint);
+        let polled = held.as_mut().map(|held| held.poll_turn(downstream.worker.wheel(), &gone, cx));
+        polled.unwrap_or(Poll::Ready(None)).map(|answering| match held.take().zip(answering) {
+            Some(resumed) => Next::Resumed(resumed),
+            None => Next::None,
+        })
+    }
+}
+
+impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
+    fn drain_linger(&self) -> Option<Duration> {
+        Requests::linger(self)
+    }
+
+    fn general(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
+        self.answer(request.map(Incoming::Http1))
+    }
+
+    fn poll_blocked(
+        body: &mut Body,
+        write: &mut BlockedWrite,
+        progress: Progress<'_>,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
+        body.poll_blocked(write, progress, cx)
+    }
+
+    async fn fast(&self, request: FastRequest) -> Option<Answered<Body>> {
+        let busy = self.downstream.begin();
+        Some(keeping(self.port.service.fast(self.downstream, request).await?, busy))
+    }
+}
+
+/// Keeps the connection busy until the response ends. A queued request has its own guard.
+fn keeping(answered: Answered<Body>, busy: Busy) -> Answered<Body> {
+    match answered {
+        Answered::Relay(mut relay) => {
+            relay.keep(busy);
+            Answered::Relay(relay)
+        }
+        Answered::Whole(response) => Answered::Whole(Box::new(response.map(|body| body.keeping(Some(busy))))),
+        Answered::Held(turn) => Answered::Held(turn),
+    }
+}
+
+/// A running handler. An `async` wrapper would store its large future twice.
+pub(super) struct Answering<F> {
+    answer: Pin<Box<F>>,
+    busy: Option<Busy>,
+}
+
+impl<F: Future<Output = Response<Body>>> Future for Answering<F> {
+    type Output = Response<Body>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Response<Body>> {
+        let response = std::task::ready!(self.answer.as_mut().poll(cx));
+        let busy = self.busy.take();
+        Poll::Ready(response.map(|body| body.keeping(busy)))
+    }
+}

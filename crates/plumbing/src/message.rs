@@ -1,0 +1,46 @@
+//! The released paths below `message`.
+
+pub mod flags {
+    pub use http_proxy::message::flags::HeaderFlags;
+}
+
+pub mod forwarded {
+    pub use http_proxy::message::forwarded::add;
+}
+
+pub mod head {
+    pub use http_proxy::message::head::{Head, Probe, bare_host, is_idempotent, without_port};
+}
+
+pub mod headers {
+    pub use http_proxy::message::headers::{
+        AWAIT_SLOT, COLD_START, FREE, HANDBACK, KUBELET_PROBE, LEASE, NETWORK_HASH, NETWORK_PROBE, OFFER,
+        ORIGINAL_HOST, PASSTHROUGH, PROXY, PROXY_REQUEST, REASON, SERVING_NAMESPACE, SERVING_REVISION, before_routing,
+        forwarded_for, keep_alive_timeout, marked_to_client, receive, remove_revision, strip_hop_by_hop, to_app,
+        to_client, to_pod, trailers_to_client, upgrade_protocol,
+    };
+}
+
+pub mod reason {
+    pub use http_proxy::released::reason::{DashboardReason, LocalReason, Reason};
+}
+
+pub mod reason_code {
+    pub use http_proxy::message::reason_code::{ReasonCode, ReasonKind};
+}
+
+pub mod scrape {
+    pub use http_proxy::message::scrape::discovered_target;
+}
+
+pub mod target {
+    pub use http_proxy::message::target::{AsItCame, host_of, in_version, to_app, to_host, to_pod};
+}
+
+pub mod trust {
+    pub use http_proxy::message::trust::{Ranges, Trust, UNKNOWN_PEER};
+}
+
+pub mod view {
+    pub use http_proxy::message::view::{Headers, RequestHead};
+}

@@ -1,0 +1,43 @@
+//! The released paths below `server`.
+
+pub mod downstream {
+    pub use http_proxy::server::downstream::Downstream;
+}
+
+pub mod graceful_close {
+    pub use http_proxy::server::graceful_close::{GracefulClose, Leave};
+}
+
+pub mod grpc_status {
+    pub use http_proxy::released::with_reason::trailers;
+    pub use http_proxy::server::grpc_status::{code, instead_of, is_call};
+}
+
+pub mod probe {
+    pub use http_proxy::server::probe::ingress;
+}
+
+pub mod refusal {
+    pub use http_proxy::server::refusal::Refusal;
+}
+
+pub mod refuse {
+    pub use http_proxy::released::refuse::Refusal;
+}
+
+pub mod serve {
+    pub use crate::released::service::{Service, serve};
+    pub use http_proxy::server::serve::{HttpService, Port, Settings, serve_port};
+}
+
+pub mod side {
+    pub use http_proxy::server::side::{not_found, serve};
+}
+
+pub mod tunnel {
+    pub use http_proxy::server::tunnel::{LAST_WORDS, Limits, TunnelOptions, join, open, open_expecting};
+}
+
+pub mod worker {
+    pub use http_proxy::server::worker::{ConnectionCount, Worker, Workers};
+}

@@ -1,0 +1,189 @@
+//! A typed reader of environment variables that collects errors. The caller passes the
+//! variables in.
+//!
+//! Knative's variables keep Knative's formats and messages: a required variable may be empty,
+//! but an empty number or boolean is an error.
+
+use crate::config::errors::ConfigErrors;
+use crate::net::listen;
+use model::duration;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::str::FromStr;
+use std::time::Duration;
+
+/// Environment variables, and the errors found in them.
+#[derive(Debug, Default)]
+pub struct Env {
+    /// Read once at startup, where a hash map would cost more to set up than it saves.
+    values: BTreeMap<String, String>,
+    errors: ConfigErrors,
+}
+
+/// The spellings that Go's `strconv.ParseBool` accepts.
+const TRUE: [&str; 6] = ["1", "t", "T", "TRUE", "true", "True"];
+const FALSE: [&str; 6] = ["0", "f", "F", "FALSE", "false", "False"];
+
+/// The text to print if `arguments` ask for `--help` or `--version`, for a
+/// program that takes its settings from variables and ignores other arguments.
+pub fn help_or_version(mut arguments: impl Iterator<Item = OsString>, program: &str, help: &str) -> Option<String> {
+    arguments.find_map(|argument| match argument.to_str()? {
+        "--help" | "-h" => Some(help.to_owned()),
+        "--version" | "-V" => Some(format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
+        _ => None,
+    })
+}
+
+impl Env {
+    /// Invalid UTF-8 in the variables is replaced.
+    pub fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Env {
+        let text = |bytes: OsString| bytes.into_string().unwrap_or_else(|bytes| bytes.to_string_lossy().into_owned());
+        let values = variables.into_iter().map(|(name, value)| (text(name), text(value))).collect();
+        Env { values, errors: ConfigErrors::new() }
+    }
+
+    pub fn fault(&mut self, line: impl Into<String>) {
+        self.errors.add(line);
+    }
+
+    /// True once an invalid setting has been found.
+    pub fn has_faults(&self) -> bool {
+        !self.errors.is_empty()
+    }
+
+    /// The value, unless an error was recorded.
+    pub fn finish<T>(self, value: T) -> Result<T, ConfigErrors> {
+        self.errors.unless(value)
+    }
+
+    /// The raw value; `None` if unset.
+    pub fn raw(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    /// Text; empty when the variable is unset.
+    pub fn text(&self, name: &str) -> String {
+        self.raw(name).unwrap_or_default().to_owned()
+    }
+
+    /// A variable that must be set, but may be empty.
+    pub fn required(&mut self, name: &str) -> String {
+        match self.values.get(name) {
+            Some(value) => value.clone(),
+            None => {
+                self.missing(name);
+                String::new()
+            }
+        }
+    }
+
+    /// A required integer.
+    pub fn required_int(&mut self, name: &str) -> i64 {
+        if !self.values.contains_key(name) {
+            self.missing(name);
+        }
+        self.int(name).unwrap_or_default()
+    }
+
+    /// A whole number: decimal, with or without a sign.
+    pub fn int(&mut self, name: &str) -> Option<i64> {
+        self.typed(name, "int", |text| text.parse().ok())
+    }
+
+    /// A boolean; false when the variable is unset.
+    pub fn flag(&mut self, name: &str) -> bool {
+        let form = |text: &str| match text {
+            text if TRUE.contains(&text) => Some(true),
+            text if FALSE.contains(&text) => Some(false),
+            _ => None,
+        };
+        self.typed(name, "bool", form).unwrap_or_default()
+    }
+
+    /// A duration such as `10s`. As for all settings that Knative lacks, empty means unset.
+    pub fn duration(&mut self, name: &str) -> Option<Duration> {
+        self.own(name, duration::parse)
+    }
+
+    /// An address to listen on; a bare port means every IPv4 interface.
+    pub fn listen_address(&mut self, name: &str) -> Option<SocketAddr> {
+        self.own(name, |text| listen::parse_address(text, Ipv4Addr::UNSPECIFIED.into()))
+    }
+
+    /// Parses a Zeroscale setting with `FromStr`.
+    pub fn own_form<T: FromStr<Err: std::fmt::Display>>(&mut self, name: &str, what: &str) -> Option<T> {
+        self.own(name, |text| text.parse().map_err(|error: T::Err| format!("`{text}` is not a valid {what}: {error}")))
+    }
+
+    /// A setting of ours, read by `read`; empty means unset.
+    pub fn own<T>(&mut self, name: &str, read: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
+        let text = self.values.get(name).filter(|text| !text.is_empty())?;
+        match read(text) {
+            Ok(value) => Some(value),
+            Err(fault) => {
+                self.errors.add(format!("{name}: {fault}"));
+                None
+            }
+        }
+    }
+
+    fn missing(&mut self, name: &str) {
+        self.errors.add(format!("required key {name} missing value"));
+    }
+
+    fn typed<T>(&mut self, name: &str, what: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
+        let text = self.values.get(name)?;
+        let value = read(text);
+        if value.is_none() {
+            self.errors.add(format!(
+                "envconfig.Process: assigning {name}: converting '{text}' to type {what}: invalid syntax or out of range"
+            ));
+        }
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn env(lines: &[(&str, &str)]) -> Env {
+        Env::new(lines.iter().map(|(name, value)| (name.into(), value.into())))
+    }
+
+    #[test]
+    fn numbers_and_booleans_have_knatives_formats() {
+        let mut env = env(&[("A", "+7"), ("B", "-7"), ("C", "t"), ("D", "False"), ("E", "0"), ("S", "")]);
+        assert_eq!((env.int("A"), env.int("B"), env.int("NONE")), (Some(7), Some(-7), None));
+        assert_eq!((env.flag("C"), env.flag("D"), env.flag("E"), env.flag("NONE")), (true, false, false, false));
+        assert_eq!(env.required("S"), "");
+        assert_eq!(env.finish(()), Ok(()));
+    }
+
+    #[test]
+    fn all_errors_are_reported_together_by_name() {
+        let mut env = env(&[("A", "ten"), ("B", ""), ("C", "yes"), ("D", "5"), ("F", "99999999999999999999")]);
+        assert_eq!(env.required_int("MISSING"), 0);
+        assert_eq!(env.required("ALSO"), "");
+        assert_eq!((env.int("A"), env.int("B"), env.flag("C"), env.int("F")), (None, None, false, None));
+        assert_eq!((env.duration("D"), env.own_form::<u16>("A", "port")), (None, None));
+        let errors = env.finish(()).unwrap_err();
+        let lines = errors.lines();
+        assert_eq!(lines[0], "required key MISSING missing value");
+        assert_eq!(lines[1], "required key ALSO missing value");
+        for (line, name) in lines[2..].iter().zip(["A", "B", "C", "F", "D", "A"]) {
+            assert!(line.contains(&format!("{name}:")), "{line}");
+        }
+        assert_eq!(lines.len(), 8);
+    }
+
+    #[test]
+    fn an_empty_setting_of_ours_is_none() {
+        let mut env = env(&[("A", ""), ("B", "1m30s"), ("C", "127.0.0.9")]);
+        assert_eq!((env.duration("A"), env.own_form::<u16>("A", "port")), (None, None));
+        assert_eq!(env.duration("B"), Some(Duration::from_secs(90)));
+        assert_eq!(env.own_form::<std::net::IpAddr>("C", "address"), Some([127, 0, 0, 9].into()));
+        assert_eq!(env.finish(()), Ok(()));
+    }
+}

@@ -1,0 +1,21 @@
+//! What every program stands on, apart from HTTP: time, shutdown, settings, sockets, TLS, logging and cgroups.
+//!
+//! This crate is no API, and may change in any release. `plumbing` has the released paths.
+#![doc(hidden)]
+
+pub mod alarm;
+pub mod cgroup;
+pub mod clock;
+pub mod config;
+pub mod critical;
+pub mod net;
+pub mod platform;
+pub mod quota;
+pub mod released;
+pub mod shutdown;
+pub mod signals;
+pub mod telemetry;
+pub mod tls;
+
+#[cfg(not(target_os = "linux"))]
+compile_error!("Zeroscale runs on Linux only: it relies on subreapers, death signals and /proc");

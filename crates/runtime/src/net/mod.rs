@@ -1,0 +1,7 @@
+//! Listeners, socket options and file descriptors.
+
+pub mod accept;
+pub mod fds;
+pub mod keepalive;
+pub mod listen;
+pub mod peer;

@@ -1,0 +1,3 @@
+//! What the released entry points of several crates share.
+
+pub mod bridge;

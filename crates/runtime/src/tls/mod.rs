@@ -1,0 +1,6 @@
+//! Certificates, and TLS towards servers that are off the request path.
+
+pub mod client;
+pub mod pem;
+
+pub use rustls::sign::CertifiedKey;

@@ -1,0 +1,127 @@
+//! Parts of the error messages about an app: its command, exit status and ports.
+
+use crate::config::{App, Check};
+use crate::reaper::Exit;
+use input::message::is_unprintable;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::net::SocketAddr;
+
+/// The longest command line in a message, in bytes.
+const COMMAND_LIMIT: usize = 120;
+
+/// The program and its arguments, joined by spaces and truncated. They must be as the user wrote them, because a
+/// variable that has been expanded may be a secret.
+pub(super) fn command_line(command: &[OsString]) -> String {
+    let Some((program, args)) = command.split_first() else { return String::new() };
+    let mut line = program.to_string_lossy().into_owned();
+    for arg in args {
+        if line.len() > COMMAND_LIMIT {
+            break;
+        }
+        line.push(' ');
+        line.push_str(&arg.to_string_lossy());
+    }
+    if line.len() > COMMAND_LIMIT {
+        line.truncate(line.floor_char_boundary(COMMAND_LIMIT));
+        line.push('…');
+    }
+    line.replace(|character| character == '\t' || is_unprintable(character), " ")
+}
+
+/// How a process ended: "exited with code 1".
+pub(super) fn exit(exit: Exit) -> String {
+    match exit {
+        Exit::Code(code) => format!("exited with code {code}"),
+        Exit::Signal(signal) => match signal_name(signal) {
+            Some(name) => format!("was killed by signal {signal} ({name})"),
+            None => format!("was killed by signal {signal}"),
+        },
+        Exit::Lost => "was killed because its reaper process was lost".to_owned(),
+    }
+}
+
+fn signal_name(signal: i32) -> Option<&'static str> {
+    Some(match signal {
+        1 => "HUP",
+        2 => "INT",
+        3 => "QUIT",
+        4 => "ILL",
+        6 => "ABRT",
+        7 => "BUS",
+        8 => "FPE",
+        9 => "KILL",
+        11 => "SEGV",
+        13 => "PIPE",
+        15 => "TERM",
+        24 => "XCPU",
+        31 => "SYS",
+        _ => return None,
+    })
+}
+
+/// What an app fails to do while a probe fails: "pass GET /ready on port 8000".
+pub(super) fn check(check: &Check, port: u16) -> String {
+    match check {
+        Check::Tcp => format!("open port {port}"),
+        Check::Http { path, .. } => format!("pass GET {path} on port {port}"),
+        Check::Grpc(_) => format!("pass the gRPC health check on port {port}"),
+        Check::Exec(command) => format!("open port {port} and {}", exec_probe(command)),
+    }
+}
+
+/// Like [`check`], for a command alone.
+pub(super) fn exec_probe(command: &[OsString]) -> String {
+    format!("pass the probe `{}`", command_line(command))
+}
+
+/// What to do about an app that opened `listeners` instead of `port` on loopback.
+pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
+    const SHOWN_MAX: usize = 8;
+    if app.container.is_some() {
+        return "; make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port".to_owned();
+    }
+    if app.is_in_container() {
+        return "; raise --start-timeout, or publish the container's port, as in -p 127.0.0.1:{port}:8000".to_owned();
+    }
+    let advice = match listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) {
+        true => "make it listen on 127.0.0.1 or ::1",
+        // Only the apps of a file have their variables expanded.
+        false if app.expand => "make it use $PORT, or declare its port as containerPort",
+        false => "make it use $PORT or {port}, or set --app-port",
+    };
+    let shown: Vec<String> = listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string).collect();
+    match shown.is_empty() {
+        true => format!("; raise --start-timeout, {advice}"),
+        false => format!("; it listens on {}: {advice}", shown.join(", ")),
+    }
+}
+
+/// A suffix that quotes the app's last line on stderr. Some apps print their fatal error on stdout, so that
+/// stream's last line stands in if there is none.
+pub(super) fn output_suffix(stdout: &str, stderr: &str) -> String {
+    match (stdout.trim(), stderr.trim()) {
+        ("", "") => String::new(),
+        (line, "") => format!("; its last line on stdout: {line}"),
+        (_, line) => format!("; its last line on stderr: {line}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_commands_are_cut_between_characters() {
+        let line = command_line(&["sh".into(), "ü".repeat(200).into(), "never seen".into()]);
+        assert!(line.starts_with("sh ü") && line.ends_with('…') && line.len() < 130, "{line}");
+        assert_eq!(command_line(&["a".into(), "b\nc".into()]), "a b c");
+    }
+
+    #[test]
+    fn exits_are_described_by_code_or_signal() {
+        assert_eq!(exit(Exit::Code(3)), "exited with code 3");
+        assert_eq!(exit(Exit::Signal(9)), "was killed by signal 9 (KILL)");
+        assert_eq!(exit(Exit::Signal(64)), "was killed by signal 64");
+    }
+}

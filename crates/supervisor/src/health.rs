@@ -1,0 +1,97 @@
+//! Watches a pod that has become ready, until it needs replacing.
+
+use crate::config::Check;
+use crate::exec::Exec;
+use crate::owner::Owner;
+use crate::pod::{PodEvent, PodTask};
+use crate::probe::{Miss, Probe};
+use http::header::{HeaderName, HeaderValue, USER_AGENT};
+use http_proxy::message::secret::{SECRET, Secret};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpSocket;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+/// The longest pause between probes of an unready pod.
+pub(super) const UNREADY_PERIOD: Duration = Duration::from_millis(200);
+/// How long the port may stay closed, beyond twice the app's start time: a
+/// wrapper such as nodemon may be restarting the server itself.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A process that has become ready.
+pub(super) struct Watched {
+    pub(super) app: SocketAddr,
+    pub(super) sidecar: SocketAddr,
+    pub(super) start_took: Duration,
+    pub(super) owner: Option<Owner>,
+    pub(super) exec: Arc<Exec>,
+}
+
+/// Reports changes of readiness, and returns when the pod has been unready for too long.
+pub(super) async fn watch(pod: &PodTask, watched: Watched) {
+    let Watched { app, sidecar, start_took, mut owner, exec } = watched;
+    let probing = pod.probing();
+    let start_timeout = pod.app.start_timeout;
+    let mut last_passed = Instant::now();
+    let mut unready_since: Option<Instant> = None;
+    loop {
+        sleep(if unready_since.is_some() { probing.period.min(UNREADY_PERIOD) } else { probing.period }).await;
+        if let Some(owner) = &mut owner
+            && let Err(cause) = owner.check(app).await
+        {
+            return warn!(pod = %pod.name, cause, "replacing the pod");
+        }
+        let probe = Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec };
+        let Err(miss) = check(probe, sidecar, pod.shared.config.sidecar_secret.as_ref()).await else {
+            last_passed = Instant::now();
+            if unready_since.take().is_some() {
+                info!(pod = %pod.name, "pod ready again");
+                pod.report(PodEvent::Ready { address: sidecar, start_took }).await;
+            }
+            continue;
+        };
+        let closed = miss == Miss::Refused;
+        let limit = if closed { start_timeout.min(REOPEN_TIMEOUT + start_took * 2) } else { start_timeout };
+        let cause = if closed { "its port is closed" } else { "its readiness probe fails" };
+        if unready_since.is_some_and(|since| since.elapsed() >= limit) {
+            return warn!(pod = %pod.name, cause, "replacing the pod: not ready for {limit:.1?}");
+        }
+        let failed = closed || last_passed.elapsed() >= probing.period.saturating_mul(probing.failures);
+        if failed && unready_since.is_none() {
+            unready_since = Some(Instant::now());
+            warn!(pod = %pod.name, cause, "pod no longer ready");
+            pod.report(PodEvent::Unready).await;
+        }
+    }
+}
+
+async fn check(probe: Probe<'_>, sidecar: SocketAddr, secret: Option<&Secret>) -> Result<(), Miss> {
+    // A port that NAT forwards has no listener, so only a connection can check it.
+    if !is_bound(probe.app) {
+        Probe { check: &Check::Tcp, ..probe }.once().await?;
+    }
+    match probe.check {
+        Check::Tcp => Ok(()),
+        // The sidecar probes its app, because a direct probe would wait behind the sidecar's idle connection if
+        // the app serves one at a time. With any other user agent it would forward the probe, and count it.
+        Check::Http { path, .. } => {
+            let mut headers = vec![
+                (USER_AGENT, HeaderValue::from_static("kube-probe/zeroscale")),
+                (HeaderName::from_static("k-network-probe"), HeaderValue::from_static("queue")),
+            ];
+            headers.extend(secret.map(|secret| (SECRET, secret.value().clone())));
+            Probe { app: sidecar, check: &Check::Http { path: path.clone(), headers }, ..probe }.once().await.map(drop)
+        }
+        Check::Grpc(_) | Check::Exec(_) => probe.once().await.map(drop),
+    }
+}
+
+/// Looks for a listener without connecting, which would wake the app and fill
+/// the backlog of a busy one. Running out of descriptors is not held against it.
+fn is_bound(app: SocketAddr) -> bool {
+    let Ok(socket) = (if app.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }) else { return true };
+    socket.set_reuseaddr(true).and_then(|()| socket.bind(app)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}

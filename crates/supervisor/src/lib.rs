@@ -1,0 +1,64 @@
+//! The process platform: runs pods as local child processes or containers.
+//!
+//! One reconciler task owns the state and publishes snapshots, and each pod has a task for its
+//! lifecycle. A [`reaper`] process is the pods' parent and kills them if `zeroscale` dies. The
+//! caller starts a sidecar for each `SidecarRequest`.
+//!
+//! This crate is no API, and may change in any release. `platform` has the released paths.
+#![doc(hidden)]
+
+mod await_container;
+mod backoff;
+pub mod callers;
+pub(crate) mod cgroups;
+pub mod config;
+pub mod container;
+pub mod control;
+mod describe;
+pub(crate) mod doze;
+pub mod drain;
+mod exec;
+mod expand;
+mod health;
+mod inspect;
+mod launch;
+mod names;
+mod needs;
+mod output;
+mod owner;
+mod pause;
+mod pod;
+mod port;
+mod probe;
+pub mod program;
+mod readiness;
+pub mod reaper;
+mod reconcile;
+mod revision;
+pub mod setup;
+mod worker;
+mod workload;
+
+pub use backoff::Backoff;
+pub use control::PodProcess;
+pub use output::{Line, Output, Sink, Stream};
+
+use control::Registry;
+use parking_lot::Mutex;
+use readiness::Crowd;
+use reaper::Reaper;
+use std::sync::Arc;
+
+/// The most pods at a time, whatever [`Config::max_pods`] is, so that a typo cannot exhaust the
+/// machine.
+pub const HARD_MAX_PODS: u32 = 4096;
+
+/// What all pods share.
+struct Shared {
+    reaper: Reaper,
+    links: config::Links,
+    /// Without its apps, which the reconciler owns.
+    config: config::Config,
+    crowd: Crowd,
+    registry: Arc<Mutex<Registry>>,
+}

@@ -1,0 +1,435 @@
+//! The task that starts a pod, restarts it after a crash, and stops it. It reports each change
+//! to the reconciler.
+
+use crate::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
+use crate::container::Located;
+use crate::container::existing::Endpoint;
+use crate::control::StartedPod;
+use crate::drain::{self, Desired};
+use crate::exec::Exec;
+use crate::health::Watched;
+use crate::inspect::Tree;
+use crate::launch::Launched;
+use crate::owner::{ContainerPort, Owner};
+use crate::probe::{Miss, Probe};
+use crate::readiness::{Forwarder, Passed, until_passed};
+use crate::reaper::{End, Exit};
+use crate::{Shared, await_container, describe, doze, health, worker};
+use model::doze::Doze;
+use model::revision::RevisionId;
+use model::service::ServiceSpec;
+use model::world::{PodName, TroubleKind};
+use parking_lot::Mutex;
+use runtime::net::peer::listener;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+/// What a pod reports to the reconciler.
+#[derive(Debug)]
+pub(super) enum PodEvent {
+    /// The readiness probe passes. `address` is the sidecar's.
+    Ready { address: SocketAddr, start_took: Duration },
+    /// The readiness probe fails, but the process is still running.
+    Unready,
+    /// The app listens on this port instead of `PORT`.
+    Pinned(u16),
+    /// The pod dozes, or with `None` has woken.
+    Doze(Option<Arc<Doze>>),
+    /// The pod stayed unready, and should be drained and replaced.
+    Replace,
+    /// The process or its sidecar is gone.
+    Lost,
+    /// The app has exited with 0 of its own accord, and the pod ends with it.
+    Exited,
+    /// A start failed in a way that users should see.
+    Failed(Failure),
+}
+
+/// An event and the pod that sent it.
+#[derive(Debug)]
+pub(super) struct Report {
+    pub(super) revision: RevisionId,
+    pub(super) pod: PodName,
+    pub(super) event: PodEvent,
+}
+
+/// A failed start, with a message for users.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Failure {
+    pub(super) kind: TroubleKind,
+    pub(super) text: String,
+}
+
+pub(super) struct PodTask {
+    pub(super) name: PodName,
+    pub(super) app: Arc<App>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) desired: watch::Receiver<Desired>,
+    /// Whether it is ordered to doze.
+    pub(super) doze: watch::Receiver<bool>,
+    pub(super) reports: mpsc::Sender<Report>,
+    /// Consecutive failed processes, which determine the backoff.
+    pub(super) failures: u32,
+    /// Consecutive processes that were never ready, were ready only briefly, or accepted no connection.
+    pub(super) failed_starts: u32,
+    /// Closes the sidecar of the process that ended last.
+    pub(super) previous_sidecar: Option<CancellationToken>,
+}
+
+/// This many consecutive crashes at startup are reported as a start failure. An app that was ready
+/// for `READY_MIN` is able to start, so requests keep waiting for it.
+const CRASHES_MAX: u32 = 3;
+pub(super) const READY_MIN: Duration = Duration::from_millis(500);
+
+/// Why a process's run ends.
+pub(super) enum RunEnd {
+    /// The pod is no longer wanted.
+    Stop,
+    /// The process ended, or could not be started.
+    Ended(End),
+    /// The start timed out or the sidecar failed, so the process must be restarted.
+    Failed(Failure),
+    /// Another program has the port, so the process must be restarted on another.
+    PortTaken(String),
+}
+
+/// A server that has passed its probes.
+struct Started {
+    took: Duration,
+    passed: Passed,
+    owner: Option<Owner>,
+    sidecar: Seat,
+}
+
+impl PodTask {
+    /// Runs until the pod is stopped and its processes are gone.
+    pub(super) async fn run(mut self) {
+        while !self.run_process().await {
+            self.shared.registry.lock().started.remove(&self.name);
+            let wait = self.shared.config.backoff.wait(self.failures);
+            tokio::select! {
+                () = drain::stop_requested(&mut self.desired) => break,
+                () = sleep(wait) => {}
+            }
+        }
+        info!(pod = %self.name, "pod stopped");
+    }
+
+    /// Its revision's settings as they are now. Those of scaling change without a new pod.
+    pub(super) fn spec(&self) -> Arc<ServiceSpec> {
+        let registry = self.shared.registry.lock();
+        registry.apps.get(&self.app.revision).unwrap_or(&self.app).spec.clone()
+    }
+
+    /// Gives the next process the current settings. It keeps the pod's command.
+    fn refresh_settings(&mut self) {
+        let current = self.shared.registry.lock().apps.get(&self.app.revision).cloned();
+        if let Some(current) = current.filter(|current| !Arc::ptr_eq(&current.spec, &self.app.spec)) {
+            let app = Arc::make_mut(&mut self.app);
+            app.spec = current.spec.clone();
+            app.start_timeout = current.start_timeout;
+        }
+    }
+
+    /// Whether this end is an app's own idle shutdown, after which only a request starts it again.
+    fn may_rest(&self, end: &End) -> bool {
+        let bounds = self.spec().bounds;
+        let is_clean = matches!(end, End::Exited(Exit::Code(0)));
+        is_clean && self.shared.config.rest_after_exit && !self.app.worker && bounds.min_scale == 0
+    }
+
+    /// Runs one process from start to exit. Returns true if the pod was stopped.
+    async fn run_process(&mut self) -> bool {
+        self.refresh_settings();
+        let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
+            Ok(launched) => launched,
+            Err(error) => {
+                let text = format!("cannot start pod {}: {error}", self.name);
+                self.failed(Failure { kind: TroubleKind::StartFailed, text }).await;
+                return false;
+            }
+        };
+        let mut sidecar = None;
+        let (run_end, ready_for) = match await_container::endpoint(self, &mut launched).await {
+            Ok(Some(endpoint)) => self.serve(&mut launched, endpoint, &mut sidecar).await,
+            Ok(None) => worker::run(self, &mut launched).await,
+            Err(run_end) => (run_end, None),
+        };
+        if ready_for.is_some_and(|time| time >= self.shared.config.backoff.reset_after) {
+            self.failures = 0;
+        }
+        let was_ready = ready_for.is_some_and(|time| time >= READY_MIN);
+        match run_end {
+            RunEnd::Stop => {
+                drain::stop(self, &mut launched, sidecar).await;
+                return true;
+            }
+            RunEnd::Ended(end) if was_ready && self.may_rest(&end) => {
+                info!(pod = %self.name, "`{}` exited with code 0; the next request starts it again", launched.command);
+                self.report(PodEvent::Exited).await;
+                self.previous_sidecar = sidecar.map(drain::close_later);
+                launched.process.stop(Duration::ZERO).await;
+                launched.finish_output().await;
+                return true;
+            }
+            RunEnd::Ended(end) => {
+                self.report(PodEvent::Lost).await;
+                self.previous_sidecar = sidecar.map(drain::close_later);
+                self.crashed(launched, end, was_ready).await;
+            }
+            RunEnd::PortTaken(text) => {
+                launched.process.stop(self.app.spec.stop_timeout).await;
+                let advice = if self.app.expand { "" } else { "; if the command has it started, set --app-port" };
+                self.count_failure(format!("`{}` cannot serve: {text}{advice}", launched.command), false).await;
+            }
+            RunEnd::Failed(failure) => {
+                self.report(PodEvent::Lost).await;
+                drop(sidecar);
+                self.failed(failure).await;
+                launched.process.stop(self.app.spec.stop_timeout).await;
+                launched.finish_output().await;
+            }
+        }
+        false
+    }
+
+    pub(super) fn probing(&self) -> &Probing {
+        &self.app.probing
+    }
+
+    /// Runs a server. Returns what ended it, and how long it was ready if it accepted a connection.
+    async fn serve(
+        &self,
+        launched: &mut Launched,
+        endpoint: Endpoint,
+        sidecar: &mut Option<Seat>,
+    ) -> (RunEnd, Option<Duration>) {
+        let Started { took, passed, owner, sidecar: given } = match self.start_up(launched, endpoint).await {
+            Ok(started) => started,
+            Err(run_end) => return (run_end, None),
+        };
+        if passed.app.port() != endpoint.address.port() {
+            self.report(PodEvent::Pinned(passed.app.port())).await;
+        }
+        let ready_since = Instant::now();
+        let sidecar = sidecar.insert(given);
+        let exec = launched.exec.clone();
+        let watched = Watched { app: passed.app, sidecar: sidecar.address, start_took: took, owner, exec };
+        let run_end = self.while_ready(launched, sidecar, watched).await;
+        (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
+    }
+
+    pub(super) async fn ready(
+        &self,
+        pid: Option<u32>,
+        container: Located,
+        port: Option<u16>,
+        address: SocketAddr,
+        start_took: Duration,
+    ) {
+        info!(pod = %self.name, pid, port, took_ms = start_took.as_secs_f64() * 1e3, "pod ready");
+        let started = StartedPod { revision: self.app.revision.clone(), pid, container };
+        self.shared.registry.lock().started.insert(self.name.clone(), started);
+        self.report(PodEvent::Ready { address, start_took }).await;
+    }
+
+    /// Waits concurrently for the probes to pass and for the sidecar to start.
+    async fn start_up(&self, launched: &mut Launched, endpoint: Endpoint) -> Result<Started, RunEnd> {
+        let app = endpoint.address;
+        let since = launched.since;
+        let exec = launched.exec.clone();
+        let started = launched.process.started();
+        let progress = Mutex::new(Progress::default());
+        let probed = async {
+            let pid = started.await;
+            let passed = self.probe(endpoint, pid, &exec, &progress).await;
+            // The user vouches for a fixed port, which a daemon may open for the command.
+            let mut owner =
+                if self.app.fixed_port.is_none() { pid.map(|pid| Owner::new(self.name.clone(), pid)) } else { None };
+            if let Some(owner) = &mut owner {
+                owner.check(passed.app).await.map_err(RunEnd::PortTaken)?;
+            }
+            progress.lock().passed = true;
+            Ok((since.elapsed(), passed, owner))
+        };
+        let lease = launched.lease.clone();
+        let exited = launched.process.exit_token();
+        let sidecar = async |app| {
+            self.request_sidecar(app, lease.clone(), exited.clone()).await.map_err(|error| self.sidecar_failure(&error))
+        };
+        let mut desired = self.desired.clone();
+        let both = async {
+            let ((took, passed, owner), first) = tokio::try_join!(probed, sidecar(app))?;
+            // An app on ::1 or on its container's port needs a sidecar that connects there.
+            let sidecar = if passed.app == app { first } else { sidecar(passed.app).await? };
+            Ok(Started { took, passed, owner, sidecar })
+        };
+        tokio::select! {
+            biased;
+            end = launched.process.ended() => Err(RunEnd::Ended(end)),
+            () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
+            outcome = timeout_at(since + self.app.start_timeout, both) => outcome.unwrap_or_else(|_| {
+                Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock())))
+            }),
+        }
+    }
+
+    /// Waits for the startup probe, and then for the readiness probe.
+    async fn probe(&self, endpoint: Endpoint, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
+        let app = endpoint.address;
+        let crowd = &self.shared.crowd;
+        let forwarder = match pid {
+            _ if !self.shared.config.wait_for_forwarders => Forwarder::None,
+            _ if endpoint.is_published => Forwarder::Engine,
+            Some(pid) => Forwarder::Possible(pid),
+            None => Forwarder::None,
+        };
+        let missed = |miss| progress.lock().miss = Some(miss);
+        let mut container_port = self.app.container_port.zip(pid).map(|(port, pid)| ContainerPort::new(port, pid));
+        let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
+        if let Some(Startup { check, attempt }) = &self.app.startup {
+            let startup = Probe { check, attempt: *attempt, ..readiness };
+            let passed = until_passed(startup, crowd, forwarder, container_port.take(), missed).await;
+            if *readiness.check == Check::Tcp {
+                return passed;
+            }
+            readiness.app = passed.app;
+            progress.lock().has_started = true;
+        }
+        until_passed(readiness, crowd, forwarder, container_port, missed).await
+    }
+
+    async fn request_sidecar(
+        &self,
+        app: SocketAddr,
+        lease: Option<Arc<TcpListener>>,
+        exited: Option<CancellationToken>,
+    ) -> io::Result<Seat> {
+        let (reply, sidecar) = oneshot::channel();
+        let request =
+            SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, lease, exited, reply };
+        let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
+        self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
+        sidecar.await.unwrap_or_else(|_| Err(gone()))
+    }
+
+    /// Reports the pod as ready, and watches its health until the run ends.
+    async fn while_ready(&self, launched: &mut Launched, sidecar: &mut Seat, watched: Watched) -> RunEnd {
+        let Watched { app, start_took, .. } = watched;
+        self.previous_sidecar.iter().for_each(CancellationToken::cancel);
+        launched.process.on_ready()();
+        self.ready(launched.process.pid(), launched.container.clone(), Some(app.port()), sidecar.address, start_took)
+            .await;
+        let mut desired = self.desired.clone();
+        let watching = async {
+            health::watch(self, watched).await;
+            self.report(PodEvent::Replace).await;
+            std::future::pending::<std::convert::Infallible>().await
+        };
+        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, (app, sidecar.address));
+        tokio::select! {
+            biased;
+            end = launched.process.ended() => RunEnd::Ended(end),
+            () = drain::stop_requested(&mut desired) => RunEnd::Stop,
+            _ = &mut sidecar.ended => RunEnd::Failed(Failure {
+                kind: TroubleKind::StartFailed,
+                text: format!("the sidecar of pod {} stopped unexpectedly", self.name),
+            }),
+            never = watching => match never {},
+            never = dozing => match never {},
+        }
+    }
+
+    async fn crashed(&mut self, mut launched: Launched, end: End, was_ready: bool) {
+        let kind = TroubleKind::StartFailed;
+        let exit = match end {
+            End::Failed(cause) => return self.failed(Failure { kind, text: launched.cannot_run(&cause) }).await,
+            End::Exited(exit) => exit,
+        };
+        let ran = launched.since.elapsed();
+        // Kill the descendants that outlived the main process before the next start.
+        launched.process.stop(Duration::ZERO).await;
+        if exit == Exit::Lost {
+            // The reaper's death is not the app's failure, so it does not add to the backoff.
+            return;
+        }
+        launched.finish_output().await;
+        let command = &launched.command;
+        let output_suffix = launched.output_suffix();
+        let may_be_detached = exit == Exit::Code(0) && launched.process.is_run_command();
+        let exit = describe::exit(exit);
+        let busy = self
+            .app
+            .container_port
+            .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
+        let hint = busy.map(|port| format!("; in case it ignores $PORT: its containerPort {port} is in use"));
+        let hint = hint.or(may_be_detached.then(|| "; if it has -d or --detach, leave that out".to_owned()));
+        let text = format!("`{command}` {exit} after {ran:.1?}{}{output_suffix}", hint.unwrap_or_default());
+        self.count_failure(text, was_ready).await;
+    }
+
+    /// Logs a failure that the next process may not have, and reports it once it has repeated.
+    async fn count_failure(&mut self, text: String, was_ready: bool) {
+        warn!(pod = %self.name, "{text}");
+        self.failures = self.failures.saturating_add(1);
+        self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
+        if self.failed_starts >= CRASHES_MAX {
+            let text = format!("{text} ({} times in a row)", self.failed_starts);
+            self.report(PodEvent::Failed(Failure { kind: TroubleKind::StartFailed, text })).await;
+        }
+    }
+
+    async fn failed(&mut self, failure: Failure) {
+        warn!(pod = %self.name, "{}", failure.text);
+        self.failures = self.failures.saturating_add(1);
+        self.report(PodEvent::Failed(failure)).await;
+    }
+
+    fn sidecar_failure(&self, error: &io::Error) -> RunEnd {
+        let text = format!("cannot start the sidecar of pod {}: {error}", self.name);
+        RunEnd::Failed(Failure { kind: TroubleKind::StartFailed, text })
+    }
+
+    fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
+        let limit = self.app.start_timeout;
+        let command = &launched.command;
+        let startup = if progress.has_started { None } else { self.app.startup.as_ref() };
+        let check = startup.map_or(&self.app.readiness, |startup| &startup.check);
+        let text = match &progress.miss {
+            _ if progress.passed => format!("the sidecar of pod {} did not start within {limit:?}", self.name),
+            None => format!("`{command}` did not respond on port {port} within {limit:?}"),
+            Some(miss) => format!("`{command}` did not {} within {limit:?}: {miss}", describe::check(check, port)),
+        };
+        let is_unopened = match progress.miss {
+            Some(Miss::Refused) => true,
+            Some(Miss::Closed) => self.app.container.is_some(),
+            _ => false,
+        };
+        let refused = !progress.passed && is_unopened;
+        let hint = refused.then(|| describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()));
+        let text = text + &hint.unwrap_or_default() + &launched.output_suffix();
+        Failure { kind: TroubleKind::StartTimeout, text }
+    }
+
+    pub(super) async fn report(&self, event: PodEvent) {
+        // Sending fails only if the reconciler is gone, which stops all pods.
+        let revision = self.app.revision.clone();
+        let pod = Arc::clone(&self.name);
+        let _ = self.reports.send(Report { revision, pod, event }).await;
+    }
+}
+
+/// How far a start has come, for the timeout message.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The startup probe has passed.
+    has_started: bool,
+    passed: bool,
+    miss: Option<Miss>,
+}

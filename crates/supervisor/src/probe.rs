@@ -1,0 +1,200 @@
+//! One attempt of a probe.
+
+use crate::config::Check;
+use crate::exec::Exec;
+use http::header::{HeaderName, HeaderValue};
+use http_proxy::protocol::grpc::{self, Call};
+use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use rustix::io::Errno;
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
+use std::net::SocketAddr;
+use std::time::Duration;
+use std::{fmt, io};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+const AGENT: &str = "zeroscale-probe";
+/// A valid gRPC health response has two bytes.
+const HEALTH_BYTES_MAX: usize = 4096;
+
+/// A probe and its target.
+#[derive(Clone, Copy)]
+pub(super) struct Probe<'a> {
+    pub(super) app: SocketAddr,
+    pub(super) check: &'a Check,
+    /// The timeout of one attempt.
+    pub(super) attempt: Duration,
+    pub(super) exec: &'a Exec,
+}
+
+/// Why an attempt did not pass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Miss {
+    /// Nothing listens.
+    Refused,
+    /// The app accepted the connection and closed it at once.
+    Closed,
+    /// The app listens, but the attempt timed out.
+    Silent,
+    /// The app responded or closed the connection without an HTTP status line.
+    NotHttp,
+    /// The app responded with this failing status.
+    Status(u16),
+    /// How a command or a gRPC health check failed.
+    Failed(String),
+}
+
+impl fmt::Display for Miss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Miss::Refused => f.write_str("the connection was refused"),
+            Miss::Closed => f.write_str("connections are closed at once, as by a forwarder with no app behind it"),
+            Miss::Silent => f.write_str("the probe timed out (--readiness-timeout)"),
+            Miss::NotHttp => f.write_str("the response was not HTTP"),
+            Miss::Status(status) => write!(f, "the response had status {status}"),
+            Miss::Failed(text) => f.write_str(text),
+        }
+    }
+}
+
+impl Probe<'_> {
+    /// Returns the connection of a TCP probe.
+    pub(super) async fn once(&self) -> Result<Option<TcpStream>, Miss> {
+        let attempt = async {
+            let stream = connect(self.app).await.map_err(|_| Miss::Refused)?;
+            let outcome = match self.check {
+                Check::Tcp => return Ok(Some(stream)),
+                Check::Http { path, headers } => self.get(stream, path, headers).await,
+                Check::Grpc(service) => {
+                    self.health(stream, service).await.map_err(|cause| Miss::Failed(input::printable(&cause)))
+                }
+                Check::Exec(command) => {
+                    // The command may call an app that serves one connection at a time.
+                    drop(stream);
+                    self.exec.run(command).await.map_err(Miss::Failed)
+                }
+            };
+            outcome.map(|()| None)
+        };
+        timeout(self.attempt, attempt).await.unwrap_or(Err(Miss::Silent))
+    }
+
+    async fn get(&self, mut stream: TcpStream, path: &str, headers: &[(HeaderName, HeaderValue)]) -> Result<(), Miss> {
+        let mut request = format!("GET {path} HTTP/1.1\r\n");
+        for (name, value) in [("Host", &*self.app.to_string()), ("User-Agent", AGENT), ("Accept", "*/*")] {
+            if !headers.iter().any(|(own, _)| *own == name) {
+                request += &format!("{name}: {value}\r\n");
+            }
+        }
+        for (name, value) in headers {
+            request += &format!("{name}: {}\r\n", String::from_utf8_lossy(value.as_bytes()));
+        }
+        request += "Connection: close\r\n\r\n";
+        stream.write_all(request.as_bytes()).await.map_err(|_| Miss::NotHttp)?;
+        let mut head = [0; STATUS_LINE];
+        stream.read_exact(&mut head).await.map_err(|_| Miss::NotHttp)?;
+        // Drain the response in the background: closing now would reset the app's connection.
+        let rest = async move {
+            let mut rest = stream.take(REST_LIMIT);
+            tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
+        };
+        tokio::spawn(timeout(self.attempt, rest));
+        match status(&head) {
+            Some(200..400) => Ok(()),
+            Some(status) => Err(Miss::Status(status)),
+            None => Err(Miss::NotHttp),
+        }
+    }
+
+    async fn health(&self, stream: TcpStream, service: &str) -> Result<(), String> {
+        let call = Call {
+            authority: &self.app.to_string(),
+            path: CHECK,
+            user_agent: AGENT,
+            fields: &[],
+            message: &proto::encode(&HealthCheckRequest { service: service.to_owned() }),
+            timeout: self.attempt,
+            answer_max: HEALTH_BYTES_MAX,
+        };
+        let response = grpc::unary(stream, &call).await.map_err(|error| error.to_string())?;
+        let HealthCheckResponse { status } =
+            proto::decode(&response, HEALTH_BYTES_MAX).map_err(|error| error.to_string())?;
+        let serves = status == ServingStatus::Serving as i32;
+        if serves { Ok(()) } else { Err(format!("the status is {}", ServingStatus::name(status))) }
+    }
+}
+
+/// Connects to a local app.
+///
+/// A local refusal is known as soon as `connect` returns, so it is checked before the socket is
+/// registered with the runtime. Registration would dominate the CPU cost of probing every millisecond.
+async fn connect(app: SocketAddr) -> io::Result<TcpStream> {
+    let family = if app.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    let socket = net::socket_with(family, SocketType::STREAM, flags, None)?;
+    match net::connect(&socket, &app) {
+        Ok(()) | Err(Errno::INPROGRESS) => {}
+        Err(error) => return Err(error.into()),
+    }
+    sockopt::socket_error(&socket)??;
+    let stream = TcpStream::from_std(socket.into())?;
+    stream.writable().await?;
+    match stream.take_error()? {
+        Some(error) => Err(error),
+        None => Ok(stream),
+    }
+}
+
+/// `HTTP/1.1 200`, in bytes.
+const STATUS_LINE: usize = 12;
+/// The most bytes of a response that are drained after its status.
+const REST_LIMIT: u64 = 64 << 10;
+
+fn status(line: &[u8; STATUS_LINE]) -> Option<u16> {
+    let text = str::from_utf8(line).ok()?;
+    let code = text.strip_prefix("HTTP/1.1 ").or_else(|| text.strip_prefix("HTTP/1.0 "))?;
+    code.bytes().all(|byte| byte.is_ascii_digit()).then(|| code.parse().ok())?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn ask(app: SocketAddr) -> Result<(), Miss> {
+        let exec = &Exec::unconnected();
+        Probe { app, check: &Check::Tcp, attempt: Duration::from_millis(300), exec }.once().await.map(drop)
+    }
+
+    #[tokio::test]
+    async fn a_tcp_probe_passes_is_refused_or_times_out() {
+        for host in ["127.0.0.1", "::1"] {
+            let place = SocketAddr::new(host.parse().unwrap(), 0);
+            let socket =
+                if place.is_ipv4() { tokio::net::TcpSocket::new_v4() } else { tokio::net::TcpSocket::new_v6() };
+            let socket = socket.unwrap();
+            socket.bind(place).unwrap();
+            let app = socket.local_addr().unwrap();
+            assert_eq!(ask(app).await, Err(Miss::Refused), "{host}: nobody listens yet");
+            let listener = socket.listen(1).unwrap();
+            assert_eq!(ask(app).await, Ok(()), "{host}: somebody listens");
+            // Nobody accepts: once the queue is full, a connection is neither made nor refused.
+            let mut waiting = Vec::new();
+            while let Ok(Ok(stream)) = timeout(Duration::from_millis(100), connect(app)).await {
+                waiting.push(stream);
+            }
+            assert_eq!(ask(app).await, Err(Miss::Silent), "{host}: its queue is full");
+            drop(listener);
+            assert_eq!(ask(app).await, Err(Miss::Refused), "{host}: nobody listens any more");
+        }
+    }
+
+    #[test]
+    fn a_status_is_read_from_the_first_twelve_bytes() {
+        assert_eq!(status(b"HTTP/1.1 200"), Some(200));
+        assert_eq!(status(b"HTTP/1.0 503"), Some(503));
+        for not in [b"HTTP/2.0 200", b"HTTP/1.1 +20", b"SSH-2.0-Open", b"HTTP/1.\xc3\xa9200"] {
+            assert_eq!(status(not), None, "{not:?}");
+        }
+    }
+}

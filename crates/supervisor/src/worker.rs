@@ -1,0 +1,124 @@
+//! Runs a worker's process, and reports whether it is ready.
+
+use crate::config::{Check, WorkerProbe};
+use crate::exec::Exec;
+use crate::health::UNREADY_PERIOD;
+use crate::launch::Launched;
+use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
+use crate::probe::{Miss, Probe};
+use crate::readiness::EXEC_INTERVAL;
+use crate::revision::NO_ADDRESS;
+use crate::{describe, drain};
+use model::world::TroubleKind;
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::OnceLock;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+/// The pause between two probes of a starting worker's port.
+const PORT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Returns what ended the process, and for how long it had been ready.
+pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Option<Duration>) {
+    let mut desired = pod.desired.clone();
+    let started = launched.process.started();
+    let since = launched.since;
+    let exec = launched.exec.clone();
+    let container = launched.container.clone();
+    let on_ready = launched.process.on_ready();
+    let probe = pod.app.worker_probe.as_ref();
+    let ready_since = probe.map_or_else(|| OnceLock::from(since), |_| OnceLock::new());
+    let working = async {
+        let pid = started.await;
+        if let Some(probe) = probe {
+            if let Err(timed_out) = until_passed(pod, probe, &exec).await {
+                return timed_out;
+            }
+            ready_since.get_or_init(Instant::now);
+        } else if pod.failed_starts > 0 {
+            // After a crash the worker must stay up briefly, or each attempt would clear the failure.
+            sleep(READY_MIN).await;
+        }
+        let start_took = since.elapsed();
+        on_ready();
+        pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
+        match probe {
+            Some(probe) => match watch(pod, probe, &exec, start_took).await {},
+            None => std::future::pending().await,
+        }
+    };
+    let run_end = tokio::select! {
+        biased;
+        end = launched.process.ended() => RunEnd::Ended(end),
+        () = drain::stop_requested(&mut desired) => RunEnd::Stop,
+        timed_out = working => {
+            let text = format!("`{}` {timed_out}{}", launched.command, launched.output_suffix());
+            RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
+        }
+    };
+    (run_end, ready_since.get().map(Instant::elapsed))
+}
+
+/// The error says what the worker did not do within the start timeout.
+async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), String> {
+    let began = Instant::now();
+    let limit = pod.app.start_timeout;
+    let (least, expected) = match probe {
+        WorkerProbe::Exec(command) => (EXEC_INTERVAL, describe::exec_probe(command)),
+        WorkerProbe::Port(port, check) => (PORT_INTERVAL, describe::check(check, *port)),
+    };
+    while let Err(miss) = once(pod, probe, exec).await {
+        if began.elapsed() >= limit {
+            return Err(format!("did not {expected} within {limit:?}: {miss}"));
+        }
+        sleep((began.elapsed() / 50).clamp(least, Duration::from_secs(1))).await;
+    }
+    Ok(())
+}
+
+/// Reports changes of readiness. An unready worker is not replaced, because a database may be busy or recovering.
+async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Duration) -> Infallible {
+    let probing = pod.probing();
+    let mut misses = 0;
+    loop {
+        let is_ready = misses < probing.failures;
+        sleep(if is_ready { probing.period } else { probing.period.min(UNREADY_PERIOD) }).await;
+        match once(pod, probe, exec).await {
+            Ok(()) => {
+                misses = 0;
+                if !is_ready {
+                    info!(pod = %pod.name, "pod ready again");
+                    pod.report(PodEvent::Ready { address: NO_ADDRESS, start_took }).await;
+                }
+            }
+            Err(miss) if is_ready => {
+                misses += 1;
+                if misses == probing.failures {
+                    warn!(pod = %pod.name, cause = %miss, "pod no longer ready");
+                    pod.report(PodEvent::Unready).await;
+                }
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+async fn once(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), Miss> {
+    let attempt = pod.probing().attempt;
+    match probe {
+        WorkerProbe::Exec(command) => {
+            timeout(attempt, exec.run(command)).await.map_err(|_| Miss::Silent)?.map_err(Miss::Failed)
+        }
+        WorkerProbe::Port(port, check) => on_loopback(*port, check, attempt, exec).await,
+    }
+}
+
+async fn on_loopback(port: u16, check: &Check, attempt: Duration, exec: &Exec) -> Result<(), Miss> {
+    let probe = Probe { app: (Ipv4Addr::LOCALHOST, port).into(), check, attempt, exec };
+    match probe.once().await {
+        Err(Miss::Refused) => Probe { app: (Ipv6Addr::LOCALHOST, port).into(), ..probe }.once().await.map(drop),
+        outcome => outcome.map(drop),
+    }
+}

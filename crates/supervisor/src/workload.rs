@@ -1,0 +1,94 @@
+//! What runs a pod's app: a command under the reaper, or a container that exists already.
+
+use crate::container::existing::Handle;
+use crate::container::run::Run;
+use crate::reaper::{End, Process};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+/// How long a stop waits for the search for a container.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Dropping it stops the app.
+pub(super) enum Workload {
+    Command {
+        process: Process,
+        run: Arc<Run>,
+        /// Looks for a container that the command runs.
+        search: AbortOnDropHandle<()>,
+    },
+    Container(Handle),
+}
+
+impl Workload {
+    /// `None` for a container, and for a command that has not started.
+    pub(super) fn pid(&self) -> Option<u32> {
+        match self {
+            Workload::Command { process, .. } => process.pid(),
+            Workload::Container(_) => None,
+        }
+    }
+
+    /// Waits for a command to start, and returns [`Workload::pid`]. If the start fails, only
+    /// [`Workload::ended`] returns.
+    pub(super) fn started(&self) -> impl Future<Output = Option<u32>> + use<> {
+        let started = match self {
+            Workload::Command { process, .. } => Some(process.started()),
+            Workload::Container(_) => None,
+        };
+        async move {
+            match started?.await {
+                Some(pid) => Some(pid),
+                None => std::future::pending().await,
+            }
+        }
+    }
+
+    /// Whether it is a command such as `docker run`.
+    pub(super) fn is_run_command(&self) -> bool {
+        matches!(self, Workload::Command { run, .. } if run.is_command())
+    }
+
+    /// Returns a function to call when the pod becomes ready.
+    pub(super) fn on_ready(&self) -> impl Fn() + use<> {
+        let run = match self {
+            Workload::Command { run, .. } => Some(run.clone()),
+            Workload::Container(_) => None,
+        };
+        move || run.iter().for_each(|run| run.mark_ready())
+    }
+
+    /// The token that [`Workload::ended`] cancels for a container.
+    pub(super) fn exit_token(&self) -> Option<CancellationToken> {
+        match self {
+            Workload::Command { .. } => None,
+            Workload::Container(container) => Some(container.exited.clone()),
+        }
+    }
+
+    /// Waits until the app has exited or failed to start.
+    pub(super) async fn ended(&mut self) -> End {
+        match self {
+            Workload::Command { process, .. } => process.ended().await,
+            Workload::Container(container) => container.ended().await,
+        }
+    }
+
+    /// Waits until the app is gone. A command is killed after `grace`, and a container after its stop timeout.
+    pub(super) async fn stop(&mut self, grace: Duration) {
+        match self {
+            Workload::Command { process, run, search } => {
+                // A pod may stop so soon after its start that its container has not been found yet.
+                if run.may_be_found(process) && !search.is_finished() {
+                    let _ = timeout(SEARCH_TIMEOUT, &mut *search).await;
+                }
+                search.abort();
+                run.stop(process, grace).await;
+            }
+            Workload::Container(container) => container.stop().await,
+        }
+    }
+}
