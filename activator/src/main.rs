@@ -93,7 +93,7 @@ fn read_settings() -> Result<(ProgramSettings, usize, Mode), ConfigErrors> {
     const PLATFORM: &str = "ZEROSCALE_PLATFORM";
     let on_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
     #[cfg(feature = "kube")]
-    let on_knative = kubernetes::knative::detected();
+    let on_knative = kube_watch::knative::detected();
     #[cfg(not(feature = "kube"))]
     let on_knative = false;
     // A new variant of the public `Platform` would break its users' matches.

@@ -8,9 +8,9 @@ use activator::stats::websocket::Reach;
 use http_proxy::net::tls::{self, Acceptor};
 use http_proxy::server::serve::Port;
 use http_proxy::server::side;
-use kubernetes::knative::Installation;
-use kubernetes::knative::activator::Config;
-use kubernetes::knative::activator::settings::{self, Network};
+use kube_watch::knative::Installation;
+use kube_watch::knative::activator::Config;
+use kube_watch::knative::activator::settings::{self, Network};
 use model::compat::Compat;
 use observe::request_log::Template;
 use observe::{Component, Setup};
@@ -100,8 +100,8 @@ pub(crate) async fn join(
         network: network.clone(),
         routes_applied: settings.config.routes_applied.subscribe(),
     };
-    let kubernetes::internal::KnativeActivator { world, routes, certificates, replicas } =
-        kubernetes::internal::start_knative_activator(&installation, config, &mut tasks).await;
+    let kube_watch::knative::activator::start::Platform { world, routes, certificates, replicas } =
+        kube_watch::knative::activator::start::start(&installation, config, &mut tasks).await;
     settings.config.pod_roots = Some(certificates.roots.clone());
     settings.config.routes = Some(Routes::new(routes, ports.bind));
     // A KIngress cannot name an auth server.

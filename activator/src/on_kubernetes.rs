@@ -5,13 +5,15 @@ use activator::config::{AuthServers, Routes};
 use activator::env::ProgramSettings;
 use activator::stats::grpc;
 use activator::stats::websocket::Reach;
-use kubernetes::announce::{self, Announcements};
-use kubernetes::auth::Authenticator;
-use kubernetes::cluster::Cluster;
-use kubernetes::internal::{
-    IngressOptions, Reader, auth_server_refusal, await_unlisted, publish_routes, publish_snapshots,
-};
-use kubernetes::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
+use kube_api::names::{ANNOUNCE_PORT, INGRESS_VARIABLE, STATS_PORT};
+use kube_ingress::options::Options as IngressOptions;
+use kube_watch::announce::{self, Announcements};
+use kube_watch::auth::Authenticator;
+use kube_watch::cluster::Cluster;
+use kube_watch::cluster::activators::await_unlisted;
+use kube_watch::publish::{Reader, start as publish_snapshots};
+use kube_watch::routing::forbidden::auth_server_refusal;
+use kube_watch::routing::start as publish_routes;
 use model::stat::StatBatch;
 use runtime::config::env::Env;
 use runtime::shutdown::Shutdown;

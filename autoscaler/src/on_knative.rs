@@ -11,8 +11,8 @@ use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::{scrape, websocket};
 use http_proxy::server::side;
 use knative::config::MeshConfig;
-use kubernetes::knative::autoscaler::{self as knative_platform, Buckets, Holder};
-use kubernetes::names::DIAGNOSTICS_PORT;
+use kube_api::names::DIAGNOSTICS_PORT;
+use kube_controller::knative::{self as knative_platform, Buckets, Holder};
 use metrics_exporter_prometheus::PrometheusHandle;
 use runtime::config::env::Env;
 use runtime::critical;
@@ -76,8 +76,7 @@ pub(crate) async fn start(
     let config = knative_platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
     // No stats arrive during the drain, so the buckets are handed over as it begins.
     let draining = shutdown.clone();
-    let platform =
-        kubernetes::internal::start_knative_autoscaler(config, async move { draining.draining().await }).await?;
+    let platform = kube_controller::knative::start::start(config, async move { draining.draining().await }).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
     let learner = autoscaler.clone();

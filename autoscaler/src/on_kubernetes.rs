@@ -9,13 +9,14 @@ use autoscaler::scaler::task::Links;
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::grpc::{Access, accept as serve_stats};
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
-use kubernetes::auth::Authenticator;
-use kubernetes::cluster::Cluster;
-use kubernetes::controller;
-use kubernetes::inject::Injector;
-use kubernetes::internal::{ControllerOptions, DozeAgentOptions};
-use kubernetes::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
-use kubernetes::signals::Sink;
+use kube_api::inject::Injector;
+use kube_api::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
+use kube_controller::controller;
+use kube_controller::controller::options::Options as ControllerOptions;
+use kube_controller::doze_agent::Options as DozeAgentOptions;
+use kube_watch::auth::Authenticator;
+use kube_watch::cluster::Cluster;
+use kube_watch::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::revision::RevisionId;
 use policy::collect::Silence;
@@ -53,7 +54,7 @@ impl Options {
 /// Runs `--await-release`.
 pub(crate) fn await_release() -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| error.to_string())?.block_on(kubernetes::internal::await_release())
+    runtime.map_err(|error| error.to_string())?.block_on(kube_controller::controller::uninstall::await_release())
 }
 
 /// Runs `--doze-agent` until a signal arrives.
@@ -62,7 +63,7 @@ pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
     runtime.map_err(|error| error.to_string())?.block_on(async {
         let mut signals = runtime::signals::Signals::new().map_err(|error| error.to_string())?;
         tokio::select! {
-            result = kubernetes::internal::run_doze_agent(options) => result,
+            result = kube_controller::doze_agent::run(options) => result,
             _ = signals.next() => Ok(()),
         }
     })
@@ -109,7 +110,7 @@ pub(crate) fn start(
         ready: ready.clone(),
     };
     let platform =
-        kubernetes::internal::start_controller(cluster, config, options.controller.clone(), tasks, platform_stop);
+        kube_controller::controller::start::start(cluster, config, options.controller.clone(), tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),

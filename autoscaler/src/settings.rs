@@ -29,7 +29,7 @@ pub(crate) enum Action {
     AwaitRelease,
     /// The chart's node agent.
     #[cfg(feature = "kube")]
-    DozeAgent(kubernetes::internal::DozeAgentOptions),
+    DozeAgent(kube_controller::doze_agent::Options),
 }
 
 #[derive(Debug)]
@@ -70,7 +70,7 @@ pub(crate) fn read(
         #[cfg(feature = "kube")]
         Request::DozeAgent => {
             let mut env = Env::new(variables);
-            let options = kubernetes::internal::DozeAgentOptions::read(&mut env);
+            let options = kube_controller::doze_agent::Options::read(&mut env);
             env.finish(Action::DozeAgent(options))
         }
         Request::Run { variables: overrides, errors } => {

@@ -1,6 +1,6 @@
 //! `zeroscale check` for Kubernetes Ingresses.
 
-use kubernetes::internal::is_ingress;
+use kube_ingress::check::is_ingress;
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
         report!("there is no Ingress; the files of `up` cannot be piped");
         return Some(ExitCode::FAILURE);
     }
-    let report = kubernetes::internal::check_ingresses(&objects);
+    let report = kube_ingress::check::check(&objects);
     // A closed pipe does not change the verdict.
     let _ = std::io::stdout().write_all(report.text.as_bytes());
     Some(if report.is_any_refused { ExitCode::FAILURE } else { ExitCode::SUCCESS })

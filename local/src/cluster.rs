@@ -109,9 +109,9 @@ impl KubeFlags {
 }
 
 #[cfg(feature = "kube")]
-pub(crate) use kubernetes::forward::{activators, connect, connect_to, replicas};
+pub(crate) use kube_api::forward::{activators, connect, connect_to, replicas};
 #[cfg(feature = "kube")]
-pub(crate) use kubernetes::internal::wake;
+pub(crate) use kube_api::wake::wake;
 
 #[cfg(not(feature = "kube"))]
 const NO_KUBE: &str = "this build lacks the feature `kube`";

@@ -97,7 +97,7 @@ fn snapshot_file(values: &Values) -> ServiceSpec {
 fn scaled_service(values: &Values) -> ServiceSpec {
     let mut spec = json!({"scaleTargetRef": {"name": "shop"}, "service": {"name": "shop"}});
     values.iter().for_each(|(setting, text)| put(&mut spec, setting.resource, text));
-    serde_json::from_value::<kubernetes::internal::ScaledServiceSpec>(spec).unwrap().resolve().unwrap()
+    serde_json::from_value::<kube_api::resource::spec::Spec>(spec).unwrap().resolve().unwrap()
 }
 
 fn simulate(values: &Values) -> ServiceSpec {

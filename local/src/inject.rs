@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use kubernetes::inject::{Injector, manifests};
+use kube_api::inject::{Injector, manifests};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use input::printable;
-use kubernetes::internal::{RolloutSuccess, await_verdict};
+use kube_api::workload::verdict::{Success as RolloutSuccess, await_verdict};
 use std::io::Write;
 use std::time::Duration;
 

@@ -37,7 +37,7 @@ fn messages_are_current() {
 #[test]
 fn server_is_current() {
     let builder = messages().build_server(true).extern_path(".zeroscale.v1", "::proto::readiness");
-    check(builder, READINESS, "../crates/kubernetes/src/generated/readiness.rs");
+    check(builder, READINESS, "../crates/kube-watch/src/generated/readiness.rs");
 }
 
 #[test]

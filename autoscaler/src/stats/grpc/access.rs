@@ -2,7 +2,7 @@
 
 use super::codec::Stats;
 #[cfg(feature = "kube")]
-use kubernetes::auth::{Authenticator, Caller, Rejection};
+use kube_watch::auth::{Authenticator, Caller, Rejection};
 use std::net::IpAddr;
 #[cfg(feature = "kube")]
 use std::sync::Arc;

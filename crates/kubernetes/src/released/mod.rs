@@ -2,9 +2,8 @@
 
 pub(crate) mod scaled_service;
 
-use crate::cluster::Cluster;
-use crate::controller::Config;
-use crate::internal;
+use kube_controller::controller::Config;
+use kube_watch::cluster::Cluster;
 use platform::Platform;
 use policy::world::Snapshot;
 use routes::RouteConfig;
@@ -21,7 +20,14 @@ pub fn start_controller(
     tasks: JoinSet<()>,
     stop: CancellationToken,
 ) -> Platform {
-    internal::start_controller(cluster, config, internal::ControllerOptions::default(), tasks, stop).into()
+    kube_controller::controller::start::start(
+        cluster,
+        config,
+        kube_controller::controller::options::Options::default(),
+        tasks,
+        stop,
+    )
+    .into()
 }
 
 /// Starts publishing routes in `tasks`. Without `ingress`, they hold only the services' own rules.
@@ -31,12 +37,12 @@ pub fn start_ingress(
     ingress: bool,
     tasks: &mut JoinSet<()>,
 ) -> Receiver<Arc<RouteConfig>> {
-    let routes = internal::publish_routes(cluster, bridge::import(world), ingress.then(Default::default), tasks);
+    let routes = kube_watch::routing::start(cluster, bridge::import(world), ingress.then(Default::default), tasks);
     bridge::convert(routes, routes::released::export)
 }
 
 pub mod snapshots {
-    pub use crate::publish::Reader;
+    pub use kube_watch::publish::Reader;
 
     use super::*;
     use policy::released::convert::{Converter, frontends};
@@ -53,7 +59,7 @@ pub mod snapshots {
     pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> Snapshots {
         let (ports, published) = watch::channel(Arc::default());
         let mut converter = Converter::default();
-        let current = internal::publish_snapshots(cluster, reader, tasks);
+        let current = kube_watch::publish::start(cluster, reader, tasks);
         let (world, _) = bridge::mirror(current, watch::channel(()).1, move |snapshot| {
             ports.send_replace(Arc::new(frontends(snapshot)));
             converter.export(snapshot)
@@ -64,8 +70,8 @@ pub mod snapshots {
 
 pub(crate) mod knative_activator {
     use super::*;
-    use crate::knative::Installation;
-    use crate::knative::activator::{Certificates, Config, Replicas};
+    use kube_watch::knative::Installation;
+    use kube_watch::knative::activator::{Certificates, Config, Replicas};
 
     /// What the platform gives its activator.
     pub struct Platform {
@@ -80,7 +86,7 @@ pub(crate) mod knative_activator {
 
     /// Starts the watches in `tasks`, and resolves once the first snapshot and routes are complete.
     pub async fn start(installation: &Installation, config: Config, tasks: &mut JoinSet<()>) -> Platform {
-        let current = internal::start_knative_activator(installation, config, tasks).await;
+        let current = kube_watch::knative::activator::start::start(installation, config, tasks).await;
         let (world, routes) = bridge::export_with(current.world, current.routes);
         let routes = bridge::convert(routes, routes::released::export);
         Platform { world, routes, certificates: current.certificates, replicas: current.replicas }
@@ -89,7 +95,7 @@ pub(crate) mod knative_activator {
 
 pub(crate) mod knative_autoscaler {
     use super::*;
-    use crate::knative::autoscaler::{Buckets, Config};
+    use kube_controller::knative::{Buckets, Config};
 
     pub struct Platform {
         /// The revisions of this replica's buckets.
@@ -106,8 +112,8 @@ pub(crate) mod knative_autoscaler {
 
     /// Starts the platform, which runs until `stop`. Fails outside a pod, or if a config map is invalid.
     pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'static) -> Result<Platform, String> {
-        let internal::KnativeAutoscaler { world, reconciler, buckets, mesh, ended, .. } =
-            internal::start_knative_autoscaler(config, stop).await?;
+        let kube_controller::knative::start::Platform { world, reconciler, buckets, mesh, ended, .. } =
+            kube_controller::knative::start::start(config, stop).await?;
         Ok(Platform { world: bridge::export(world), reconciler, buckets, mesh, ended })
     }
 }

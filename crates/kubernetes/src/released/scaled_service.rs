@@ -3,10 +3,10 @@
 //! They have the same JSON form as the current types, by which they convert, and the current types' schemas.
 #![allow(clippy::duplicated_attributes, reason = "printer columns share types")]
 
-use crate::api::{condition, metric, spec, status};
 use k8s_openapi::api::core::v1::ServicePort;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
+use kube_api::resource::{condition, metric, spec, status};
 use routes::{Affinity, StaticResponse, WaitingPage};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};

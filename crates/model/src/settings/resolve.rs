@@ -17,7 +17,7 @@ pub struct Problem {
     pub setting: &'static Setting,
     /// The setting that it must not exceed, with that one's value.
     pub above: Option<(&'static Setting, Value)>,
-    message: String,
+    pub message: String,
     /// Whether an earlier release accepted the value, so that existing files and resources must still load.
     pub is_tolerated: bool,
 }

@@ -84,7 +84,7 @@ impl Ours {
     }
 
     async fn serve(&self, ingresses: &[Ingress]) -> h1::Conn {
-        let port = kubernetes::internal::ingress_http_port(&generate::objects(ingresses));
+        let port = kube_ingress::check::http_port(&generate::objects(ingresses));
         let mut config = RouteConfig { version: self.routes.borrow().version + 1, ..RouteConfig::default() };
         config.ports.insert(self.address.port(), Arc::new(port));
         for (index, ingress) in ingresses.iter().enumerate() {

@@ -1,0 +1,193 @@
+//! Decodes the API server's objects one by one, so that one that fails leaves the others usable.
+
+use super::appliers;
+use crate::cache::Key;
+use crate::name::Name;
+use kube::Resource;
+use kube::api::ObjectMeta;
+use parking_lot::Mutex;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+use std::time::{Duration, Instant};
+
+pub const UNDECODABLE: &str = "zeroscale_kubernetes_undecodable_objects_total";
+/// The log names at most this many undecodable objects in each [`LOG_PERIOD`].
+const LOG_LINES_MAX: usize = 10;
+const LOG_PERIOD: Duration = Duration::from_secs(60);
+
+/// An item of a list or watch. Decoding it never fails.
+#[derive(Clone, Debug)]
+pub enum Decoded<K> {
+    Object(K),
+    /// `meta` has only the name, namespace, UID and resource version.
+    Undecodable {
+        meta: Box<ObjectMeta>,
+        deleting: bool,
+    },
+}
+
+impl<K> Decoded<K> {
+    pub(crate) fn ok(self) -> Option<K> {
+        if let Decoded::Object(object) = self { Some(object) } else { None }
+    }
+
+    /// Like [`Decoded::ok`], but counts and logs an undecodable object.
+    pub fn or_skip(self, kind: &str) -> Option<K> {
+        static LOGGED: Mutex<Logged> = Mutex::new(Logged(Vec::new()));
+        if let Decoded::Undecodable { meta, .. } = &self {
+            let [namespace, name] = [&meta.namespace, &meta.name].map(|part| part.as_deref().unwrap_or_default());
+            let object = Name::new(namespace, name);
+            metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(1);
+            if LOGGED.lock().admit(Key::new((kind, &object)), Instant::now()) {
+                tracing::warn!(kind, %object, "skipped an object that does not decode");
+            }
+        }
+        self.ok()
+    }
+}
+
+/// The objects that the log has named within the last period.
+struct Logged(Vec<(Key, Instant)>);
+
+impl Logged {
+    fn admit(&mut self, object: Key, now: Instant) -> bool {
+        self.0.retain(|(_, at)| now - *at < LOG_PERIOD);
+        let admitted = self.0.len() < LOG_LINES_MAX && self.0.iter().all(|(logged, _)| *logged != object);
+        self.0.extend(admitted.then_some((object, now)));
+        admitted
+    }
+}
+
+impl<'de, K: DeserializeOwned> Deserialize<'de> for Decoded<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Decoded<K>, D::Error> {
+        // Unlike a `Value`, raw text has no limit on nesting or on the size of numbers.
+        let raw = Box::<RawValue>::deserialize(deserializer)?;
+        Ok(serde_json::from_str(raw.get()).map(Decoded::Object).unwrap_or_else(|_| {
+            let Identity { name, namespace, uid, resource_version, deletion_timestamp } =
+                serde_json::from_str(raw.get()).ok().and_then(|object: Object<_>| object.metadata).unwrap_or_default();
+            let meta = ObjectMeta { name, namespace, uid, resource_version, ..ObjectMeta::default() };
+            Decoded::Undecodable { meta: meta.into(), deleting: deletion_timestamp.is_some() }
+        }))
+    }
+}
+
+impl<K: Resource> Resource for Decoded<K> {
+    type DynamicType = K::DynamicType;
+    type Scope = K::Scope;
+
+    fn kind(resource: &K::DynamicType) -> Cow<'_, str> {
+        K::kind(resource)
+    }
+
+    fn group(resource: &K::DynamicType) -> Cow<'_, str> {
+        K::group(resource)
+    }
+
+    fn version(resource: &K::DynamicType) -> Cow<'_, str> {
+        K::version(resource)
+    }
+
+    fn plural(resource: &K::DynamicType) -> Cow<'_, str> {
+        K::plural(resource)
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        match self {
+            Decoded::Object(object) => object.meta(),
+            Decoded::Undecodable { meta, .. } => meta,
+        }
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        match self {
+            Decoded::Object(object) => object.meta_mut(),
+            Decoded::Undecodable { meta, .. } => meta,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Object<M> {
+    metadata: Option<M>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Identity {
+    name: Option<String>,
+    namespace: Option<String>,
+    uid: Option<String>,
+    resource_version: Option<String>,
+    deletion_timestamp: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Managed<'a> {
+    #[serde(borrow)]
+    managed_fields: Option<&'a RawValue>,
+}
+
+/// An object, a list or an AdmissionReview.
+#[derive(Deserialize)]
+struct Document<M> {
+    metadata: Option<M>,
+    items: Option<Vec<Object<M>>>,
+    request: Option<Admission<M>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Admission<M> {
+    object: Option<Object<M>>,
+    old_object: Option<Object<M>>,
+}
+
+/// Reduces the `managedFields` of each object in a JSON document to their [`appliers::summary`], which is mostly null.
+/// Any user can put in what our types reject: late dates, deep nesting and invalid UTF-8.
+/// A write without them leaves the stored ones as they are.
+pub fn without_managed_fields(json: &[u8]) -> String {
+    let json = String::from_utf8_lossy(json);
+    let Ok(Document::<Managed<'_>> { metadata, items, request }) = serde_json::from_str(&json) else {
+        return json.into_owned();
+    };
+    let admitted = request.into_iter().flat_map(|request| [request.object, request.old_object]).flatten();
+    let all = items.into_iter().flatten().chain(admitted).filter_map(|object| object.metadata).chain(metadata);
+    let mut fields: Vec<&str> = all.filter_map(|metadata| metadata.managed_fields).map(RawValue::get).collect();
+    fields.sort_unstable_by_key(|field| field.as_ptr());
+    let mut kept = String::with_capacity(json.len());
+    let mut from = 0;
+    for field in fields {
+        let start = field.as_ptr().addr() - json.as_ptr().addr();
+        kept.extend([&json[from..start], &appliers::summary(field)]);
+        from = start + field.len();
+    }
+    kept + &json[from..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn managed_fields_go_from_objects_lists_and_reviews_and_nothing_else_changes() {
+        let object = r#"{"spec": {"managedFields": 1}, "metadata": {"managedFields": FIELDS, "name": "é"}}"#;
+        let list = format!(r#"{{"items": [{object}, {{}}, {object}], "metadata": {{"continue": "x"}}}}"#);
+        let review = format!(r#"{{"request": {{"oldObject": {object}, "object": {object}}}}}"#);
+        for document in [object, &list, &review, "not JSON", ""] {
+            let given = document.replace("FIELDS", r#"[{"time": "9999-12-31T23:59:59Z"}]"#);
+            assert_eq!(without_managed_fields(given.as_bytes()), document.replace("FIELDS", "null"));
+        }
+    }
+
+    #[test]
+    fn the_log_names_each_object_once_a_period_and_only_a_few() {
+        let mut logged = Logged(Vec::new());
+        let now = Instant::now();
+        assert_eq!((0..100).filter(|_| logged.admit(Key::new(0), now)).count(), 1);
+        assert_eq!((0..100).filter(|object| logged.admit(Key::new(object), now)).count(), LOG_LINES_MAX - 1);
+        assert!(logged.admit(Key::new(0), now + LOG_PERIOD));
+    }
+}

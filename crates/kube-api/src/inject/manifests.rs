@@ -1,0 +1,115 @@
+//! Offline injection into a stream of YAML or JSON manifests.
+
+use super::{Injection, Injector, Secrets, resources};
+use crate::resource::spec::{AppAddress, PortRef, Spec};
+use crate::resource::status::ScaledPort;
+use crate::resource::{self, Invalid, Settings};
+use input::dialect::Dialect;
+use k8s_openapi::api::core::v1::ServiceSpec;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Returns all objects as YAML, with a sidecar in the pod template of
+/// each workload that a ScaledService among them targets.
+///
+/// # Errors
+/// The object and field that are wrong or missing.
+pub fn inject(mut objects: Vec<Value>, injector: &Injector) -> Result<String, String> {
+    let is_ours = |object: &&Value| object["kind"] == "ScaledService";
+    let services: Vec<Value> = objects.iter().filter(is_ours).cloned().collect();
+    if services.is_empty() {
+        return Err("the input has no ScaledService; pass it together with its workload and Service".to_owned());
+    }
+    for service in &services {
+        let name = service["metadata"]["name"].as_str().ok_or("a ScaledService has no metadata.name")?;
+        inject_target(&mut objects, service, name, injector)
+            .map_err(|error| format!("ScaledService {name}: {error}"))?;
+    }
+    serde_saphyr::to_string_multiple(&objects).map_err(|error| error.to_string())
+}
+
+/// Reads as kubectl does: `0644` is octal, and a List stands for its items.
+///
+/// # Errors
+/// The line or document that is not a Kubernetes object.
+pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
+    // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
+    let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);
+    let text = input::file::unicode(replaced.as_deref().map_or(bytes, str::as_bytes))?;
+    let documents = Dialect::Kubectl.values(&text)?;
+    let mut objects = Vec::new();
+    for (index, document) in documents.into_iter().enumerate() {
+        match (document["kind"].as_str(), document["items"].as_array()) {
+            _ if document.is_null() => {}
+            (Some("List"), Some(items)) => objects.extend(items.iter().cloned()),
+            (Some(_), _) => objects.push(document),
+            (None, _) => return Err(format!("document {} has no `kind`", index + 1)),
+        }
+    }
+    Ok(objects)
+}
+
+fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
+    let spec: Spec = spec_of(scaled)?;
+    // As for a live object: a status without this field is from a release that knew only loopback.
+    let is_loopback = scaled["status"]["binding"].is_object() && scaled["status"]["appAddress"] != "pod";
+    let settings = Settings::new(&spec, if is_loopback { AppAddress::Loopback } else { AppAddress::Pod });
+    if let Some(invalid) = Invalid::joined(&settings.invalid) {
+        return Err(invalid.to_string());
+    }
+    if !spec.sidecar {
+        return Ok(());
+    }
+    let Some(wanted) = &spec.service else { return Ok(()) };
+    let find = |kind: &str, name: &str| {
+        let named = || {
+            objects
+                .iter()
+                .enumerate()
+                .filter(|(_, object)| object["kind"] == kind && object["metadata"]["name"] == name)
+        };
+        let own = &scaled["metadata"]["namespace"];
+        // An object without a namespace gets one when it is applied.
+        let exact = named().find(|(_, object)| object["metadata"]["namespace"] == *own);
+        exact.or_else(|| named().find(|(_, object)| own.is_null() || object["metadata"]["namespace"].is_null()))
+    };
+    let target = &spec.scale_target_ref;
+    let (index, workload) =
+        find(&target.kind, &target.name).ok_or_else(|| format!("spec.scaleTargetRef: {target} is not in the input"))?;
+    let template = &workload["spec"]["template"];
+    let mut targets = Vec::new();
+    let port = match find("Service", &wanted.name) {
+        Some((_, service)) => {
+            let service: ServiceSpec = spec_of(service).map_err(|error| format!("Service {}: {error}", wanted.name))?;
+            targets.extend(service.ports.iter().flatten().map(|port| ScaledPort::from(port).target_port));
+            resource::scaled_port(wanted, &service, None).map_err(|invalid| invalid.to_string())?
+        }
+        None => only_port(template)
+            .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", wanted.name))?,
+    };
+    let fitted = || resources::fit(&injector.resources, (&template["spec"], 1), &[], &[]);
+    let resources = &settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
+    let secrets = Secrets::of_template(template);
+    let injection = Injection { service: name, settings: &settings, port: &port, targets, resources, secrets };
+    let injected = injector.inject(template, &injection);
+    objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
+    Ok(())
+}
+
+fn spec_of<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
+    #[derive(serde::Deserialize)]
+    struct Object<T> {
+        spec: T,
+    }
+    serde_path_to_error::deserialize(object).map(|object: Object<T>| object.spec).map_err(|error| error.to_string())
+}
+
+/// Without the Service, the app's port is known only if the pod declares just one.
+fn only_port(template: &Value) -> Option<ScaledPort> {
+    let containers = template["spec"]["containers"].as_array()?.iter();
+    let apps = containers.filter(|container| container["name"] != crate::names::SIDECAR);
+    let ports: Vec<&Value> = apps.filter_map(|container| container["ports"].as_array()).flatten().collect();
+    let [port] = ports.as_slice() else { return None };
+    let target_port = PortRef::Number(port["containerPort"].as_i64()?);
+    Some(ScaledPort { name: String::new(), number: None, target_port, app_protocol: None })
+}

@@ -1,0 +1,29 @@
+//! What the command and both servers know of Kubernetes.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | the `ScaledService` resource | [`resource`], [`names`] |
+//! | calls to the API server | [`client`] |
+//! | watched objects | [`cache`], [`changes`] |
+//! | sidecar injection | [`inject`] |
+//! | Deployments and StatefulSets, and the trial of their templates | [`workload`] |
+//! | what ingresses, load balancers and meshes need | [`vendors`] |
+//! | the command's own calls | [`forward`], [`wake`] |
+//!
+//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
+#![doc(hidden)]
+
+pub mod annotations;
+pub mod cache;
+pub mod changes;
+pub mod client;
+pub mod forward;
+pub mod hash;
+pub mod inject;
+pub mod name;
+pub mod names;
+pub mod resource;
+pub mod selector;
+pub mod vendors;
+pub mod wake;
+pub mod workload;

@@ -1,0 +1,65 @@
+//! The `ScaledService` resource.
+//!
+//! The public types are frozen as they were released. The programs use those of the modules `spec` and `status`,
+//! from which the CRD is derived. Doc comments of their fields are also the text of `kubectl explain`.
+
+pub mod condition;
+pub mod metric;
+pub mod needs;
+mod pause;
+mod port;
+mod schema;
+mod settings;
+mod signals;
+pub mod spec;
+pub mod status;
+#[cfg(test)]
+mod tests;
+
+pub use metric::thousandths;
+pub use pause::Pause;
+pub use port::followed_port;
+pub use port::is_encrypted;
+pub use port::other_protocol;
+pub use port::protocol;
+pub use port::protocol_named;
+pub use port::scaled_port;
+pub use settings::Settings;
+pub use signals::Signals;
+
+use crate::cache::Entry;
+use crate::name::Name;
+use condition::Reason;
+use spec::ScaledService;
+
+pub type Labels = std::collections::BTreeMap<String, String>;
+
+/// Why a ScaledService cannot be applied. It becomes the `Ready` condition.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {problem}")]
+pub struct Invalid {
+    pub reason: Reason,
+    pub field: String,
+    pub problem: String,
+}
+
+impl Invalid {
+    pub fn new(reason: Reason, field: impl Into<String>, problem: impl Into<String>) -> Invalid {
+        Invalid { reason, field: field.into(), problem: problem.into() }
+    }
+
+    /// The first of `all`, with the others in its text.
+    pub fn joined(all: &[Invalid]) -> Option<Invalid> {
+        let (first, others) = all.split_first()?;
+        let others: String = others.iter().map(|other| format!(". Also {}, {other}", other.reason)).collect();
+        Some(Invalid { problem: format!("{}{others}", first.problem), ..first.clone() })
+    }
+}
+
+impl Entry for ScaledService {
+    type Object = ScaledService;
+
+    fn new(_: Name, object: ScaledService, _: Option<&ScaledService>) -> ScaledService {
+        object
+    }
+}

@@ -1,0 +1,162 @@
+//! What is kept of Deployments and StatefulSets. Of other kinds only the scale is known.
+
+pub mod storage;
+pub mod trial;
+pub mod verdict;
+
+use crate::annotations::short_annotations;
+use crate::cache::{Entry, Key};
+use crate::client::appliers;
+use crate::hash::hash;
+use crate::name::Name;
+use crate::names::OVERRULED_ANNOTATION;
+use crate::resource::Labels;
+use crate::resource::spec::PortRef;
+use crate::vendors;
+use crate::vendors::facts::{Marks, PodFacts};
+use crate::workload::storage::Storage;
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A Deployment's default. A StatefulSet has none of its own.
+const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
+
+pub fn kinds() -> [ApiResource; 2] {
+    [ApiResource::erase::<Deployment>(&()), ApiResource::erase::<StatefulSet>(&())]
+}
+
+/// It leaves out the replicas, whose every change would cause another pass.
+#[derive(Debug, PartialEq)]
+pub struct WorkloadInfo {
+    pub name: Name,
+    /// The [`hash`] of its pod template.
+    pub template: String,
+    /// The template's labels.
+    pub labels: Labels,
+    /// The template's named ports.
+    pub ports: BTreeMap<String, i64>,
+    pub pod_facts: PodFacts,
+    pub rollout: Rollout,
+    /// How many pods have the template, while others do not.
+    pub updated: i64,
+    /// Who applies `spec.replicas`. Scaling takes the field from that manager, so it is remembered.
+    pub replicas_applier: Option<Applier>,
+    /// Its strategy lets a new pod run beside an old one.
+    pub may_surge: bool,
+    /// The message of a Deployment's ReplicaFailure condition.
+    pub replica_failure: Option<String>,
+    /// How long a rollout may make no progress.
+    pub progress_deadline: Duration,
+    pub storage: Storage,
+    pub overruled: Option<Overruled>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Applier {
+    pub manager: String,
+    /// The value that it has set, while it owns the field.
+    pub replicas: Option<i64>,
+}
+
+/// Replicas that the owner has asked for in vain.
+/// The webhook writes it to an annotation, because any replica may be the one that is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overruled {
+    pub replicas: u32,
+    pub time: Timestamp,
+}
+
+/// How far the template has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rollout {
+    /// Running pods are not replaced: the rollout is paused, partitioned or left to the user.
+    Manual,
+    Pending,
+    /// There are pods, and all have the template.
+    Started,
+    /// One of them has been available: ready for `minReadySeconds`.
+    Proven,
+}
+
+impl Entry for WorkloadInfo {
+    type Object = DynamicObject;
+    const OPTIONAL: bool = true;
+
+    fn new(name: Name, object: DynamicObject, previous: Option<&WorkloadInfo>) -> WorkloadInfo {
+        let spec = &object.data["spec"];
+        let status = &object.data["status"];
+        let template = hash(&spec["template"]);
+        let strategy = &spec["updateStrategy"];
+        let surge = &spec["strategy"]["rollingUpdate"]["maxSurge"];
+        let count = |key: &str| status[key].as_i64().unwrap_or(0);
+        let is_manual = spec["paused"] == true
+            || strategy["type"] == "OnDelete"
+            || strategy["rollingUpdate"]["partition"].as_i64() > Some(0);
+        let is_observed = Some(count("observedGeneration")) >= object.metadata.generation;
+        let is_started = is_observed && count("replicas") > 0 && count("updatedReplicas") == count("replicas");
+        let previous = previous.filter(|old| old.template == template);
+        let was_proven = previous.is_some_and(|old| old.rollout == Rollout::Proven);
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        let failure = conditions.find(|it| it["type"] == "ReplicaFailure" && it["reason"] == "FailedCreate");
+        let containers = ["containers", "initContainers"].map(|list| spec["template"]["spec"][list].as_array());
+        let containers = || containers.into_iter().flatten().flatten();
+        let ports = containers().filter_map(|it| it["ports"].as_array()).flatten();
+        let metadata: ObjectMeta = serde_json::from_value(spec["template"]["metadata"].clone()).unwrap_or_default();
+        let annotations = short_annotations(&metadata);
+        let labels = metadata.labels.unwrap_or_default();
+        WorkloadInfo {
+            name,
+            ports: ports
+                .filter_map(|it| Some((it["name"].as_str()?.to_owned(), it["containerPort"].as_i64()?)))
+                .collect(),
+            template,
+            updated: if is_observed && !is_started && !was_proven { count("updatedReplicas") } else { 0 },
+            replicas_applier: replicas_applier(&object, previous.and_then(|old| old.replicas_applier.as_ref())),
+            may_surge: spec["strategy"]["type"] != "Recreate" && *surge != 0 && *surge != "0%",
+            pod_facts: PodFacts {
+                marks: Marks { labels: labels.clone(), annotations },
+                meshes: containers().filter_map(|it| vendors::mesh_of(it["name"].as_str()?)).collect(),
+                use_host_network: spec["template"]["spec"]["hostNetwork"] == true,
+            },
+            labels,
+            rollout: match is_started {
+                _ if was_proven || (is_started && count("availableReplicas") > 0) => Rollout::Proven,
+                _ if is_manual => Rollout::Manual,
+                true => Rollout::Started,
+                false => Rollout::Pending,
+            },
+            replica_failure: failure.and_then(|failure| failure["message"].as_str()).map(str::to_owned),
+            progress_deadline: spec["progressDeadlineSeconds"].as_u64().map_or(PROGRESS_DEADLINE, Duration::from_secs),
+            storage: Storage::of(spec),
+            overruled: object.annotations().get(OVERRULED_ANNOTATION).and_then(|json| serde_json::from_str(json).ok()),
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        self.labels.iter().map(|(key, value)| Key::label(&self.name.namespace, Some((key, value)))).collect()
+    }
+}
+
+/// The number of a Service port's target, unless that has a name which no known template shows.
+pub fn target_number(workload: Option<&WorkloadInfo>, target: &PortRef) -> Option<i64> {
+    match target {
+        PortRef::Number(number) => Some(*number),
+        PortRef::Name(name) => workload?.ports.get(name).copied(),
+    }
+}
+
+/// `previous` is from an earlier version with the same template.
+fn replicas_applier(object: &DynamicObject, previous: Option<&Applier>) -> Option<Applier> {
+    let replicas = object.data["spec"]["replicas"].as_i64();
+    match appliers::of(&object.metadata, appliers::REPLICAS) {
+        Some(manager) => Some(Applier { manager: manager.to_owned(), replicas }),
+        // Only the manager itself gives up the field without changing its value.
+        None if previous?.replicas == replicas => None,
+        None => Some(Applier { manager: previous?.manager.clone(), replicas: None }),
+    }
+}

@@ -1,0 +1,137 @@
+//! Offline injection, on manifests as people write them.
+
+use kube_api::inject::{Injector, manifests};
+use serde_json::{Value, json};
+
+const SAMPLE: &str = include_str!("web.yaml");
+
+fn inject(bytes: &[u8]) -> Result<String, String> {
+    manifests::inject(manifests::parse(bytes)?, &Injector::default())
+}
+
+fn pod(text: &str) -> Value {
+    manifests::parse(inject(text.as_bytes()).unwrap().as_bytes()).unwrap()[0]["spec"]["template"]["spec"].take()
+}
+
+fn variable(pod: &Value, name: &str) -> Value {
+    let all = pod["containers"][0]["env"].as_array().unwrap();
+    all.iter().find(|variable| variable["name"] == name).map_or(Value::Null, |variable| variable["value"].clone())
+}
+
+#[test]
+fn the_sidecar_gets_the_services_settings_and_the_app_keeps_its_own() {
+    let pod = pod(SAMPLE);
+    for (name, value) in [("USER_PORT", "3000"), ("CONTAINER_CONCURRENCY", "4"), ("ZEROSCALE_APP_PROTOCOL", "h2c")] {
+        assert_eq!(variable(&pod, name), value);
+    }
+    assert_eq!(pod["terminationGracePeriodSeconds"], 120);
+    assert_eq!(pod["volumes"][0]["configMap"]["defaultMode"], 0o644);
+    assert_eq!(pod["containers"][1]["args"], json!(["on", "0755", "1e3", "null", "a: b # c", "two\nlines\n"]));
+    assert_eq!(pod["containers"][1]["resources"]["limits"]["cpu"], 0.5);
+}
+
+#[test]
+fn without_a_request_timeout_the_sidecar_requires_progress_and_the_drain_is_bounded() {
+    let names = ["REVISION_TIMEOUT_SECONDS", "ZEROSCALE_UPGRADE_TIMEOUT", "ZEROSCALE_PROGRESS_TIMEOUT"];
+    let limited = pod(SAMPLE);
+    assert_eq!(names.map(|name| variable(&limited, name)), [json!("90"), json!("1m30s"), Value::Null]);
+    let unlimited = pod(&SAMPLE.replace("total: 90s", "wait: 90s"));
+    assert_eq!(names.map(|name| variable(&unlimited, name)), ["0", "0s", "5m0s"]);
+    assert_eq!(unlimited["terminationGracePeriodSeconds"], 330);
+}
+
+#[test]
+fn other_spellings_and_a_second_pass_give_the_same_result() {
+    let expected = inject(SAMPLE.as_bytes()).unwrap();
+    let list = json!({"kind": "List", "items": manifests::parse(SAMPLE.as_bytes()).unwrap()});
+    let windows = format!("\u{feff}{}", SAMPLE.replace('\n', "\r\n"));
+    for text in [&expected, &windows, &list.to_string(), &format!("---\n# empty\n---\n{SAMPLE}\n---\n")] {
+        assert_eq!(inject(text.as_bytes()).unwrap(), expected);
+    }
+    assert_eq!(inject(&[windows.as_bytes(), b"# caf\xe9\r\n"].concat()).unwrap(), expected);
+    assert_eq!(inject(&windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap(), expected);
+}
+
+#[test]
+fn readiness_is_announced_only_if_the_sidecar_can_check_it() {
+    assert!(variable(&pod(SAMPLE), "ZEROSCALE_ANNOUNCE_ADDR").is_string());
+    for (from, to) in
+        [("readinessProbe", "startupProbe"), ("httpGet", "exec"), ("periodSeconds", "initialDelaySeconds")]
+    {
+        assert_eq!(variable(&pod(&SAMPLE.replace(from, to)), "ZEROSCALE_ANNOUNCE_ADDR"), Value::Null, "{to}");
+    }
+}
+
+#[test]
+fn liveness_and_startup_probes_keep_the_pods_original_grace_period() {
+    let probes = "          livenessProbe: {exec: {command: [x]}}
+          startupProbe: {exec: {command: [x]}, terminationGracePeriodSeconds: 7}
+      initContainers: [{name: helper, restartPolicy: Always, startupProbe: {exec: {command: [x]}}}]";
+    for (given, of_pod, of_probe) in [("null", 120, 30), ("30", 120, 30), ("5", 20, 5), ("0", 20, 1), ("120", 120, 120)]
+    {
+        let added = format!("{probes}\n      terminationGracePeriodSeconds: {given}\n      volumes:");
+        let text = SAMPLE.replace("      volumes:", &added);
+        let injected = pod(&text);
+        let grace = |path: &str| injected.pointer(&format!("{path}/terminationGracePeriodSeconds"))?.as_i64();
+        assert_eq!(grace(""), Some(of_pod));
+        assert_eq!(
+            [grace("/containers/1/livenessProbe"), grace("/initContainers/0/startupProbe")],
+            [Some(of_probe); 2]
+        );
+        assert_eq!(grace("/containers/1/startupProbe"), Some(7));
+        assert_eq!([grace("/containers/1/readinessProbe"), grace("/containers/0/startupProbe")], [None; 2]);
+        assert_eq!(pod(&inject(text.as_bytes()).unwrap()), injected);
+    }
+    let added_later = inject(SAMPLE.as_bytes()).unwrap().replace("readinessProbe", "livenessProbe");
+    assert_eq!(pod(&added_later)["containers"][1]["livenessProbe"]["terminationGracePeriodSeconds"], 30);
+}
+
+#[test]
+fn the_sidecar_moves_off_ports_that_the_app_declares_or_mentions() {
+    let text = SAMPLE.replace("containerPort: 3000", "containerPort: 8012").replace("1e3", "--admin=:8022,:18022");
+    let injected = pod(&text);
+    let ports =
+        ["QUEUE_SERVING_PORT", "ZEROSCALE_ADMIN_PORT", "ZEROSCALE_METRICS_PORT"].map(|it| variable(&injected, it));
+    assert_eq!(ports, ["18012", "28022", "8023"]);
+    assert_eq!(injected["containers"][0]["startupProbe"]["httpGet"]["port"], 18012);
+    assert_eq!(injected["containers"][1]["lifecycle"]["preStop"]["httpGet"]["port"], 28022);
+    assert_eq!(pod(&inject(text.as_bytes()).unwrap()), injected);
+}
+
+#[test]
+fn the_sidecar_has_a_user_of_its_own_only_in_a_pod_that_runs_as_root() {
+    for (of_pod, expected) in [("null", json!(null)), ("1000680000", json!(null)), ("0", json!(65_532))] {
+        let context = format!("      securityContext: {{runAsUser: {of_pod}}}\n      volumes:");
+        assert_eq!(
+            pod(&SAMPLE.replace("      volumes:", &context))["containers"][0]["securityContext"]["runAsUser"],
+            expected
+        );
+    }
+}
+
+#[test]
+fn the_sidecar_connects_to_the_pods_address_unless_loopback_is_chosen() {
+    let address = |text: &str| variable(&pod(text), "ZEROSCALE_APP_ADDR");
+    assert_eq!(address(SAMPLE), "$(SERVING_POD_IP)");
+    assert_eq!(address(&SAMPLE.replace("containerConcurrency: 4", "appAddress: loopback")), Value::Null);
+}
+
+#[test]
+fn errors_name_the_field() {
+    for (from, to, expected) in [
+        ("containerConcurrency: 4", "containerConcurrency: four", "spec.containerConcurrency"),
+        ("containerConcurrency: 4", "containerConcurrency: -4", "spec.containerConcurrency"),
+        ("total: 90s", "total: soon", "spec.timeouts.total"),
+        ("containerConcurrency: 4", "sidecarResources: {limits: {cpu: many}}", "spec.sidecarResources.limits.cpu"),
+        ("      volumes:", "      initContainers: [{name: istio-proxy}]\n      volumes:", "mesh proxy istio-proxy"),
+        ("containerPort: 3000", "containerPort: x", "spec.template.spec.containers[0].ports[0].containerPort"),
+        ("targetPort: http", "targetPort: grpc", "no port is named grpc"),
+        ("      volumes:", "      hostNetwork: true\n      volumes:", "spec.hostNetwork"),
+        ("kind: Deployment", "kind: Job", "spec.scaleTargetRef: Deployment web is not in the input"),
+        ("kind: ScaledService", "kind: Other", "no ScaledService"),
+        ("kind: Service", "sort: Service", "document 2"),
+    ] {
+        let error = inject(SAMPLE.replace(from, to).as_bytes()).unwrap_err();
+        assert!(error.contains(expected), "{to}: {error}");
+    }
+}

@@ -1,0 +1,54 @@
+//! Takes a Service's endpoints from Kubernetes' controllers, and hands them back.
+
+use super::objects::{Manager, ServiceInfo, SliceInfo};
+use super::plan::Write;
+use kube_api::names::{ADOPTED_LABEL, SELECTOR_ANNOTATION};
+use kube_api::resource::Labels;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The merge patch that moves the selector into an annotation, if there is one.
+/// A removed field has no owner, so the user's server-side apply meets no conflict.
+pub(crate) fn patch(service: &ServiceInfo) -> Option<Value> {
+    Some(save(service, service.selector().and(service.meant_selector.as_ref())?))
+}
+
+/// The merge patch that leaves the Service with only this saved selector.
+pub(super) fn save(service: &ServiceInfo, selector: &Labels) -> Value {
+    json!({
+        "metadata": {
+            "resourceVersion": service.version,
+            "labels": {ADOPTED_LABEL: "true"},
+            "annotations": {SELECTOR_ANNOTATION: json!(selector).to_string()},
+        },
+        "spec": {"selector": null},
+    })
+}
+
+/// The next step. Empty once our slices are the only ones.
+pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec<Write> {
+    if let Some(patch) = patch(service) {
+        return vec![Write::Service(service.name.clone(), patch)];
+    }
+    // Without a selector Kubernetes stops updating the slices and the Endpoints
+    // object, but it deletes neither, and it starts to mirror the latter.
+    let stale = || slices.iter().filter(|slice| matches!(slice.manager, Manager::Selector | Manager::Mirror));
+    let endpoints = stale().next().map(|_| Write::DeleteEndpoints(service.name.clone()));
+    endpoints.into_iter().chain(stale().map(|slice| Write::DeleteSlice(slice.name.clone()))).collect()
+}
+
+/// Removes our marks, and gives the Service this selector.
+pub(super) fn restore(service: &ServiceInfo, selector: &Labels) -> Write {
+    Write::Service(service.name.clone(), restoring_patch(service, selector))
+}
+
+pub(super) fn restoring_patch(service: &ServiceInfo, selector: &Labels) -> Value {
+    json!({
+        "metadata": {
+            "resourceVersion": service.version,
+            "labels": {ADOPTED_LABEL: null},
+            "annotations": {SELECTOR_ANNOTATION: null},
+        },
+        "spec": {"selector": selector},
+    })
+}

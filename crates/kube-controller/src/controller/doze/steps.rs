@@ -1,0 +1,240 @@
+//! Carries out one step for one pod. Each write holds only if the pod is still as the plan saw it.
+
+use super::annotations;
+use super::plan::{self, Goal, Lowering, Step};
+use crate::controller::context::Context;
+use crate::controller::nodes;
+use http::Request;
+use http_proxy::client::simple::{SimpleClient, read_body};
+use http_proxy::client::warm_up::WarmUp;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
+use kube::{Api, ResourceExt};
+use kube_api::cache::Key;
+use kube_api::client::calls::{code, found, patch_params};
+use kube_api::client::errors::message;
+use kube_api::names::{DOZE_AGENT, DOZE_AGENT_PORT};
+use kube_api::resource::spec::PortRef;
+use kube_watch::cluster::pod::PodInfo;
+use kube_watch::cluster::scaled::Scaled;
+use kube_watch::doze::{self, Dozing, Record, Report, Requests};
+use policy::scaling::doze::reason;
+use runtime::cgroup::problem;
+use serde_json::json;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+const AFTER_CONFLICT: Duration = Duration::from_millis(100);
+const RETRY: Duration = Duration::from_secs(2);
+const AGENT_POLL: Duration = Duration::from_millis(200);
+const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Covers the restart of an agent.
+const AGENT_WAIT: Duration = Duration::from_secs(10);
+const USAGE_POLL: Duration = Duration::from_secs(10);
+const REPORT_BYTES_MAX: usize = 64 << 10;
+
+/// Repeats the step until its effect shows in the cache, at which the caller stops it.
+pub(super) async fn repeat(context: Arc<Context>, pod: Arc<PodInfo>, step: Step, goal: Goal) {
+    let steps = Steps { context: &context, pod: &pod };
+    loop {
+        match steps.run(&step, goal).await {
+            Err(error) if code(&error) == Some(409) => sleep(AFTER_CONFLICT).await,
+            Err(error) => {
+                tracing::warn!(pod = %pod.name, error = message(&error), "a step of a doze failed; retrying");
+                sleep(RETRY).await;
+            }
+            Ok(()) => sleep(RETRY).await,
+        }
+    }
+}
+
+struct Steps<'a> {
+    context: &'a Context,
+    pod: &'a PodInfo,
+}
+
+impl Steps<'_> {
+    async fn run(&self, step: &Step, goal: Goal) -> kube::Result<()> {
+        let now = || MicroTime(Timestamp::now());
+        match (step, self.pod.doze.as_ref().map(|dozing| &dozing.record)) {
+            (Step::Begin, old) => {
+                let Some(fresh) = self.unchanged().await? else { return Ok(()) };
+                let own = || fresh.spec.as_ref().map(doze::requests).unwrap_or_default();
+                let original = old.map_or_else(own, |old| old.original.clone());
+                self.write_on(&fresh, Some(&Record::new(self.pod.uid.clone(), original, now()))).await
+            }
+            (Step::Write(record), _) => self.write(record.as_deref()).await,
+            (_, None) => Ok(()),
+            (Step::MarkWoken, Some(old)) => self.write(Some(&Record { woke: Some(now()), ..old.clone() })).await,
+            (Step::Measure, Some(old)) => self.measure(old).await,
+            (Step::Resize(requests), Some(old)) => match self.resize(requests).await {
+                // A cluster without in-place resize responds with 404.
+                Err(error) if matches!(code(&error), Some(400 | 403 | 404 | 422)) => {
+                    let new = plan::after_refusal(old, goal, &message(&error), now().0);
+                    if new == *old { Err(error) } else { self.write(Some(&new)).await }
+                }
+                result => result,
+            },
+            (Step::Watch, Some(old)) => {
+                sleep(USAGE_POLL).await;
+                match self.report().await.and_then(|report| plan::after_usage(old, report.total(), now().0)) {
+                    Some(new) => self.write(Some(&new)).await,
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+
+    fn api(&self) -> Api<Pod> {
+        self.context.api(&self.pod.name)
+    }
+
+    /// The pod as the API server has it, unless its doze has changed since the plan.
+    async fn unchanged(&self) -> kube::Result<Option<Pod>> {
+        Ok(found(self.api().get(&self.pod.name.name).await)?.filter(|fresh| {
+            let both = fresh.spec.as_ref().zip(fresh.status.as_ref());
+            let dozing = both.and_then(|(spec, status)| Dozing::new(&fresh.metadata, spec, status));
+            fresh.uid().as_ref() == Some(&self.pod.uid) && dozing.as_ref() == self.pod.doze.as_deref()
+        }))
+    }
+
+    async fn write(&self, record: Option<&Record>) -> kube::Result<()> {
+        let Some(fresh) = self.unchanged().await? else { return Ok(()) };
+        self.write_on(&fresh, record).await
+    }
+
+    async fn write_on(&self, fresh: &Pod, record: Option<&Record>) -> kube::Result<()> {
+        let annotations = annotations::patch(&fresh.metadata, record, self.context.setup.options.doze.do_not_disrupt);
+        let patch = json!({"metadata": {"resourceVersion": fresh.resource_version(), "annotations": annotations}});
+        self.context.patch::<Pod>(&self.pod.name, patch).await
+    }
+
+    async fn resize(&self, requests: &Requests) -> kube::Result<()> {
+        let Some(fresh) = self.unchanged().await? else { return Ok(()) };
+        let containers = requests.iter().map(|(name, it)| json!({"name": name, "resources": {"requests": it}}));
+        let metadata = json!({"resourceVersion": fresh.resource_version()});
+        let containers = Vec::from_iter(containers);
+        let patch = Patch::Strategic(json!({"metadata": metadata, "spec": {"containers": containers}}));
+        self.api().patch_subresource("resize", &self.pod.name.name, &patch_params(), &patch).await.map(drop)
+    }
+
+    /// What the agent of the pod's node says of it. No agent is asked about another node's pods.
+    async fn report(&self) -> Option<Report> {
+        let namespace = self.context.setup.options.doze.agent_namespace.as_ref()?;
+        let neighbours = self.context.cluster.pods.find(Key::node(self.pod.node.as_ref()?));
+        let is_agent = |it: &PodInfo| *it.name.namespace == **namespace && it.service_account == DOZE_AGENT;
+        let agent = neighbours.iter().find(|it| is_agent(it) && !it.terminating && !it.finished)?;
+        let exchange = async {
+            let address = SocketAddr::new(*agent.ips.first()?, DOZE_AGENT_PORT).to_string();
+            let mut client = SimpleClient::connect(&address).await.ok()?;
+            let response = client.send(Request::get(format!("/pods/{}", self.pod.uid))).await.ok()?;
+            serde_json::from_slice(&read_body(response, REPORT_BYTES_MAX).await.ok()?).ok()
+        };
+        timeout(AGENT_TIMEOUT, exchange).await.ok()?
+    }
+
+    /// Waits for as long as the agent responds. The error is a message for users.
+    async fn reclaimed(&self, record: &Record) -> Result<Report, &'static str> {
+        self.context
+            .setup
+            .options
+            .doze
+            .agent_namespace
+            .as_ref()
+            .ok_or("the chart value doze.agent.enabled is not set")?;
+        let mut heard = Instant::now();
+        while heard.elapsed() < AGENT_WAIT {
+            sleep(AGENT_POLL).await;
+            match self.report().await {
+                Some(report) if report.reclaimed == record.reclaim => return Ok(report),
+                Some(_) => heard = Instant::now(),
+                None => {}
+            }
+        }
+        Err("no agent responds on the pod's node")
+    }
+
+    async fn measure(&self, old: &Record) -> kube::Result<()> {
+        let Some(scaled) = self.context.cluster.services_of(self.pod).next() else { return Ok(()) };
+        let mut report = self.reclaimed(old).await;
+        let Some(fresh) = self.unchanged().await? else { return Ok(()) };
+        let problems = match &mut report {
+            Err(cause) => problem(reason::NO_AGENT, format!("no memory is given back, because {cause}")),
+            Ok(report) => {
+                let mut problems = report.problems.clone();
+                if let Some(warm_up) = self.warm_up(&scaled, &fresh)
+                    && let Err(message) = warm_up.send(report.processes).await
+                {
+                    problems.insert(reason::WARM_UP_FAILED.to_owned(), message);
+                }
+                // The usage from before the warm-up would be too low for a request.
+                let Some(warmed) = self.report().await else { return Ok(()) };
+                report.usage = warmed.usage;
+                problems
+            }
+        };
+        let report = report.as_ref().ok();
+        let node = self.pod.node.as_deref().unwrap_or_default();
+        if let Some(again) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
+            return self.write(Some(&again)).await;
+        }
+        let lowering = Lowering {
+            spec: &fresh.spec.clone().unwrap_or_default(),
+            obstacle: self.obstacle(&scaled, &fresh).await,
+            ranges: &self.context.caches.limit_ranges.find(Key::label(&self.pod.name.namespace, None)),
+            report,
+            cap: super::cap(self.context, node, report.map_or(0, |report| report.swap)),
+        };
+        self.write(Some(&lowering.apply(Record { problems, ..old.clone() }))).await
+    }
+
+    fn warm_up(&self, scaled: &Scaled, fresh: &Pod) -> Option<WarmUp> {
+        let route = scaled.route()?;
+        let app_port = self.pod.app_port(&route.port.target_port)?;
+        let mut paths = scaled.settings.revision.doze_warm.clone();
+        if paths.is_empty() {
+            let probes = fresh.spec.as_ref()?.containers.iter().filter_map(|it| it.readiness_probe.clone()?.http_get);
+            let mut own = probes.filter(|get| self.pod.app_port(&PortRef::from(&get.port)) == Some(app_port));
+            paths.push(format!("/{}", own.next()?.path.unwrap_or_default().trim_start_matches('/')));
+        }
+        // A sidecar of a release without the secret would count the requests, and so wake the service.
+        let sidecar = self.pod.sidecar_for(&route.port.target_port);
+        let sidecar = sidecar.and_then(|it| Some((it.port, it.secret.as_ref()?.parse().ok()?)));
+        let (port, secret) = sidecar.unzip();
+        let address = SocketAddr::new(*self.pod.ips.first()?, port.unwrap_or(app_port));
+        Some(WarmUp { address, host: format!("{}.{}.svc", route.service, scaled.name.namespace), secret, paths })
+    }
+
+    /// Why the pod's requests must stay. Most causes would keep it from being replaced on a full node.
+    async fn obstacle(&self, scaled: &Scaled, fresh: &Pod) -> Option<String> {
+        let target = &scaled.status.binding.as_ref()?.target;
+        let cause = if fresh.status.as_ref()?.qos_class.as_deref() == Some("Guaranteed") {
+            "the pod's QoS class is Guaranteed, and cannot change"
+        } else if !nodes::is_replaceable(self.pod) {
+            "only a ReplicaSet can replace a pod that wakes on a full node"
+        } else if self.context.caches.workload(&scaled.name, target).is_some_and(|workload| !workload.may_surge) {
+            "the Deployment's strategy allows no second pod to replace one that wakes on a full node"
+        } else if self.pod.has_own_deletion_cost() {
+            "the pod has a deletion cost of its own"
+        } else {
+            let kind = GroupVersionKind::gvk("autoscaling.k8s.io", "v1", "VerticalPodAutoscaler");
+            let client = self.context.cluster.client.clone();
+            let resource = ApiResource::from_gvk(&kind);
+            let api = Api::<DynamicObject>::namespaced_with(client, &scaled.name.namespace, &resource);
+            let manages = |vpa: DynamicObject| {
+                let spec = &vpa.data["spec"];
+                let of = &vpa.data["spec"]["targetRef"];
+                of["kind"] == *target.kind && of["name"] == *target.name && spec["updatePolicy"]["updateMode"] != "Off"
+            };
+            return match found(api.list(&Default::default()).await) {
+                Ok(all) => all?.into_iter().any(manages).then(|| "a VerticalPodAutoscaler manages them".to_owned()),
+                Err(error) => Some(format!("VerticalPodAutoscalers cannot be listed: {:.300}", message(&error))),
+            };
+        };
+        Some(cause.to_owned())
+    }
+}

@@ -1,0 +1,278 @@
+//! Plans the start and the end of a binding. No I/O.
+
+use super::conditions::Observed;
+use super::events::{EventReason, publish};
+use super::fallback::Symptoms;
+use super::inputs::{BoundService, Inputs};
+use super::objects::ServiceInfo;
+use super::plan::{FAST_POLL, PROXY_DELAY, Plan, Write};
+use super::progress::{Latest, Progress};
+use super::resolution::{Resolution, Resolved};
+use super::{adopt, overruled, route, saved_selector, slices, stateful, status};
+use kube::ResourceExt;
+use kube::runtime::events::EventType;
+use kube_api::names::FINALIZER;
+use kube_api::resource::Invalid;
+use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::ScaledService;
+use kube_api::resource::status::{Binding, Status};
+use kube_watch::cluster::scaled::Scaled;
+use kube_watch::view::Stall;
+use serde_json::json;
+use std::time::Duration;
+
+/// How long to wait for a ready pod, or for a write to be allowed. A broken workload must not block deletion.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// While it is due, nothing is taken over or scaled. So no object of the user's changes
+/// before the finalizer and the original replicas are stored.
+pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resolution) -> bool {
+    let Resolution::Valid(new) = resolution else {
+        return must_release(object, scaled, resolution.refusals()) || with_new_selector(scaled, resolution).is_some();
+    };
+    let is_stored = scaled.status.binding.as_ref() == Some(&new.binding)
+        && scaled.status.additional_routes == new.additional_routes;
+    !is_stored || !has_finalizer(object)
+}
+
+/// Whether the binding must end, with the ScaledService or although that stays.
+pub(super) fn must_release(object: &ScaledService, scaled: &Scaled, refusals: &[Invalid]) -> bool {
+    let is_refused = refusals.iter().any(|it| matches!(it.reason, Reason::Uninstalling | Reason::SelectorMismatch));
+    let has_spare_finalizer = has_finalizer(object) && scaled.status.unbound.is_none();
+    scaled.deleting || (is_refused && (scaled.status.binding.is_some() || has_spare_finalizer))
+}
+
+/// The binding of a refused spec, if its workload has been created anew with another selector.
+fn with_new_selector(scaled: &Scaled, resolution: &Resolution) -> Option<Binding> {
+    let stored = scaled.status.binding.as_ref()?;
+    let scale = resolution.refused_scale().filter(|it| it.target == stored.target && it.selector != stored.selector)?;
+    Some(Binding { selector: scale.selector.clone(), ..stored.clone() })
+}
+
+/// With the default of `appAddress`, which could not be derived once the binding has changed.
+pub(super) fn stored_status(Inputs { object, scaled, .. }: &Inputs<'_>) -> Status {
+    let stored = object.status.clone().unwrap_or_default().for_object(object.uid());
+    Status { app_address: scaled.status.app_address, ..stored }
+}
+
+pub(super) struct Handover<'a> {
+    pub(super) inputs: &'a Inputs<'a>,
+    pub(super) latest: &'a Latest,
+    pub(super) resolution: &'a Resolution,
+    /// Of the stored binding's workload. `None` if it does not exist.
+    pub(super) replicas: Option<i64>,
+}
+
+impl Handover<'_> {
+    pub(super) fn plan(&self) -> Plan {
+        let Inputs { object, scaled, .. } = *self.inputs;
+        match self.resolution {
+            Resolution::Valid(new) => self.bind(new),
+            other if must_release(object, scaled, other.refusals()) => self.unbind(),
+            other => {
+                let status = Status { binding: with_new_selector(scaled, other), ..stored_status(self.inputs) };
+                Plan { writes: vec![Write::Status(status.into())], recheck_after: Some(FAST_POLL), ..Plan::default() }
+            }
+        }
+    }
+
+    fn bind(&self, Resolved { binding, additional_routes, .. }: &Resolved) -> Plan {
+        let Inputs { object, scaled, .. } = *self.inputs;
+        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
+        if !has_finalizer(object) {
+            plan.writes.push(set_finalizer(object, true));
+            return plan;
+        }
+        let mut status = stored_status(self.inputs);
+        if let Some(old) = &scaled.status.binding {
+            let stays = |name: &str| binding.route.iter().chain(additional_routes).any(|route| route.service == name);
+            let dropped: Vec<_> =
+                self.inputs.services.bound.iter().filter(|service| !stays(&service.info.name.name)).collect();
+            let is_new_service = old.route.is_some() && old.service() != binding.service();
+            if (is_new_service || !dropped.is_empty()) && !self.release(old, &dropped, &mut plan) {
+                return plan;
+            }
+            if is_new_service {
+                status.path = None;
+            } else if old.target != binding.target {
+                self.restore_replicas(old, &mut plan);
+                status.members = None;
+            }
+        }
+        status.binding = Some(binding.clone());
+        status.additional_routes = additional_routes.clone();
+        plan.writes.push(Write::Status(status.into()));
+        plan
+    }
+
+    fn unbind(&self) -> Plan {
+        let Inputs { object, scaled, .. } = *self.inputs;
+        if scaled.deleting && !has_finalizer(object) {
+            return Plan::default();
+        }
+        let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
+        if let Some(old) = &scaled.status.binding {
+            let all: Vec<_> = self.inputs.services.bound.iter().collect();
+            if !self.release(old, &all, &mut plan) {
+                return plan;
+            }
+            if !scaled.deleting {
+                let Status {
+                    observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, ..
+                } = stored_status(self.inputs);
+                let status = Status {
+                    observed_generation,
+                    uid,
+                    needs,
+                    conditions,
+                    ready_replicas,
+                    app_address,
+                    unbound,
+                    ..Status::default()
+                };
+                plan.writes.push(Write::Status(status.into()));
+                return plan;
+            }
+        }
+        if scaled.status.unbound.is_some() {
+            plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
+            if self.latest.elapsed(self.latest.progress.releasing_since) < WAIT_MAX {
+                return plan;
+            }
+        }
+        plan.writes.push(set_finalizer(object, false));
+        Plan { recheck_after: None, ..plan }
+    }
+
+    /// Hands `services` back without dropping a request: replicas first, then the selectors,
+    /// and our EndpointSlices last. True if the plan completes that.
+    fn release(&self, binding: &Binding, services: &[&BoundService], plan: &mut Plan) -> bool {
+        let Handover { inputs, latest, resolution, replicas } = *self;
+        let progress = &latest.progress;
+        plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
+        let keeps_main = matches!(resolution, Resolution::Valid(new) if new.binding.service() == binding.service());
+        if !keeps_main || replicas == Some(0) {
+            self.restore_replicas(binding, plan);
+        }
+        // Nothing would give a dozing pod its requests back once Zeroscale is gone.
+        if !keeps_main
+            && inputs.pods.live().any(|pod| pod.doze.is_some())
+            && latest.elapsed(progress.releasing_since) < WAIT_MAX
+        {
+            plan.writes.extend(route::upkeep(inputs, latest));
+            return false;
+        }
+        // A Service that selects other pods does not depend on ours.
+        let is_needed = !resolution.is_refused_for(&Reason::SelectorMismatch);
+        let may_wait =
+            !services.is_empty() && self.expects_pod() && latest.elapsed(progress.releasing_since) < WAIT_MAX;
+        if may_wait && is_needed && !inputs.routed_pods().iter().any(|pod| pod.is_serving()) {
+            plan.writes.extend(route::upkeep(inputs, latest));
+            return false;
+        }
+        let restoring: Vec<_> = services.iter().filter_map(|service| self.restore_selector(&service.info)).collect();
+        // Kubernetes lists no pod for a selector that picks none, however long we wait.
+        let is_picked = |it: &ServiceInfo| !is_needed || inputs.pods.all.iter().any(|pod| it.selects(&pod.labels));
+        let is_unlisted =
+            |it: &&BoundService| it.info.selector().is_some() && is_picked(&it.info) && !it.is_listed_by_kubernetes();
+        if !restoring.is_empty() || (may_wait && services.iter().any(is_unlisted)) {
+            plan.writes.extend(restoring);
+            return false;
+        }
+        for BoundService { info, slices, endpoints, .. } in services {
+            if info.selector().is_none() {
+                let note = format!("Service {} has no selector, so it is left without endpoints", info.name.name);
+                plan.writes.push(publish(EventType::Warning, EventReason::NoSelector, &note));
+                plan.writes.extend(endpoints.as_ref().map(|_| Write::DeleteEndpoints(info.name.clone())));
+            }
+            plan.writes.extend(slices::delete(slices));
+        }
+        // The revision must outlast the routes and proxy rules that still lead to it.
+        plan.remember(|progress, now| _ = progress.released_since.get_or_insert(now));
+        if may_wait && latest.elapsed(progress.released_since) < PROXY_DELAY {
+            return false;
+        }
+        // A pass can still follow the deletion, from a cache that is behind. It must know of the owner's stop.
+        let (settled_at, undone) =
+            if inputs.scaled.deleting { (progress.settled_at, progress.undone) } else { (None, None) };
+        plan.remember(move |progress, _| *progress = Progress { settled_at, undone, ..Progress::default() });
+        true
+    }
+
+    /// Whether the workload has a ready pod, or may get one by waiting.
+    fn expects_pod(&self) -> bool {
+        let Inputs { scaled, workload, pods, .. } = self.inputs;
+        let is_broken = matches!(pods.stall, Some(Stall::Failed(..)));
+        let is_denied =
+            workload.namespace_is_terminating || workload.info.as_ref().is_some_and(|it| it.replica_failure.is_some());
+        let stays_at_zero = (scaled.spec.is_scaled_by_keda() || is_denied) && pods.live().next().is_none();
+        let is_wanted = self.replicas.is_some_and(|current| !overruled::is_stopped(self.inputs, self.latest, current));
+        is_wanted && !is_broken && !stays_at_zero
+    }
+
+    /// `None` once that is done. Nothing would write the endpoints of a Service that never had a selector,
+    /// so it gets the workload's.
+    fn restore_selector(&self, service: &ServiceInfo) -> Option<Write> {
+        if service.saved_selector.is_none() && !service.lacks_selector() {
+            return None;
+        }
+        let selector = match self.resolution.is_refused_for(&Reason::SelectorMismatch) {
+            true => service.meant_selector.clone(),
+            false => saved_selector::current(self.inputs, service),
+        };
+        let selector = selector.unwrap_or_else(|| self.inputs.scaled.match_labels());
+        (!selector.is_empty()).then(|| adopt::restore(service, &selector))
+    }
+
+    /// Restores at least one replica, because nothing would wake the workload again, unless KEDA scales it.
+    /// It removes none, because the load may have grown since the adoption. The exception is the owner's own stop.
+    fn restore_replicas(&self, binding: &Binding, plan: &mut Plan) {
+        let inputs = self.inputs;
+        let Some(current) = self.replicas else { return };
+        if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && current > 0) {
+            return;
+        }
+        let original = inputs.scaled.status.members.unwrap_or(binding.original_replicas).max(1);
+        if overruled::is_stopped(inputs, self.latest, current) {
+            plan.writes.extend((current > 0 && !stateful::risks_claims(inputs)).then_some(Write::Replicas(0)));
+        } else if current < original {
+            plan.writes.push(Write::Replicas(original));
+            let settled_at = inputs.scaled.deleting.then_some(original);
+            plan.remember(move |progress, _| progress.settled_at = settled_at);
+        }
+    }
+
+    /// Follows a plan that failed with `error`. The status names it, and after [`WAIT_MAX`] a deletion
+    /// goes on without that write. None of these writes depends on the one before.
+    pub(super) fn after_failure(&self, error: &str) -> Vec<Write> {
+        let Handover { inputs, latest, replicas, .. } = *self;
+        if !inputs.scaled.deleting || latest.elapsed(latest.progress.releasing_since) < WAIT_MAX {
+            let observed = Observed { inputs, latest, replicas, symptoms: &Symptoms::default() };
+            let mut plan = Plan { writes: status::handover_failed(observed, error), ..Plan::default() };
+            plan.writes.extend(route::upkeep(inputs, latest));
+            if inputs.scaled.deleting {
+                plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
+            }
+            return plan.writes;
+        }
+        let note =
+            format!("Not everything could be restored, so check the replicas and the Service's selector: {error}");
+        let mut writes = vec![publish(EventType::Warning, EventReason::RestoreFailed, &note)];
+        for BoundService { info, slices, .. } in &inputs.services.bound {
+            writes.extend(self.restore_selector(info));
+            writes.extend(slices::delete(slices));
+        }
+        writes.push(set_finalizer(inputs.object, false));
+        writes
+    }
+}
+
+pub(super) fn has_finalizer(object: &impl ResourceExt) -> bool {
+    object.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
+}
+
+pub(super) fn set_finalizer(object: &ScaledService, present: bool) -> Write {
+    let others = object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != FINALIZER);
+    let finalizers: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
+    Write::Finalizers(json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}}))
+}

@@ -1,0 +1,90 @@
+//! Leader election among the autoscaler replicas.
+
+use super::context::Context;
+use super::queue::Due;
+use crate::lease::Candidate;
+use knative::config::ElectionConfig;
+use kube::Api;
+use kube_api::names::AUTOSCALER;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+const LEADER: &str = "zeroscale_autoscaler_leader";
+/// A dead leader delays wake-ups by `lease_duration` and up to one `retry_period`.
+pub(crate) const ELECTION: ElectionConfig = ElectionConfig {
+    buckets: 1,
+    lease_duration: Duration::from_secs(5),
+    renew_deadline: Duration::from_secs(4),
+    retry_period: Duration::from_secs(1),
+};
+/// How long a leader that is cut off leaves the Lease to the others, and how often.
+const STEP_ASIDE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
+
+/// Competes for the Lease until it is dropped.
+pub(super) async fn campaign(context: &Context, identity: &str) {
+    metrics::describe_gauge!(LEADER, "1 while this replica holds the Lease.");
+    set_leading(context, false);
+    context.synced().await;
+    let report = |holder: Option<&str>| set_leading(context, holder == Some(identity));
+    let candidate = candidate(context, identity);
+    let never = Notify::new();
+    let mut earliest = Duration::ZERO;
+    let has_standby =
+        || context.cluster.replicas(AUTOSCALER).iter().any(|it| it.is_serving() && *it.name.name != *identity);
+    loop {
+        let cut_off = async {
+            sleep(earliest).await;
+            loop {
+                context.leadership.cut_off.notified().await;
+                if has_standby() {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            () = candidate.compete(AUTOSCALER, &never, report) => {}
+            () = cut_off => {}
+        }
+        tracing::warn!("this replica seems cut off from the other nodes; offering the Lease to another");
+        set_leading(context, false);
+        candidate.release(AUTOSCALER).await;
+        sleep(STEP_ASIDE.0).await;
+        earliest = STEP_ASIDE.1;
+    }
+}
+
+pub(super) async fn resign(context: &Context, identity: &str) {
+    if context.leadership.leading.swap(false, Ordering::Relaxed) {
+        candidate(context, identity).release(AUTOSCALER).await;
+    }
+}
+
+fn candidate(context: &Context, identity: &str) -> Candidate {
+    let api = Api::namespaced(context.cluster.client.clone(), &context.cluster.namespace);
+    Candidate { api, identity: identity.to_owned(), config: ELECTION, vacant: None }
+}
+
+fn set_leading(context: &Context, leading: bool) {
+    metrics::gauge!(LEADER).set(u8::from(leading));
+    if context.leadership.leading.swap(leading, Ordering::Relaxed) == leading {
+        return;
+    }
+    tracing::info!(leading, "leadership changed");
+    // Another leader may have moved the Services meanwhile.
+    context.progress.lock().values_mut().for_each(|progress| {
+        progress.proxied_since = None;
+        progress.settled_at = None;
+    });
+    let sweep = context.findings.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
+    [sweep, Due::Resync].into_iter().for_each(|due| context.schedule_all(due));
+    // Requests may be waiting for the pods that were ordered while nobody led.
+    let orders: Vec<_> = context.progress.lock().values().filter_map(|progress| progress.order.clone()).collect();
+    for (scaled, wanted) in orders.iter().filter_map(|it| Some((context.cluster.scaled.get(&it.revision)?, it.wanted)))
+    {
+        if context.cluster.pods_of(&scaled).iter().filter(|pod| pod.is_serving()).count() < wanted as usize {
+            context.queue.passes.add(&scaled.name);
+        }
+    }
+}

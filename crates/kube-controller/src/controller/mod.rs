@@ -1,0 +1,102 @@
+//! Carries out the autoscaler's orders, and keeps each ScaledService's
+//! EndpointSlices and status current.
+//!
+//! Every autoscaler replica receives all stats and decides, so a standby has
+//! full windows when it takes over. Only the holder of the Lease writes.
+
+mod adopt;
+mod adopted_pods;
+mod bind;
+mod budgets;
+mod caches;
+mod checks;
+mod claims;
+mod conditions;
+mod context;
+mod creation;
+mod doze;
+mod endpoints;
+mod events;
+mod execute;
+mod fallback;
+mod handover;
+mod ingress;
+mod inputs;
+pub(crate) mod leader;
+mod liveness;
+mod namespaces;
+mod network;
+mod nodes;
+mod objects;
+pub mod options;
+mod orphans;
+mod overruled;
+mod plan;
+mod ports;
+mod probes;
+mod profile;
+mod progress;
+mod queue;
+mod read;
+mod reconcile;
+mod refusals;
+mod replicas;
+mod resolution;
+mod route;
+mod routers;
+mod saved_selector;
+mod scale;
+mod selection;
+mod slices;
+pub mod start;
+mod stateful;
+mod status;
+mod sweep;
+mod template;
+#[cfg(test)]
+mod tests;
+mod unbound;
+pub mod uninstall;
+mod unknown_needs;
+mod watches;
+mod webhook;
+mod workers;
+
+use kube_api::inject::Injector;
+use kube_watch::signals::Sink;
+use model::compat::Compat;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+/// Orders on their way from the autoscaler, which waits when they are not taken.
+const ORDERS_MAX: usize = 1024;
+/// Objects that are reconciled at a time.
+const CONCURRENCY: usize = 8;
+/// The least and the most time until an object that was refused is checked again.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+
+/// What the controller is started with.
+pub struct Config {
+    /// This pod's name, which is its identity in the Lease.
+    pub pod: String,
+    /// How sidecars are injected.
+    pub injector: Injector,
+    /// Whether to manage Ingresses and the Gateway API.
+    pub ingress: bool,
+    /// Strict mode has no signals, so services with any are refused.
+    pub compat: Compat,
+    /// Gets the signals and their readings.
+    pub sink: Arc<dyn Sink>,
+    /// The webhook's port.
+    pub webhook: TcpListener,
+    /// Cancelled by the controller once the webhook can be called.
+    pub ready: CancellationToken,
+}
+
+/// The pause for an object that has been failing `since` then. It doubles with each retry, and
+/// passes that other changes cause do not lengthen it.
+fn backoff(since: tokio::time::Instant) -> Duration {
+    since.elapsed().clamp(BACKOFF.0, BACKOFF.1)
+}

@@ -1,0 +1,44 @@
+//! Lets the deletion of a namespace go on once its pods are gone.
+//!
+//! Kubernetes waits for half of the longest grace period before it looks at the namespace again, and injection has
+//! extended that period to minutes. Any change of the Namespace object ends the wait.
+
+use super::context::Context;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::Api;
+use kube::api::Patch;
+use kube_api::cache::Key;
+use kube_api::client::calls::{found, patch_params};
+use kube_api::client::errors::message;
+use kube_api::names::DRAINED_ANNOTATION;
+use kube_ingress::objects::NamespaceInfo;
+use serde_json::json;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const POLL: Duration = Duration::from_secs(1);
+
+pub(super) async fn run(context: Arc<Context>) {
+    // The terminating namespaces that have had an injected pod.
+    let mut draining = HashSet::new();
+    loop {
+        sleep(POLL).await;
+        let pods = |namespace: &str| context.cluster.pods.find(Key::label(namespace, None));
+        let terminating = context.caches.namespaces.names_with(NamespaceInfo::terminating_key());
+        let injected = terminating.into_iter().filter(|it| pods(&it.name).iter().any(|pod| pod.sidecar.is_some()));
+        draining.extend(injected.map(|namespace| namespace.name));
+        let drained: Vec<_> = draining.extract_if(|namespace| pods(namespace).is_empty()).collect();
+        if !context.is_leading() {
+            continue;
+        }
+        for namespace in &drained {
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {DRAINED_ANNOTATION: "true"}}}));
+            let api = Api::<Namespace>::all(context.cluster.client.clone());
+            if let Err(error) = found(api.patch(namespace, &patch_params(), &patch).await) {
+                tracing::debug!(%namespace, error = message(&error), "cannot hasten the deletion of a namespace");
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Removes what is marked as ours although no ScaledService holds it, as after a restore from a backup.
+//!
+//! Such a slice leads to another service's activator port, or to pods that are gone.
+
+use super::adopt;
+use super::context::Context;
+use super::objects::{ServiceInfo, adopted_key, own_key};
+use k8s_openapi::api::core::v1::{Endpoints, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube_api::cache::Key;
+use kube_api::client::errors::message;
+use kube_api::name::Name;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The watch of ScaledServices may be this far behind the others.
+const CONFIRMATION: Duration = Duration::from_secs(1);
+/// Covers a change of leader, and writes that have failed.
+const RESCAN: Duration = Duration::from_secs(10);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Orphan {
+    /// It lacks its selector.
+    Service(Name),
+    Slice(Name),
+    Endpoints(Name),
+}
+
+/// Whether a ScaledService writes the endpoints of the Service with this key.
+pub(super) fn is_held(context: &Context, service: Key) -> bool {
+    context.cluster.scaled.find(service).iter().any(|scaled| {
+        let mut unbound = scaled.status.unbound.iter().flat_map(|unbound| &unbound.services);
+        scaled.holds(service) || unbound.any(|name| scaled.service_key(name) == service)
+    })
+}
+
+pub(super) fn find(context: &Context) -> BTreeSet<Orphan> {
+    let caches = &context.caches;
+    let is_forgotten = |it: &Arc<ServiceInfo>| it.lacks_selector() && !context.cluster.scaled.has(it.key());
+    let services = caches.services.find(adopted_key()).into_iter().filter(is_forgotten);
+    let slices = caches.slices.find(own_key()).into_iter().filter(|slice| !is_held(context, slice.service));
+    // Kubernetes overwrites the Endpoints object of a Service with a selector.
+    let is_stale = |name: &Name| {
+        !is_held(context, Key::service(&name.namespace, &name.name))
+            && caches.services.get(name).is_none_or(|service| service.selector().is_none())
+    };
+    (services.map(|service| Orphan::Service(service.name.clone())))
+        .chain(slices.map(|slice| Orphan::Slice(slice.name.clone())))
+        .chain(caches.endpoints.names().into_iter().filter(is_stale).map(Orphan::Endpoints))
+        .collect()
+}
+
+pub(super) async fn run(context: Arc<Context>) {
+    loop {
+        let _ = timeout(RESCAN, context.queue.orphans.notified()).await;
+        let suspects = if context.is_leading() { find(&context) } else { BTreeSet::new() };
+        sleep(CONFIRMATION).await;
+        if suspects.is_empty() || !context.is_leading() {
+            continue;
+        }
+        for orphan in find(&context).intersection(&suspects) {
+            match remove(&context, orphan).await {
+                Ok(()) => tracing::info!(?orphan, "cleaned up an object that no ScaledService holds"),
+                Err(error) => tracing::warn!(?orphan, error = message(&error), "cannot clean up an object"),
+            }
+        }
+    }
+}
+
+async fn remove(context: &Context, orphan: &Orphan) -> kube::Result<()> {
+    match orphan {
+        Orphan::Slice(name) => context.delete::<EndpointSlice>(name).await,
+        Orphan::Endpoints(name) => context.delete::<Endpoints>(name).await,
+        Orphan::Service(name) => {
+            let Some(service) = context.caches.services.get(name) else { return Ok(()) };
+            let Some(selector) = &service.saved_selector else { return Ok(()) };
+            context.patch::<Service>(name, adopt::restoring_patch(&service, selector)).await
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The writes that one ScaledService needs now, as its plans return them.
+
+use super::progress::Progress;
+use k8s_openapi::api::core::v1::Endpoints;
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use kube::runtime::events::Event;
+use kube_api::name::Name;
+use kube_api::resource::condition::Reason;
+use kube_api::resource::status::{RequestPath, Status};
+use serde_json::Value;
+use std::time::{Duration, Instant};
+
+/// Rechecks pods that are not ready.
+pub(super) const SLOW_POLL: Duration = Duration::from_secs(3);
+/// Rechecks a handover that is under way.
+pub(super) const FAST_POLL: Duration = Duration::from_secs(1);
+/// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
+pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Plan {
+    /// In order. Each is safe only if those before it have succeeded.
+    pub(super) writes: Vec<Write>,
+    /// Where the Service leads after them. `None` until it has been taken over.
+    pub(super) path: Option<RequestPath>,
+    /// The plan would go further if a probe passed.
+    pub(super) needs_probe: bool,
+    /// The longest time until the next pass.
+    pub(super) recheck_after: Option<Duration>,
+    /// The reason of `Ready=False`. Not every cause is watched, so the object must be checked again.
+    pub(super) refusal: Option<Reason>,
+}
+
+/// A `Value` is a merge patch.
+pub(super) enum Write {
+    Finalizers(Value),
+    Status(Box<Status>),
+    Event(Event),
+    Service(Name, Value),
+    Endpoints(Box<Endpoints>),
+    DeleteEndpoints(Name),
+    Slice(Box<EndpointSlice>),
+    DeleteSlice(Name),
+    DeletionCost(Name, Option<&'static str>),
+    /// With its UID, since a StatefulSet reuses the name.
+    DeletePod(Name, String),
+    Replicas(i64),
+    /// Becomes a second owner of the replicas, which have this value.
+    ShareReplicas(i64),
+    /// A write of its own, so that a timer starts only when the writes before it have succeeded.
+    Progress(Box<Update>),
+}
+
+type Update = dyn FnOnce(&mut Progress, Instant) + Send + Sync;
+
+impl Plan {
+    pub(super) fn remember(&mut self, update: impl FnOnce(&mut Progress, Instant) + Send + Sync + 'static) {
+        self.writes.push(Write::Progress(Box::new(update)));
+    }
+}

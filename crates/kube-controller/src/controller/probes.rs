@@ -1,0 +1,89 @@
+//! What the controller finds out by connecting, because the API does not tell it.
+
+use super::context::Context;
+use super::fallback;
+use super::inputs::Inputs;
+use super::progress::Latest;
+use futures::future::{join_all, try_join_all};
+use http::{Request, StatusCode};
+use http_proxy::client::simple::{SimpleClient, read_body};
+use kube_api::name::Name;
+use kube_api::names::{ACTIVATOR, WEBHOOK_PORT};
+use kube_watch::cluster::pod::PodInfo;
+use std::collections::HashSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Most apps listen sooner, and are spared the connection of [`listening`].
+const LISTEN_AFTER: Duration = Duration::from_secs(5);
+const ACTIVATOR_ADMIN_PORT: u16 = 9090;
+const UNREACHABLE_POLL: Duration = Duration::from_secs(3);
+/// The names of 50,000 pods.
+const UNREACHABLE_BYTES_MAX: usize = 4 << 20;
+
+/// Whether each of the service's activators has opened its ports.
+pub(super) async fn activators_listen(inputs: &Inputs<'_>) -> bool {
+    let addresses = inputs.activators.chosen.iter().filter_map(|pod| pod.ips.first());
+    let ports = addresses.flat_map(|ip| inputs.scaled.routes().map(|route| SocketAddr::new(*ip, route.activator_port)));
+    let probes: Vec<_> = ports.collect::<HashSet<_>>().into_iter().map(TcpStream::connect).collect();
+    matches!(timeout(TIMEOUT, try_join_all(probes)).await, Ok(Ok(all)) if !all.is_empty())
+}
+
+/// A pod whose app has no probe of its own and accepts connections, although its sidecar is not ready.
+pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Name> {
+    let is_late = |pod: &&Arc<PodInfo>| {
+        fallback::waits_for_sidecar(pod)
+            .is_some_and(|app| !app.app_has_probe && latest.age(app.running_since) >= LISTEN_AFTER)
+    };
+    let pod = inputs.pods.live().find(is_late)?;
+    let address = (*pod.ips.first()?, pod.app_port(&inputs.scaled.route()?.port.target_port)?);
+    timeout(TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| pod.name.clone())
+}
+
+/// Whether another replica can follow the cluster, or `None` if it does not respond.
+/// An autoscaler only has to accept a connection.
+pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<bool> {
+    let ip = *replica.ips.first()?;
+    let exchange = async {
+        if !is_activator {
+            return TcpStream::connect((ip, WEBHOOK_PORT)).await.ok().map(|_| true);
+        }
+        let mut client = connect_to_admin_port(replica).await?;
+        // An activator of an earlier release responds with 404.
+        Some(client.send(Request::get("/api-server")).await.ok()?.status() != StatusCode::SERVICE_UNAVAILABLE)
+    };
+    timeout(TIMEOUT, exchange).await.ok()?
+}
+
+/// While this replica leads, asks the activators which ready pods they cannot reach.
+pub(super) async fn follow_unreachable(context: Arc<Context>) {
+    loop {
+        sleep(UNREACHABLE_POLL).await;
+        let activators = context.cluster.replicas(ACTIVATOR);
+        let asked = activators.iter().filter(|pod| pod.is_serving() && context.is_leading());
+        let lists = join_all(asked.map(|activator| timeout(TIMEOUT, unreachable_from(activator)))).await;
+        let new: HashSet<Name> = lists.into_iter().flatten().flatten().flatten().collect();
+        let old = std::mem::replace(&mut *context.findings.unreachable.lock(), new.clone());
+        for pod in old.symmetric_difference(&new).filter_map(|name| context.cluster.pods.get(name)) {
+            context.cluster.services_of(&pod).for_each(|scaled| context.queue.passes.add(&scaled.name));
+        }
+    }
+}
+
+/// `None` if the activator does not tell, as one of an earlier release does not.
+async fn unreachable_from(activator: &PodInfo) -> Option<Vec<Name>> {
+    let mut client = connect_to_admin_port(activator).await?;
+    let response = client.send(Request::get("/unreachable")).await.ok().filter(|it| it.status().is_success())?;
+    let body = read_body(response, UNREACHABLE_BYTES_MAX).await.ok()?;
+    let names = str::from_utf8(&body).ok()?.lines().filter_map(|line| line.split_once('/'));
+    Some(names.map(|(namespace, name)| Name::new(namespace, name)).collect())
+}
+
+async fn connect_to_admin_port(activator: &PodInfo) -> Option<SimpleClient> {
+    let address = SocketAddr::new(*activator.ips.first()?, ACTIVATOR_ADMIN_PORT);
+    SimpleClient::connect(&address.to_string()).await.ok()
+}

@@ -1,0 +1,151 @@
+//! One pass over one ScaledService.
+//!
+//! After the `unbound` Services, a pass is either a `handover`, or the `route`, the `replicas`, the replacement of
+//! pods and the `status`. Each is planned after the one before has been written or has failed, so that the replicas
+//! follow the latest order and the real path. A plan writes only what differs, and every write triggers the next pass.
+
+use super::conditions::Observed;
+use super::context::Context;
+use super::execute::{execute, try_each};
+use super::fallback::{self, Symptoms};
+use super::handover::{self, Handover};
+use super::inputs::Inputs;
+use super::plan::Plan;
+use super::progress::Latest;
+use super::resolution::Resolution;
+use super::{
+    bind, creation, endpoints, nodes, probes, profile, read, refusals, replicas, route, scale, status, unbound,
+};
+use k8s_openapi::api::core::v1::Event;
+use kube::api::ListParams;
+use kube_api::cache::Entry;
+use kube_api::client::calls::code;
+use kube_api::client::errors::message;
+use kube_api::name::name_of;
+use kube_api::resource::spec::ScaledService;
+use kube_watch::cluster::scaled::Scaled;
+
+/// Returns the last plan that it has carried out.
+pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Plan> {
+    let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    let name = &scaled.name;
+    let resolution = &bind::resolve(context, scaled).await?;
+    let inputs = &read::inputs(context, object, scaled);
+    let unbound = match execute(context, inputs, unbound::plan(inputs, resolution)).await {
+        Ok(plan) if plan.recheck_after.is_some() => return Ok(plan),
+        result => result,
+    };
+    if handover::is_due(object, scaled, resolution) {
+        return hand_over(context, inputs, resolution).await;
+    }
+    // After a bad edit the last valid binding keeps the service running.
+    let routing = route_services(context, inputs).await;
+    // A failure to route must not keep held requests from getting their pods.
+    let (replicas, scaling) = match read_replicas(context, scaled, resolution, !scaled.spec.is_scaled_by_keda()).await {
+        Ok(replicas) => (replicas, scale_workload(context, inputs, replicas).await),
+        Err(error) => (None, Err(error)),
+    };
+    let replica_failure = replica_failure(context, inputs, replicas).await;
+    let listening = probes::listening(inputs, &context.latest(name)).await;
+    let symptoms = &Symptoms { replica_failure, listening };
+    let falling_back = execute(context, inputs, fallback::plan(inputs, &context.latest(name), symptoms)).await;
+    let latest = &context.latest(name);
+    let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
+    let observed = Observed { inputs, latest, replicas, symptoms };
+    let plan = status::plan(observed, resolution, routing, unbound.and(falling_back).and(replacing).and(scaling))?;
+    let plan = execute(context, inputs, plan).await?;
+    // Neither serves requests, so a failure must not hold up anything.
+    try_each(context, inputs, endpoints::writes(inputs)).await;
+    if let Some(patch) = profile::patch(inputs, latest)
+        && let Err(error) = context.patch::<ScaledService>(name, patch).await
+    {
+        tracing::warn!(service = %name, error = message(&error), "cannot store the profile");
+    }
+    Ok(plan)
+}
+
+/// Rewrites only the routes, and reads nothing from the API server. Returns false if a pass is needed.
+pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
+    let scaled = &Scaled::new(name_of(object), object.clone(), None);
+    let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
+    if !is_observed || scaled.status.unbound.is_some() || scaled.route().is_some() != scaled.status.path.is_some() {
+        return Ok(false);
+    }
+    if handover::must_release(object, scaled, &refusals::check(context, scaled).err().unwrap_or_default()) {
+        return Ok(false);
+    }
+    let inputs = &read::inputs(context, object, scaled);
+    Ok(route_services(context, inputs).await?.path == scaled.status.path)
+}
+
+async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resolution) -> kube::Result<Plan> {
+    let name = &inputs.scaled.name;
+    let (replicas, result) =
+        match read_replicas(context, inputs.scaled, resolution, handover::has_finalizer(inputs.object)).await {
+            Ok(replicas) => {
+                let plan = Handover { inputs, latest: &context.latest(name), resolution, replicas }.plan();
+                (replicas, execute(context, inputs, plan).await)
+            }
+            Err(error) => (None, Err(error)),
+        };
+    // A conflict, an overloaded API server and a lost connection pass by themselves.
+    if let Err(error) = &result
+        && let Some(code) = code(error).filter(|code| !matches!(code, 404 | 409 | 429))
+    {
+        // The text of a server error can differ each time, and each new status causes another pass.
+        let text = if code < 500 { message(error) } else { format!("the API server responds with status {code}") };
+        let writes = Handover { inputs, latest: &context.latest(name), resolution, replicas }.after_failure(&text);
+        try_each(context, inputs, writes).await;
+    }
+    result
+}
+
+async fn route_services(context: &Context, inputs: &Inputs<'_>) -> kube::Result<Plan> {
+    run_with_probe(context, inputs, |latest, probe_passed| route::plan(inputs, latest, probe_passed)).await
+}
+
+async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> kube::Result<Plan> {
+    run_with_probe(context, inputs, |latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed)).await
+}
+
+/// Plans, again if the plan needs a probe and that passes, and carries out the writes.
+async fn run_with_probe(
+    context: &Context,
+    inputs: &Inputs<'_>,
+    planner: impl Fn(&Latest, bool) -> Plan,
+) -> kube::Result<Plan> {
+    let name = &inputs.scaled.name;
+    let mut plan = planner(&context.latest(name), false);
+    if plan.needs_probe && probes::activators_listen(inputs).await {
+        plan = planner(&context.latest(name), true);
+    }
+    execute(context, inputs, plan).await
+}
+
+/// The bound workload's replicas. They are read only if they are needed and resolving the spec has not read them.
+async fn read_replicas(
+    context: &Context,
+    scaled: &Scaled,
+    resolution: &Resolution,
+    is_needed: bool,
+) -> kube::Result<Option<i64>> {
+    let Some(binding) = &scaled.status.binding else { return Ok(None) };
+    let known = resolution.replicas_of(binding);
+    if known.is_some() || !is_needed {
+        return Ok(known);
+    }
+    let scale = scale::read(context, &scaled.name, &binding.target, &binding.resource).await?;
+    Ok(scale.map(|(replicas, _)| replicas))
+}
+
+async fn replica_failure(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> Option<String> {
+    let name = &inputs.scaled.name;
+    let target = &inputs.scaled.status.binding.as_ref()?.target;
+    execute(context, inputs, creation::plan(inputs, &context.latest(name), replicas)).await.ok()?;
+    let latest = &context.latest(name);
+    if !creation::needs_events(target, latest) {
+        return creation::deployment_failure(inputs, replicas);
+    }
+    let events = context.api::<Event>(name).list(&ListParams::default().fields("reason=FailedCreate")).await.ok()?;
+    creation::failure_among(events.items, target, latest)
+}

@@ -1,0 +1,112 @@
+//! Orders, and the writes to the scale subresource.
+
+use super::context::Context;
+use kube::Api;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
+use kube_api::client::calls::{found, patch_params};
+use kube_api::client::errors::message;
+use kube_api::name::Name;
+use kube_api::resource::spec::TargetRef;
+use kube_watch::cluster::scaled::Scaled;
+use model::service::Order;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use tokio::sync::{Semaphore, mpsc};
+
+/// Wake-ups that are written at a time. Further ones wait in the controller's queue.
+const WAKES_MAX: usize = 64;
+
+/// Keeps the latest order of each service. The autoscaler repeats them every
+/// tick, so only a change is passed on. A wake-up skips the controller's queue.
+pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receiver<Order>) {
+    let wakes = Arc::new(Semaphore::new(WAKES_MAX));
+    while let Some(order) = orders.recv().await {
+        let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
+        let wanted = order.wanted;
+        let path = order.path;
+        let doze = order.doze;
+        let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
+        if previous.as_ref().is_some_and(|previous| previous.doze) != doze {
+            context.cluster.notify(&scaled.name);
+        }
+        if previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path)) {
+            continue;
+        }
+        let is_wake = wanted > 0
+            && previous.is_none_or(|previous| previous.wanted == 0)
+            && !scaled.deleting
+            && scaled.pause.is_none()
+            && !context.cluster.is_uninstalling()
+            && !scaled.spec.is_scaled_by_keda()
+            && context.is_leading()
+            && may_start(&context, &scaled);
+        if is_wake && let Ok(permit) = wakes.clone().try_acquire_owned() {
+            let context = context.clone();
+            tokio::spawn(async move {
+                wake(&context, &scaled, wanted).await;
+                drop(permit);
+            });
+        } else {
+            context.queue.passes.add(&scaled.name);
+        }
+    }
+}
+
+/// Whether it has no pod, and nothing keeps the first one from starting.
+fn may_start(context: &Context, scaled: &Scaled) -> bool {
+    // A write that has not read the replicas might lower them, which can cost a StatefulSet its claims.
+    if scaled.status.binding.as_ref().is_some_and(|binding| binding.target.kind == "StatefulSet") {
+        return false;
+    }
+    let pods = context.cluster.pods_of(scaled);
+    pods.iter().all(|pod| pod.terminating) && !context.startup(scaled, &pods).is_held()
+}
+
+async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
+    // The next pass must not take this write for the owner's.
+    context.progress(&scaled.name, |progress| progress.settled_at = None);
+    if let Err(error) = write(context, scaled, wanted.into()).await {
+        tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
+    }
+    // The reconcile repeats a failed write, and corrects one that overtook a newer order.
+    context.queue.passes.add(&scaled.name);
+}
+
+fn api(context: &Context, service: &Name, target: &TargetRef, resource: &str) -> Api<DynamicObject> {
+    let (group, version) = target.api_version.split_once('/').unwrap_or(("", &target.api_version));
+    let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, &target.kind), resource);
+    Api::namespaced_with(context.cluster.client.clone(), &service.namespace, &resource)
+}
+
+/// The workload's replicas and selector, or `None` if it does not exist.
+/// Workloads are not watched: a change of their replicas shows in their pods.
+pub(super) async fn read(
+    context: &Context,
+    service: &Name,
+    target: &TargetRef,
+    resource: &str,
+) -> kube::Result<Option<(i64, String)>> {
+    let scale = found(api(context, service, target, resource).get_scale(&target.name).await)?;
+    Ok(scale.map(|scale| {
+        let replicas = scale.spec.and_then(|spec| spec.replicas).unwrap_or(0);
+        (replicas.into(), scale.status.and_then(|status| status.selector).unwrap_or_default())
+    }))
+}
+
+/// Sets the replicas of the bound workload, if it exists.
+pub(super) async fn write(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
+    patch(context, scaled, Patch::Merge(json!({"spec": {"replicas": replicas}}))).await
+}
+
+/// Applies the value that the replicas have. It is a conflict if they have changed since.
+pub(super) async fn share(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
+    let name = scaled.status.binding.as_ref().map(|binding| &binding.target.name);
+    let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": name}, "spec": {"replicas": replicas}});
+    patch(context, scaled, Patch::Apply(scale)).await
+}
+
+async fn patch(context: &Context, scaled: &Scaled, patch: Patch<Value>) -> kube::Result<()> {
+    let Some(binding) = &scaled.status.binding else { return Ok(()) };
+    let api = api(context, &scaled.name, &binding.target, &binding.resource);
+    found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await).map(drop)
+}

@@ -1,0 +1,164 @@
+//! Keeps a view and a worker for each PodAutoscaler in this replica's buckets.
+
+use super::election::{Buckets, Holder};
+use super::objects::{CONFIGURATION_LABEL, Family, SERVICE_LABEL};
+use super::{Context, worker};
+use k8s_openapi::jiff::Timestamp;
+use knative::annotations::Resolved;
+use kube_api::client::calls::ERRORS;
+use kube_api::name::Name;
+use kube_watch::cluster::pod::PodInfo;
+use kube_watch::publish::PAUSE_PER_SERVICE;
+use kube_watch::view::{self, NO_ADDRESS, Stall};
+use model::moment::Moment;
+use model::revision::{NO_LIMIT, ScaleSpec, Timeouts};
+use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::settings::TARGET;
+use model::world::{Path, Trouble, TroubleKind};
+use policy::own;
+use runtime::clock;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+
+/// The autoscaler serves no requests.
+const NO_TIMEOUTS: Timeouts = Timeouts { total: NO_LIMIT, response_start: None, idle: None, upgrade: None };
+
+struct Publisher {
+    context: Arc<Context>,
+    world: Arc<Snapshot>,
+    workers: JoinSet<()>,
+    /// Each worker, with the UID of its PodAutoscaler.
+    running: HashMap<Name, (String, AbortHandle)>,
+}
+
+/// Ends only if a worker panics. Dropping it stops all workers.
+pub(super) async fn run(
+    context: Arc<Context>,
+    mut buckets: watch::Receiver<Buckets>,
+    world: watch::Sender<Arc<Snapshot>>,
+) {
+    metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
+    metrics::counter!(ERRORS).increment(0);
+    let changes = &context.changes;
+    let mut settings = context.settings.clone();
+    let all_changed = || context.objects.autoscalers.names().iter().for_each(|name| changes.add(name));
+    let mut publisher =
+        Publisher { context: context.clone(), world: Arc::default(), workers: JoinSet::new(), running: HashMap::new() };
+    loop {
+        let held = buckets.borrow().clone();
+        changes.take().into_iter().for_each(|name| publisher.update(name, &held));
+        // A change has copied the snapshot away from the published one.
+        if !Arc::ptr_eq(&publisher.world, &world.borrow()) {
+            Arc::make_mut(&mut publisher.world).version += 1;
+            world.send_replace(publisher.world.clone());
+            tokio::time::sleep(PAUSE_PER_SERVICE.mul_f64(1.0 + publisher.running.len() as f64)).await;
+        }
+        tokio::select! {
+            () = changes.wait() => {}
+            () = settings.changed() => all_changed(),
+            Ok(()) = buckets.changed() => all_changed(),
+            Some(ended) = publisher.workers.join_next() => if ended.is_err_and(|error| error.is_panic()) {
+                return;
+            },
+        }
+    }
+}
+
+impl Publisher {
+    fn update(&mut self, name: Name, buckets: &Buckets) {
+        let context = self.context.clone();
+        let bucket = own::bucket_of(&name, buckets.keys().map(|bucket| &**bucket));
+        if bucket.and_then(|bucket| buckets.get(bucket)) != Some(&Holder::Here) {
+            return self.remove(&name);
+        }
+        let Some(family) = context.objects.of(&name) else {
+            if let Some(Err(error)) = context.objects.autoscalers.get(&name).as_ref().map(|stored| &stored.parsed) {
+                tracing::warn!(revision = %name, error, "cannot reconcile the PodAutoscaler");
+            }
+            return self.remove(&name);
+        };
+        let uid = &family.pa().meta.uid;
+        match self.running.get(&name) {
+            // It was recreated. One snapshot without it makes the scaler forget the old one's load.
+            Some((known, _)) if known != uid => {
+                context.changes.add(&name);
+                return self.remove(&name);
+            }
+            Some(_) => context.inbox(&name).iter().for_each(|inbox| inbox.changed.notify_one()),
+            None => {
+                let inbox = context.inboxes.lock().entry(name.clone()).or_default().clone();
+                let task = self.workers.spawn(worker::run(context.clone(), name.clone(), inbox));
+                self.running.insert(name.clone(), (uid.clone(), task));
+            }
+        }
+        let previous = self.world.revisions.get(&name).map(Arc::as_ref);
+        let view = view(&family, &context.settings.resolve(family.pa(), context.compat), previous, clock::now());
+        // Only a new decider reads it, so it is looked up once.
+        let profile = previous.map_or_else(|| context.objects.profile(&family), |previous| previous.profile);
+        let view = ServiceView { profile, ..view };
+        if previous != Some(&view) {
+            Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
+        }
+    }
+
+    fn remove(&mut self, name: &Name) {
+        if let Some((_, task)) = self.running.remove(name) {
+            task.abort();
+            self.context.inboxes.lock().remove(name);
+            Arc::make_mut(&mut self.world).revisions.remove(name);
+        }
+    }
+}
+
+fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, now: Moment) -> ServiceView {
+    let pa = family.pa();
+    let label = |key| Arc::from(pa.meta.labels.get(key).map_or("", String::as_str));
+    let spec = ServiceSpec {
+        configuration: label(CONFIGURATION_LABEL),
+        container_concurrency: pa.spec.container_concurrency,
+        timeouts: NO_TIMEOUTS,
+        scale: resolved.scale,
+        // An operator may have chosen one for the whole cluster.
+        has_target: pa.meta.annotations.contains_key(TARGET.annotation)
+            || resolved.scale.total != ScaleSpec::KNATIVE.total,
+        windows: resolved.windows,
+        bounds: resolved.bounds,
+        ..ServiceSpec::named(&label(SERVICE_LABEL))
+    };
+    let mut pods = family.pods.clone();
+    pods.sort_by_key(|pod| pod.created);
+    let proxied_since = family.sks().and_then(|sks| sks.status.through_activators_since()).map(clock::from_wall);
+    let direct_since = previous.filter(|view| view.path == Path::Direct).map_or(now, |view| view.path_since);
+    let trouble = view::stall(&pods, resolved.bounds.progress_deadline, false, Timestamp::now()).map(|stall| {
+        let (kind, text) = match stall {
+            Stall::Failed(kind, text) => (kind, text),
+            Stall::Unschedulable(text) => (TroubleKind::StartTimeout, text),
+        };
+        let known = previous.and_then(|view| view.trouble.as_ref()).filter(|known| known.kind == kind);
+        Trouble { kind, text: text.into(), since: known.map_or(now, |known| known.since) }
+    });
+    ServiceView {
+        pods: pods.iter().map(|pod| pod_view(pod, pa.spec.protocol.sidecar_port(), previous, now)).collect(),
+        path: if proxied_since.is_some() { Path::Activator } else { Path::Direct },
+        trouble,
+        ..ServiceView::new(Arc::new(spec), proxied_since.unwrap_or(direct_since))
+    }
+}
+
+fn pod_view(pod: &PodInfo, port: u16, previous: Option<&ServiceView>, now: Moment) -> Pod {
+    let state = match pod {
+        _ if pod.terminating => PodState::Terminating,
+        _ if pod.is_serving() => PodState::Ready,
+        _ => PodState::Starting,
+    };
+    let name = pod.name.name.clone();
+    let since = match previous {
+        Some(view) => view.pods.iter().find(|known| known.name == name && known.state == state).map(|pod| pod.since),
+        // Scraping prefers old pods, so those found at a takeover keep their age.
+        None => pod.started.map(|started| clock::from_wall(Moment::from_unix_millis(started.as_millisecond()))),
+    };
+    let address = pod.ips.first().map_or(NO_ADDRESS, |ip| (*ip, port).into());
+    Pod::new(name, address, state, since.unwrap_or(now))
+}

@@ -1,0 +1,73 @@
+//! Starts the platform's tasks.
+
+use super::election::Election;
+use super::{Buckets, Config, Context, Limits, Objects, Settings, publish};
+use knative::config::MeshConfig;
+use kube_api::changes::Changes;
+use kube_api::name::Name;
+use kube_watch::knative::Installation;
+use model::profile::Profile;
+use model::service::Snapshot;
+use parking_lot::Mutex;
+use policy::reconciler::Reconciler;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, JoinSet};
+
+/// Returns what the autoscaler has learned of a revision.
+pub(super) type Profiles = Arc<OnceLock<Box<dyn Fn(&Name) -> Profile + Send + Sync>>>;
+
+/// The running platform.
+pub struct Platform {
+    /// The revisions of this replica's buckets.
+    pub world: watch::Receiver<Arc<Snapshot>>,
+    /// Takes the scaler's decisions.
+    pub reconciler: Arc<dyn Reconciler>,
+    /// To be set once the autoscaler exists.
+    pub profiles: Profiles,
+    /// Who holds each bucket.
+    pub buckets: watch::Receiver<Buckets>,
+    /// How pods can be scraped, from `config-network` at startup.
+    pub mesh: MeshConfig,
+    /// Ends after the Leases are released.
+    pub ended: JoinHandle<()>,
+}
+
+/// Starts the platform, which runs until `stop`. Resolves once the first lists are complete.
+///
+/// # Errors
+/// Outside a pod, or when a config map is invalid at startup.
+pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'static) -> Result<Platform, String> {
+    let mut tasks = JoinSet::new();
+    let Installation { clients, config_maps } = Installation::connect("autoscaler", &mut tasks).await?;
+    let settings = Settings::load(&config_maps, config.compat)?;
+    let election = Election::new(clients.clone(), &config, settings.election);
+    let context = Arc::new(Context {
+        clients,
+        compat: config.compat,
+        settings,
+        objects: Objects::default(),
+        changes: Changes::default(),
+        inboxes: Mutex::default(),
+        limits: Limits::new(),
+        profiles: Profiles::default(),
+    });
+    let watching = context.clone();
+    tasks.spawn(async move { watching.objects.watch(&watching.clients, &watching.changes).await });
+    context.objects.synced().await;
+
+    let (snapshots, world) = watch::channel(Arc::default());
+    let buckets = election.buckets();
+    let mesh = context.settings.mesh;
+    tasks.spawn(publish::run(context.clone(), buckets.clone(), snapshots));
+    let ended = tokio::spawn(async move {
+        tokio::select! {
+            () = election.campaign() => {}
+            () = stop => {}
+            _ = tasks.join_next() => {}
+        }
+        tasks.shutdown().await;
+        election.resign().await;
+    });
+    Ok(Platform { world, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
+}

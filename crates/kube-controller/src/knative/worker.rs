@@ -1,0 +1,305 @@
+//! The task that reconciles one PodAutoscaler. Its writes never overlap, so a scale to zero cannot
+//! overtake a wake-up.
+
+use super::objects::{Family, Workload};
+use super::plan::{Inputs, Plan, plan};
+use super::write::Writer;
+use super::{Context, probe};
+use knative::pa::Write;
+use kube_api::client::calls::{ERRORS, PASS_DEADLINE, code};
+use kube_api::client::errors::message;
+use kube_api::client::transport::within;
+use kube_api::name::Name;
+use model::compat::Compat;
+use model::profile::Profile;
+use parking_lot::Mutex;
+use policy::decider::Status;
+use policy::scrape::ScrapeError;
+use policy::zero::Target;
+use runtime::clock;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{Instant, timeout};
+
+/// The first pause after a failure, which doubles up to the second.
+const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// Failed probes are normal while a Service changes its endpoints; this many are logged.
+const PROBE_FAILURES_LOGGED: u32 = 10;
+/// The longest wait for the caches to show our own write.
+const CACHE_LAG_MAX: Duration = Duration::from_secs(1);
+/// After a wake-up, the other writes wait this long for a ready pod. Each makes Knative's controller
+/// update several objects, which competes with the pod's start at the API server.
+const WAKE_QUIET: Duration = Duration::from_secs(2);
+
+/// Bounds on the concurrent requests of all workers.
+pub(super) struct Limits {
+    /// Separate from `writers`, so that a backlog of status updates delays no wake-up.
+    scale_ups: Semaphore,
+    writers: Semaphore,
+    probes: Semaphore,
+}
+
+impl Limits {
+    pub(super) fn new() -> Limits {
+        Limits { scale_ups: Semaphore::new(64), writers: Semaphore::new(8), probes: Semaphore::new(32) }
+    }
+}
+
+/// The scaler's latest results for a revision.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reported {
+    pub(super) decision: Option<Status>,
+    pub(super) scrape_error: Option<ScrapeError>,
+}
+
+/// How others reach a worker. Notifications coalesce.
+#[derive(Default)]
+pub(super) struct Inbox {
+    reported: Mutex<Reported>,
+    pub(super) changed: Notify,
+}
+
+impl Inbox {
+    pub(super) fn decided(&self, decision: Status) {
+        let previous = self.reported.lock().decision.replace(decision);
+        if previous.is_none_or(|mut previous| previous.inform(Some(decision))) {
+            self.changed.notify_one();
+        }
+    }
+
+    pub(super) fn scraped(&self, error: Option<ScrapeError>) {
+        if std::mem::replace(&mut self.reported.lock().scrape_error, error) != error {
+            self.changed.notify_one();
+        }
+    }
+}
+
+struct Worker {
+    context: Arc<Context>,
+    name: Name,
+    inbox: Arc<Inbox>,
+    /// The replicas last written, and the Deployment that the cache showed then.
+    scaled: Option<(Arc<Workload>, u32)>,
+    /// When the last scale from zero was written.
+    woken: Option<Instant>,
+    awaited: Option<Awaited>,
+    probe_failures: u32,
+    stored_profile: Profile,
+    /// Logged once, until it changes.
+    problem: Option<String>,
+}
+
+/// Writes that the caches do not show yet. Planning before they do would repeat them.
+struct Awaited {
+    before: Family,
+    pa: bool,
+    sks: bool,
+    metric: bool,
+    since: Instant,
+}
+
+/// When to reconcile again if nothing changes before.
+type Recheck = Option<Duration>;
+
+/// Reconciles until the task is aborted.
+pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
+    let mut worker = Worker {
+        context,
+        name,
+        inbox,
+        scaled: None,
+        woken: None,
+        awaited: None,
+        probe_failures: 0,
+        stored_profile: Profile::default(),
+        problem: None,
+    };
+    let mut retry = RETRY.0;
+    loop {
+        // Boxed, so that an idle worker does not keep the memory of its requests.
+        let recheck = match Box::pin(worker.reconcile()).await {
+            Ok(recheck) => {
+                retry = RETRY.0;
+                recheck
+            }
+            Err(error) => {
+                // A conflict or a missing object only means that a cache is a moment behind.
+                if !matches!(code(&error), Some(404 | 409)) {
+                    metrics::counter!(ERRORS).increment(1);
+                    worker.report(Some(format!("a write failed and will be retried: {}", message(&error))));
+                }
+                let doubled = RETRY.1.min(retry * 2);
+                Some(std::mem::replace(&mut retry, doubled))
+            }
+        };
+        let _ = timeout(recheck.unwrap_or(Duration::MAX), worker.inbox.changed.notified()).await;
+    }
+}
+
+impl Worker {
+    async fn reconcile(&mut self) -> kube::Result<Recheck> {
+        let context = self.context.clone();
+        let inbox = self.inbox.clone();
+        let mut turn = pin!(context.limits.writers.acquire());
+        let mut permit = None;
+        let (family, plan) = loop {
+            let Some((family, plan)) = self.plan(false) else { return Ok(None) };
+            if let Some(pods) = plan.scale.filter(|&pods| i64::from(pods) > self.replicas(&family)) {
+                let _permit = context.limits.scale_ups.acquire().await;
+                self.scale(&family, pods).await?;
+                continue;
+            }
+            if let Some(pause) = self.pause(&family) {
+                return Ok(Some(pause));
+            }
+            if permit.is_some() || (plan.scale.is_none() && plan.writes.is_empty() && plan.metric_status.is_none()) {
+                break (family, plan);
+            }
+            // The place in the queue is kept while a new decision is checked for a scale-up.
+            tokio::select! {
+                biased;
+                acquired = &mut turn => permit = Some(acquired),
+                () = inbox.changed.notified() => {}
+            }
+        };
+        within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
+        drop(permit);
+        if self.awaited.is_some() {
+            return Ok(Some(CACHE_LAG_MAX));
+        }
+        if plan.needs_probe {
+            return self.scale_to_zero(&family).await;
+        }
+        self.probe_failures = 0;
+        self.report(plan.fault.map(|fault| fault.to_string()));
+        Ok(plan.recheck_after)
+    }
+
+    /// `None` before the scaler's first evaluation, and while an object is invalid or gone.
+    fn plan(&mut self, probe_passed: bool) -> Option<(Family, Plan)> {
+        let reported = *self.inbox.reported.lock();
+        reported.decision?;
+        let family = self.context.objects.of(&self.name)?;
+        let settings = &self.context.settings;
+        let learned = self.context.profiles.get().map(|learned| learned(&self.name)).unwrap_or_default();
+        let profiles = (learned, self.stored_profile);
+        let inputs =
+            Inputs { family: &family, settings, reported, target: self.target(&family), probe_passed, profiles };
+        match plan(&inputs, clock::to_wall(clock::now()), self.context.compat) {
+            Ok(plan) => Some((family, plan)),
+            Err(error) => {
+                self.report(Some(error));
+                None
+            }
+        }
+    }
+
+    fn target(&self, family: &Family) -> Target {
+        match (&self.scaled, &family.workload) {
+            (Some((before, pods)), Some(cached)) if Arc::ptr_eq(before, cached) => Target::Pods(pods.cast_signed()),
+            _ => family.target(),
+        }
+    }
+
+    fn replicas(&self, family: &Family) -> i64 {
+        if let Target::Pods(pods) = self.target(family) { pods.into() } else { 1 }
+    }
+
+    /// How long everything but a scale-up must wait.
+    fn pause(&mut self, family: &Family) -> Option<Duration> {
+        self.awaited.take_if(|awaited| awaited.is_visible_in(family) || awaited.since.elapsed() >= CACHE_LAG_MAX);
+        self.woken.take_if(|woken| family.ready() > 0 || woken.elapsed() >= WAKE_QUIET);
+        let lag = self.awaited.as_ref().map(|awaited| CACHE_LAG_MAX.saturating_sub(awaited.since.elapsed()));
+        lag.or(self.woken.map(|woken| WAKE_QUIET.saturating_sub(woken.elapsed())))
+    }
+
+    async fn scale(&mut self, family: &Family, pods: u32) -> kube::Result<()> {
+        let from = self.replicas(family);
+        // After a timeout the write may have happened, so only the cache can tell.
+        self.scaled = None;
+        Writer { client: &self.context.clients.client, family }.apply(&Write::Scale(pods)).await?;
+        tracing::info!(revision = %self.name, from, to = pods, "scaled");
+        self.scaled = family.workload.clone().map(|workload| (workload, pods));
+        if from == 0 && self.context.compat == Compat::Better {
+            self.woken = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self, family: &Family, plan: &Plan) -> kube::Result<()> {
+        if let Some(pods) = plan.scale {
+            self.scale(family, pods).await?;
+        }
+        let writer = Writer { client: &self.context.clients.client, family };
+        for write in &plan.writes {
+            writer.apply(write).await?;
+            let awaited = Awaited::extend(&mut self.awaited, family);
+            match write {
+                Write::CreateSks(_) | Write::UpdateSks(_) => awaited.sks = true,
+                Write::CreateMetric(_) | Write::UpdateMetric(_) => awaited.metric = true,
+                Write::Status(_) | Write::Scale(_) => awaited.pa = true,
+            }
+        }
+        if let Some((status, profile)) = &plan.metric_status {
+            writer.metric_status(status, *profile).await?;
+            self.stored_profile = profile.or(self.stored_profile);
+            Awaited::extend(&mut self.awaited, family).metric = true;
+        }
+        Ok(())
+    }
+
+    /// Removes the last pods if a probe reaches an activator and their grace period is over.
+    async fn scale_to_zero(&mut self, family: &Family) -> kube::Result<Recheck> {
+        let context = self.context.clone();
+        let inbox = self.inbox.clone();
+        let probe = async {
+            let _permit = context.limits.probes.acquire().await;
+            probe::reaches_activator(family.pa()).await?;
+            Ok::<_, String>(context.limits.writers.acquire().await)
+        };
+        let probed = tokio::select! {
+            biased;
+            () = inbox.changed.notified() => return Ok(Some(Duration::ZERO)),
+            probed = probe => probed,
+        };
+        if let Err(error) = &probed {
+            self.probe_failures = self.probe_failures.saturating_add(1);
+            if self.probe_failures == PROBE_FAILURES_LOGGED {
+                tracing::warn!(revision = %self.name, error, "cannot scale to zero");
+            }
+            return Ok(Some(PROBE_INTERVAL));
+        }
+        let Some((family, plan)) = self.plan(true) else { return Ok(None) };
+        within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
+        Ok(plan.recheck_after)
+    }
+
+    fn report(&mut self, problem: Option<String>) {
+        if problem != self.problem
+            && let Some(error) = &problem
+        {
+            tracing::warn!(revision = %self.name, error, "cannot reconcile the PodAutoscaler");
+        }
+        self.problem = problem;
+    }
+}
+
+impl Awaited {
+    fn extend<'a>(awaited: &'a mut Option<Awaited>, family: &Family) -> &'a mut Awaited {
+        let new = || Awaited { before: family.clone(), pa: false, sks: false, metric: false, since: Instant::now() };
+        awaited.get_or_insert_with(new)
+    }
+
+    fn is_visible_in(&self, family: &Family) -> bool {
+        fn same<T>(before: Option<&Arc<T>>, now: Option<&Arc<T>>) -> bool {
+            before.map(Arc::as_ptr) == now.map(Arc::as_ptr)
+        }
+        let before = &self.before;
+        !(self.pa && Arc::ptr_eq(&before.stored, &family.stored)
+            || self.sks && same(before.sks.as_ref(), family.sks.as_ref())
+            || self.metric && same(before.metric.as_ref(), family.metric.as_ref()))
+    }
+}

@@ -1,0 +1,16 @@
+//! What only the autoscaler's program does in a cluster.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | replicas, EndpointSlices and status from orders, and the webhook | [`controller`] |
+//! | the same in Knative's Deployment | [`mod@knative`] |
+//! | leader election | `lease` |
+//! | paging out the pods of one node | [`doze_agent`] |
+//!
+//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
+#![doc(hidden)]
+
+pub mod controller;
+pub mod doze_agent;
+pub mod knative;
+mod lease;

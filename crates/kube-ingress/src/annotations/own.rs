@@ -1,0 +1,86 @@
+//! `zeroscale.dev/guards`, on an Ingress or a Gateway API route.
+
+use super::reader::PREFIX;
+use super::unsupported;
+use crate::{Problem, Reason};
+use input::error::Errors;
+use input::field::Field;
+use input::yaml::{Node, Value};
+use kube_api::names::GUARDS_ANNOTATION as GUARDS;
+use routes::guards::names::names_access_check;
+use routes::guards::spec::GuardsSpec;
+use routes::guards::{Guards, UserSource};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The fields of the guards that keep clients out, as the name of an annotation might spell them.
+const ACCESS_FIELDS: [&str; 3] = ["allow", "guards", "responses"];
+
+/// The default without the annotation.
+pub(crate) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) -> Result<Guards, Problem> {
+    if let Some(key) = annotations.keys().find(|key| *key != GUARDS && may_control_access(key)) {
+        return Err(Problem::closing(key, format_args!("unknown annotation; access checks go under {GUARDS}")));
+    }
+    let Some(text) = annotations.get(GUARDS) else { return Ok(Guards::default()) };
+    read(text).and_then(|guards| in_namespace(guards, namespace)).map_err(|error| Problem::closing(GUARDS, error))
+}
+
+fn may_control_access(key: &str) -> bool {
+    key.strip_prefix("zeroscale.dev/").is_some_and(|name| {
+        ACCESS_FIELDS.contains(&name) || input::closest(name, ACCESS_FIELDS).is_some() || names_access_check(name)
+    })
+}
+
+/// The warning for a route's other annotations with our prefix, none of which has a meaning.
+pub(crate) fn unknown(annotations: &BTreeMap<String, String>) -> Option<Problem> {
+    let key = annotations.keys().find(|key| key.starts_with("zeroscale.dev/") && !may_control_access(key))?;
+    Some(Problem::new(Reason::AnnotationIgnored, format!("{key}: no effect; a route has only {GUARDS}")))
+}
+
+/// The first annotation that asks for guards, ours or ingress-nginx's, for an object that cannot have them.
+pub fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    annotations.keys().find(|key| may_control_access(key)).map(String::as_str).or_else(|| of_nginx(annotations))
+}
+
+/// The first of ingress-nginx's annotations that keeps clients out.
+pub(crate) fn of_nginx(annotations: &BTreeMap<String, String>) -> Option<&str> {
+    let is_check = |name: &str, value: &str| names_access_check(name) && !unsupported::is_off(name, value);
+    let found = annotations.iter().find(|(key, value)| key.strip_prefix(PREFIX).is_some_and(|it| is_check(it, value)));
+    found.map(|(key, _)| key.as_str())
+}
+
+/// The warning for the annotation `key` on an object that it is not read from.
+pub fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
+    let places = if key.starts_with(PREFIX) { "an Ingress" } else { "an Ingress, HTTPRoute or GRPCRoute" };
+    Problem::new(Reason::GuardsIgnored, format!("{key} on {object} keeps nobody out; it is read only on {places}"))
+}
+
+fn read(text: &str) -> Result<Guards, String> {
+    let node = Node { line: 1, value: Value::Text(text.into()) };
+    let errors = Errors::default();
+    let value = Field::root(&node, Path::new(""), &errors).embedded(|field| field.typed(|_, _| None));
+    let value = errors.or(value).map_err(|_| "it is not valid YAML or JSON")?;
+    GuardsSpec::read(value.unwrap_or_default())
+}
+
+fn in_namespace(mut guards: Guards, namespace: &str) -> Result<Guards, String> {
+    match guards.basic_auth.as_mut().map(|auth| &mut auth.source) {
+        Some(UserSource::File(_)) => return Err("basicAuth.file: there are no files on Kubernetes; set secret".into()),
+        Some(UserSource::Secret(name) | UserSource::SecretMap(name)) => {
+            *name = secret_name(name, namespace).map_err(|error| format!("basicAuth.secret: {error}"))?;
+        }
+        None => {}
+    }
+    guards.external_auth.iter_mut().for_each(|auth| auth.namespace = namespace.into());
+    Ok(guards)
+}
+
+/// Accepts `NAME`, and `NAMESPACE/NAME` for the route's own namespace.
+pub(super) fn secret_name(text: &str, namespace: &str) -> Result<String, String> {
+    let name = text.strip_prefix(namespace).and_then(|rest| rest.strip_prefix('/')).unwrap_or(text);
+    let is_legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    match (1..=253).contains(&name.len()) && name.bytes().all(is_legal) {
+        true => Ok(name.to_owned()),
+        false => Err(format!("{text:?} is not the name of a Secret in the route's own namespace")),
+    }
+}

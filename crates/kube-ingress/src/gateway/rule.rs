@@ -1,0 +1,246 @@
+//! Parses one rule of an HTTPRoute or GRPCRoute.
+
+use super::api;
+use crate::backend::{BackendRef, Parsed, Template};
+use crate::id::{Id, Kind};
+use crate::{Problem, Reason};
+use http::{HeaderName, HeaderValue, StatusCode};
+use kube_api::resource::spec::PortRef;
+use routes::guards::Guards;
+use routes::guards::cors::{AllowedOrigins, Cors, Wildcard};
+use routes::pattern::{Pattern, Subject};
+use routes::rule::{Match, Rule};
+use routes::text::List;
+use routes::{Filters, HeaderChanges, PathMatch, PathRewrite, Redirect};
+use serde_json::Value;
+use std::collections::HashSet;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+const REGEX: &str = "RegularExpression";
+
+/// Adds the rule to the template. If only its action is unsupported, its
+/// requests get 500: passing them to another rule could skip an access check.
+pub(super) fn add(
+    template: &mut Template,
+    id: &Id,
+    field: &str,
+    source: &api::Rule,
+    guards: Option<&Arc<Guards>>,
+) -> Result<(), String> {
+    let filters = || source.filters.iter().chain(source.backend_refs.iter().flat_map(|backend| &backend.filters));
+    let has = |kind| filters().any(|filter| filter.r#type == kind);
+    let matches = source.matches.iter().map(condition).collect::<Result<_, _>>().or_else(|error| {
+        if has("ExtensionRef") || has("ExternalAuth") || guards.is_some_and(|guards| guards.controls_access()) {
+            template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
+        }
+        Err(error)
+    })?;
+    let bare = Rule { matches, guards: guards.cloned(), ..Rule::default() };
+    if has("ExtensionRef") {
+        let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
+        return template.push(bare, vec![(field.to_owned(), Err(problem), 1, Filters::default())]);
+    }
+    add_action(template, id, field, source, bare.clone())
+        .or_else(|error| template.push(bare, Vec::new()).and(Err(error)))
+}
+
+/// Matches at least what a match would that may be invalid.
+fn covering(source: &api::Match) -> Match {
+    let by_path = api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
+    let stand_in = |_| Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)));
+    condition(source).or_else(|_| condition(&by_path)).unwrap_or_else(stand_in)
+}
+
+fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
+    for (name, value) in [("retry", &source.retry), ("sessionPersistence", &source.session_persistence)] {
+        if !value.is_null() {
+            return Err(format!("{name} is not supported"));
+        }
+    }
+    let (policies, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
+    (rule.filters, rule.redirect) = filters(others)?;
+    if let Some(filter) = policies.first() {
+        let others = rule.guards.as_deref().cloned().unwrap_or_default();
+        rule.guards = Some(Arc::new(Guards { cors: cors(&filter.cors)?, ..others }));
+    }
+    rule.request_timeout = timeout("timeouts.request", &source.timeouts.request)?;
+    rule.backend_timeout = timeout("timeouts.backendRequest", &source.timeouts.backend_request)?;
+    let mut backends = Vec::new();
+    for (index, source) in source.backend_refs.iter().enumerate() {
+        let (filters, None) = filters(&source.filters)? else {
+            return Err(format!("backendRefs[{index}].filters: RequestRedirect is supported only on a rule"));
+        };
+        let field = format!("{field}.backendRefs[{index}]");
+        backends.push((field, backend(id, &source.reference), source.weight.unwrap_or(1), filters));
+    }
+    template.push(rule, backends)
+}
+
+fn backend(route: &Id, reference: &api::Reference) -> Parsed {
+    if !reference.is(Kind::Service) {
+        return Err(Problem::new(Reason::InvalidKind, "the backend must be a Service"));
+    }
+    let port = PortRef::Number(reference.port.unwrap_or_default().into());
+    Ok(BackendRef::new(reference.name_from(&route.name), port, route.kind == Kind::GrpcRoute))
+}
+
+fn condition(source: &api::Match) -> Result<Match, String> {
+    let mut result = Match::default();
+    let mut patterns = Vec::new();
+    if let Some(api::Pair { r#type, value, .. }) = &source.path {
+        match r#type.as_deref() {
+            None | Some("PathPrefix") => result.path = PathMatch::Prefix(value.as_str().into()),
+            other => match pattern("matches.path", other, value)? {
+                Some(pattern) => patterns.push((Subject::Path, pattern)),
+                None => result.path = PathMatch::Exact(value.as_str().into()),
+            },
+        }
+    }
+    match &source.method {
+        Value::Null => {}
+        Value::String(method) => result.method = Some(parse("matches.method", method)?),
+        grpc => {
+            result = grpc_path(grpc)?;
+            patterns = result.patterns.to_vec();
+        }
+    }
+    // Of names that differ only in case, the API wants the first to count.
+    let mut names = HashSet::new();
+    for pair in source.headers.iter().filter(|pair| names.insert(pair.name.to_ascii_lowercase())) {
+        let name: HeaderName = parse("matches.headers", &pair.name)?;
+        match pattern("matches.headers", pair.r#type.as_deref(), &pair.value)? {
+            Some(pattern) => patterns.push((Subject::Header(name), pattern)),
+            None => result.headers.push((name, parse("matches.headers", &pair.value)?)),
+        }
+    }
+    for pair in &source.query_params {
+        match pattern("matches.queryParams", pair.r#type.as_deref(), &pair.value)? {
+            Some(pattern) => patterns.push((Subject::Query(pair.name.as_str().into()), pattern)),
+            None => result.query.push((pair.name.as_str().into(), pair.value.as_str().into())),
+        }
+    }
+    // Equal matches are found by comparison.
+    result.headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
+    result.query.sort();
+    Ok(Match { patterns: patterns.into(), ..result })
+}
+
+fn grpc_path(source: &Value) -> Result<Match, String> {
+    let r#type = source["type"].as_str();
+    let service = source["service"].as_str();
+    let method = source["method"].as_str();
+    let path = match (r#type.is_none_or(|it| it == "Exact"), service.map(|name| name.trim_start_matches('.')), method) {
+        (true, Some(service), Some(method)) => PathMatch::Exact(format!("/{service}/{method}").into()),
+        (true, Some(service), None) => PathMatch::Prefix(format!("/{service}").into()),
+        (is_exact, ..) => {
+            let part = |text: Option<&str>| match text {
+                Some(text) if is_exact => Pattern::escape(text),
+                Some(text) => format!("(?:{})", text.trim_start_matches('^').trim_end_matches('$')),
+                None => "[^/]+".to_owned(),
+            };
+            let text = format!("/{}/{}", part(service), part(method));
+            let pattern = pattern("matches.method", if is_exact { Some(REGEX) } else { r#type }, &text)?;
+            return Ok(pattern.map(Match::of_pattern).unwrap_or_default());
+        }
+    };
+    Ok(Match { path, ..Match::default() })
+}
+
+/// `None` for an exact match.
+fn pattern(field: &str, r#type: Option<&str>, text: &str) -> Result<Option<Pattern>, String> {
+    match r#type {
+        None | Some("Exact") => Ok(None),
+        Some(REGEX) => Pattern::whole(text).map(Some).map_err(|error| format!("{field}: {error}")),
+        Some(other) => Err(format!("{field}: type {other} is not supported")),
+    }
+}
+
+/// `None` without origins, which allows nobody.
+fn cors(source: &api::Cors) -> Result<Option<Cors>, String> {
+    if source.allow_origins.is_empty() {
+        return Ok(None);
+    }
+    let list =
+        |field, entries: &[String]| Cors::list(&List(entries.to_vec())).map_err(|it| format!("cors.{field}: {it}"));
+    let origins = AllowedOrigins::new(&List(source.allow_origins.clone()), Wildcard::AnyLabels);
+    let cors = Cors {
+        origins: origins.map_err(|error| format!("cors.allowOrigins: {error}"))?,
+        methods: list("allowMethods", &source.allow_methods)?,
+        headers: list("allowHeaders", &source.allow_headers)?,
+        expose_headers: list("exposeHeaders", &source.expose_headers)?,
+        credentials: source.allow_credentials,
+        max_age: source.max_age.unwrap_or(5),
+    };
+    Ok(Some(cors.with_credentials_from_any_origin()))
+}
+
+fn filters<'f>(sources: impl IntoIterator<Item = &'f api::Filter>) -> Result<(Filters, Option<Redirect>), String> {
+    let mut filters = Filters::default();
+    let mut redirect = None;
+    for source in sources {
+        match source.r#type.as_str() {
+            "RequestHeaderModifier" => {
+                filters.request_headers = changes("requestHeaderModifier", &source.request_header_modifier)?;
+            }
+            "ResponseHeaderModifier" => {
+                filters.response_headers = changes("responseHeaderModifier", &source.response_header_modifier)?;
+            }
+            "URLRewrite" => {
+                filters.host = optional("urlRewrite.hostname", &source.url_rewrite.hostname)?;
+                filters.path = rewrite(&source.url_rewrite.path);
+            }
+            "RequestRedirect" => {
+                let to = &source.request_redirect;
+                let status = StatusCode::from_u16(to.status_code.unwrap_or(302));
+                redirect = Some(Redirect {
+                    status: status.map_err(|error| format!("requestRedirect.statusCode: {error}"))?,
+                    scheme: optional("requestRedirect.scheme", &to.scheme)?,
+                    host: optional("requestRedirect.hostname", &to.hostname)?,
+                    port: to.port,
+                    path: rewrite(&to.path),
+                });
+            }
+            other => return Err(format!("filters: type {other} is not supported")),
+        }
+    }
+    Ok((filters, redirect))
+}
+
+fn rewrite(path: &api::PathModifier) -> Option<PathRewrite> {
+    let prefix = path.replace_prefix_match.clone().map(PathRewrite::Prefix);
+    path.replace_full_path.clone().map(PathRewrite::Full).or(prefix)
+}
+
+fn changes(field: &str, source: &api::HeaderModifier) -> Result<HeaderChanges, String> {
+    Ok(HeaderChanges {
+        remove: source.remove.iter().map(|name| parse(field, name)).collect::<Result<_, _>>()?,
+        set: headers(field, &source.set)?,
+        add: headers(field, &source.add)?,
+    })
+}
+
+/// Sorted by name. Of names that differ only in case, the API wants the first to count.
+fn headers(field: &str, pairs: &[api::Pair]) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
+    let mut headers = Vec::<(HeaderName, HeaderValue)>::with_capacity(pairs.len());
+    for pair in pairs {
+        headers.push((parse(field, &pair.name)?, parse(field, &pair.value)?));
+    }
+    headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
+    headers.dedup_by(|a, b| a.0 == b.0);
+    Ok(headers)
+}
+
+fn timeout(field: &str, text: &Option<String>) -> Result<Option<Duration>, String> {
+    let parse = |text| model::duration::parse(text).map_err(|_| format!("{field}: {text:?} is not a duration"));
+    text.as_deref().map(parse).transpose()
+}
+
+fn optional<T: FromStr>(field: &str, text: &Option<String>) -> Result<Option<T>, String> {
+    text.as_deref().map(|text| parse(field, text)).transpose()
+}
+
+fn parse<T: FromStr>(field: &str, text: &str) -> Result<T, String> {
+    text.parse().map_err(|_| format!("{field}: {text:?} is not valid in HTTP"))
+}

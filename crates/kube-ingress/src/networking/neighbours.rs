@@ -1,0 +1,102 @@
+//! What all Ingresses of a host decide together, as they do in ingress-nginx's server for that host.
+
+use super::IngressInfo;
+use super::spec::PathType;
+use crate::ListenerId;
+use crate::sources::Lookup;
+use routes::Host;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// A host as one of its Ingresses sees it. Canaries add no paths, and do not count.
+pub(super) struct Neighbours<'a> {
+    own: &'a IngressInfo,
+    host: &'a Host,
+    /// Those that can change how others are served, oldest first.
+    influential: Vec<Arc<IngressInfo>>,
+    /// All, oldest first, if one has an access check. Otherwise none, so that most Ingresses do not depend on each other.
+    all: Vec<Arc<IngressInfo>>,
+}
+
+impl<'a> Neighbours<'a> {
+    pub(super) fn new(own: &'a IngressInfo, host: &'a Host, lookup: &mut Lookup<'_>) -> Neighbours<'a> {
+        let reserves_hosts = lookup.sources.options.reserves_hosts;
+        let served = |mut peers: Vec<Arc<IngressInfo>>| {
+            peers.retain(|peer| peer.annotations().canary.is_none() && (!reserves_hosts || peer.is_beside(&own.id)));
+            peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
+            peers
+        };
+        let influential = served(lookup.influences(host));
+        let has_check = influential.iter().any(|peer| peer.annotations().controls_access());
+        let all = if has_check { served(lookup.ingresses(host)) } else { Vec::new() };
+        Neighbours { own, host, influential, all }
+    }
+
+    pub(super) fn has_check(&self) -> bool {
+        !self.all.is_empty()
+    }
+
+    /// The Ingresses that ask for regular expressions, with a path that no older one has taken.
+    pub(super) fn regex_sources(&self) -> impl Iterator<Item = &IngressInfo> {
+        self.influential.iter().map(|peer| &**peer).filter(|peer| {
+            let is_source =
+                |path: (&str, PathType)| peer.annotations().asks_for_regex(path.0) && !self.is_taken(peer, path);
+            peer.annotations().may_ask_for_regex() && peer.paths(self.host).any(is_source)
+        })
+    }
+
+    /// True if the namespace itself has asked for regular expressions. Another must not widen its paths.
+    pub(super) fn is_regex(&self) -> bool {
+        self.regex_sources().any(|source| source.is_beside(&self.own.id))
+    }
+
+    /// True if ingress-nginx may take the paths for regular expressions. It also compares a rewrite's
+    /// target with the `/` that it adds to a host, and with the slash that it appends to a prefix.
+    pub(super) fn may_be_regex(&self) -> bool {
+        self.influential.iter().any(|peer| {
+            let paths = peer.paths(self.host).map(|(text, _)| text);
+            paths.chain(["/"]).any(|text| peer.annotations().asks_for_regex(text))
+        })
+    }
+
+    /// The older Ingress that has the same path, for which ingress-nginx drops ours.
+    pub(super) fn taken_by(&self, path: (&str, PathType)) -> Option<&IngressInfo> {
+        self.older_with(self.own, path).map(|older| &**older)
+    }
+
+    /// True if an Ingress with an access check has this path.
+    pub(super) fn is_guarded(&self, path: (&str, PathType)) -> bool {
+        let mut guarded = self.all.iter().filter(|peer| peer.annotations().controls_access());
+        guarded.any(|peer| peer.paths(self.host).any(|other| other == path))
+    }
+
+    fn is_taken(&self, ingress: &IngressInfo, path: (&str, PathType)) -> bool {
+        self.older_with(ingress, path).is_some()
+    }
+
+    fn older_with(&self, ingress: &IngressInfo, path: (&str, PathType)) -> Option<&Arc<IngressInfo>> {
+        let mut older = self.all.iter().take_while(|peer| peer.precedence() < ingress.precedence());
+        older.find(|peer| peer.paths(self.host).any(|other| other == path))
+    }
+
+    pub(super) fn exact_paths(&self) -> HashSet<&str> {
+        let paths = self.all.iter().flat_map(|peer| peer.paths(self.host));
+        paths.filter(|(_, kind)| *kind == PathType::Exact).map(|(text, _)| text).collect()
+    }
+
+    /// True if another Ingress's access check covers the paths that merely start like this one.
+    pub(super) fn is_checked_around(&self, path: &str) -> bool {
+        let mut others = self.all.iter().enumerate().filter(|(_, peer)| peer.id != self.own.id);
+        others.any(|(age, peer)| {
+            let has_default =
+                || peer.spec.iter().any(|it| it.at(&ListenerId::DefaultBackend, self.host).next().is_some());
+            let is_around = |(text, _): (&str, _)| path.starts_with(text.trim_end_matches('/'));
+            peer.annotations().controls_access() && (age == 0 || has_default() || peer.paths(self.host).any(is_around))
+        })
+    }
+
+    /// True if the host is listed under `tls`, with or without a certificate. Known only if it has an access check.
+    pub(super) fn has_tls(&self) -> bool {
+        self.all.iter().flat_map(|peer| &peer.spec).any(|spec| spec.lists_under_tls(self.host))
+    }
+}

@@ -1,0 +1,224 @@
+//! Parses an Ingress's rules, default backend and TLS entries.
+
+use crate::annotations::Annotations;
+use crate::backend::{BackendRef, Parsed, Template};
+use crate::id::Id;
+use crate::{ListenerId, Problem, Reason};
+use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
+use kube_api::name::Name;
+use kube_api::resource::spec::PortRef;
+use routes::guards::Guards;
+use routes::host::covers as covers_host;
+use routes::pattern::Pattern;
+use routes::rule::{Match, Rule};
+use routes::{Filters, Host, PathMatch};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Default, PartialEq)]
+pub(super) struct Spec {
+    pub(super) routes: Vec<HostRules>,
+    /// Each entry's hosts and Secret.
+    pub(super) tls: Vec<(Vec<Host>, Option<Name>)>,
+    pub(super) invalid: Vec<Problem>,
+}
+
+/// The paths of one entry of `rules`, or what takes the requests that they leave.
+#[derive(PartialEq)]
+pub(super) struct HostRules {
+    pub(super) listener: ListenerId,
+    pub(super) hosts: Vec<Host>,
+    pub(super) template: Template,
+    /// For each of the paths, which a regular expression no longer shows.
+    pub(super) types: Box<[PathType]>,
+}
+
+/// ingress-nginx reads `ImplementationSpecific` as `Prefix`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum PathType {
+    Exact,
+    Prefix,
+}
+
+impl Spec {
+    pub(super) fn hosts(&self) -> impl Iterator<Item = &Host> {
+        self.routes.iter().flat_map(|rules| &rules.hosts)
+    }
+
+    pub(super) fn at<'s>(&'s self, listener: &ListenerId, host: &Host) -> impl Iterator<Item = &'s HostRules> {
+        self.routes.iter().filter(move |rules| rules.listener == *listener && rules.hosts.contains(host))
+    }
+
+    /// The host's paths, as they were written.
+    pub(super) fn paths<'s>(&'s self, host: &Host) -> impl Iterator<Item = (&'s str, PathType)> {
+        self.at(&ListenerId::Ingress, host).flat_map(|rules| {
+            let texts = rules.template.rules().iter().map(|rule| rule.matches[0].path_text());
+            texts.zip(rules.types.iter().copied())
+        })
+    }
+
+    /// True if it has a default backend and no rules.
+    pub(super) fn is_catch_all(&self) -> bool {
+        self.routes.iter().all(|rules| rules.listener == ListenerId::DefaultBackend)
+    }
+
+    pub(super) fn lists_under_tls(&self, host: &Host) -> bool {
+        self.tls.iter().flat_map(|(hosts, _)| hosts).any(|listed| covers_host(listed, host))
+    }
+}
+
+pub(super) struct Parser<'a> {
+    id: &'a Id,
+    annotations: &'a Annotations,
+    /// The annotations' guards, with their users.
+    guards: Option<Arc<Guards>>,
+    /// An Ingress of the namespace makes the paths of these hosts regular expressions.
+    regex_hosts: &'a BTreeSet<Host>,
+    spec: Spec,
+}
+
+impl<'a> Parser<'a> {
+    pub(super) fn new(
+        id: &'a Id,
+        annotations: &'a Annotations,
+        guards: Option<Arc<Guards>>,
+        regex_hosts: &'a BTreeSet<Host>,
+    ) -> Self {
+        Parser { id, annotations, guards, regex_hosts, spec: Spec::default() }
+    }
+
+    pub(super) fn parse(mut self, source: &IngressSpec) -> Spec {
+        let mut named = BTreeSet::new();
+        for (index, rule) in source.rules.iter().flatten().enumerate() {
+            named.extend(self.add_rule(&format!("spec.rules[{index}]"), rule));
+        }
+        if named.is_empty() {
+            named.insert(Host::Any);
+        }
+        for (index, tls) in source.tls.iter().flatten().enumerate() {
+            let hosts = match tls.hosts.as_deref().unwrap_or_default() {
+                [] => named.iter().cloned().collect(),
+                hosts => hosts.iter().filter_map(|host| self.host(&format!("spec.tls[{index}].hosts"), host)).collect(),
+            };
+            let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
+            self.spec.tls.push((hosts, secret));
+        }
+        self.add_default(source.default_backend.as_ref(), named);
+        self.spec.routes.shrink_to_fit();
+        self.spec
+    }
+
+    /// Adds what takes the requests that no path of the `named` hosts matches.
+    fn add_default(&mut self, to: Option<&IngressBackend>, mut named: BTreeSet<Host>) {
+        let mut backends = Vec::new();
+        let listener = if let Some(to) = to {
+            let backend = backend(self.id, to, self.annotations.is_grpc);
+            backends.push(("spec.defaultBackend".to_owned(), backend, 1, Filters::default()));
+            // ingress-nginx gives other hosts only to an Ingress without rules.
+            if !self.annotations.is_nginx {
+                named.insert(Host::Any);
+            }
+            ListenerId::DefaultBackend
+        } else {
+            named.retain(|host| *host != Host::Any && self.annotations.keeps_hosts());
+            ListenerId::Unmatched
+        };
+        let rule = self.annotations.rule("/", None, self.guards.as_ref());
+        let rule = Rule { matches: vec![Match::default()], is_default: true, ..rule };
+        let mut template = Template::new(self.id);
+        if !named.is_empty() && template.push(rule, backends).is_ok() {
+            let hosts = named.into_iter().collect();
+            self.spec.routes.push(HostRules { listener, hosts, template, types: [].into() });
+        }
+    }
+
+    /// Returns the rule's host, if it is valid.
+    fn add_rule(&mut self, field: &str, rule: &IngressRule) -> Option<Host> {
+        let host =
+            self.host(&format!("{field}.host"), rule.host.as_deref().filter(|it| !it.is_empty()).unwrap_or("*"))?;
+        if host == Host::Any {
+            let text = "has no host, so it gets the requests for any host that match no other rule";
+            self.spec.invalid.push(Problem::new(Reason::NoHost, text).at(field));
+        }
+        let mut template = Template::new(self.id);
+        let mut types = Vec::new();
+        for (index, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
+            let field = format!("{field}.http.paths[{index}]");
+            let text = path.path.as_deref().filter(|it| !it.is_empty()).unwrap_or("/");
+            let conditions = self.conditions(&field, &host, path, text);
+            self.add_path(&mut template, &field, conditions, text, &path.backend);
+            // An invalid path adds no rule.
+            types.resize(
+                template.rules().len(),
+                if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix },
+            );
+        }
+        let hosts = vec![host.clone()];
+        self.spec.routes.push(HostRules { listener: ListenerId::Ingress, hosts, template, types: types.into() });
+        Some(host)
+    }
+
+    fn conditions(&mut self, field: &str, host: &Host, path: &HTTPIngressPath, text: &str) -> Result<Match, String> {
+        let Annotations { is_nginx, canary, .. } = self.annotations;
+        if canary.is_some() {
+            // Only its text is compared with the main Ingress's.
+            return Ok(Match::of_pattern(Pattern::covering(text)));
+        }
+        if self.annotations.asks_for_regex(text) || *is_nginx && self.regex_hosts.contains(host) {
+            return Pattern::start(text).map(Match::of_pattern).map_err(|error| format!("path: {error}"));
+        }
+        if text.contains(['*', '(', '[', '|']) {
+            let message = format!(
+                "{text:?} is matched literally; a regular expression needs nginx.ingress.kubernetes.io/use-regex"
+            );
+            self.spec.invalid.push(Problem::new(Reason::LiteralPath, message).at(&format!("{field}.path")));
+        }
+        let path = match path.path_type.as_str() {
+            "Exact" => PathMatch::Exact(text.into()),
+            "ImplementationSpecific" if *is_nginx && text != "/" => PathMatch::StartsWith(text.into()),
+            _ => PathMatch::Prefix(text.into()),
+        };
+        Ok(Match { path, ..Match::default() })
+    }
+
+    fn add_path(
+        &mut self,
+        template: &mut Template,
+        field: &str,
+        conditions: Result<Match, String>,
+        text: &str,
+        to: &IngressBackend,
+    ) {
+        let backend = backend(self.id, to, self.annotations.is_grpc);
+        let added = conditions.and_then(|conditions| {
+            let rule = self.annotations.rule(text, conditions.path_pattern(), self.guards.as_ref());
+            template.push(
+                Rule { matches: vec![conditions], ..rule },
+                vec![(field.to_owned(), backend, 1, Filters::default())],
+            )
+        });
+        let Err(error) = added else { return };
+        let closed = || Rule::closed(vec![Match::of_pattern(Pattern::covering(text))]);
+        self.spec.invalid.push(
+            match self.annotations.controls_access() && template.push(closed(), Vec::new()).is_ok() {
+                true => Problem::closing(field, error),
+                false => Problem::new(Reason::UnsupportedValue, format!("{field}.{error}")),
+            },
+        );
+    }
+
+    fn host(&mut self, field: &str, text: &str) -> Option<Host> {
+        let parsed = text
+            .parse()
+            .map_err(|error| self.spec.invalid.push(Problem::new(Reason::UnsupportedValue, error).at(field)));
+        parsed.ok().map(|host| if let Host::Subdomains(domain) = host { Host::OneLabel(domain) } else { host })
+    }
+}
+
+fn backend(id: &Id, backend: &IngressBackend, is_grpc: bool) -> Parsed {
+    let service =
+        backend.service.as_ref().ok_or_else(|| Problem::new(Reason::InvalidKind, "the backend must be a Service"))?;
+    let port = service.port.clone().unwrap_or_default();
+    let port = port.name.map_or(PortRef::Number(port.number.unwrap_or_default().into()), PortRef::Name);
+    Ok(BackendRef::new(Name::new(id.name.namespace.clone(), service.name.as_str()), port, is_grpc))
+}

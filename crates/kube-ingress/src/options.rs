@@ -1,0 +1,17 @@
+//! The chart's values for the ingress.
+
+use runtime::config::env::Env;
+
+/// Both programs must have the same.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Only the namespace that owns a host may have Ingress rules for it.
+    pub reserves_hosts: bool,
+}
+
+impl Options {
+    /// From the environment; errors are collected in `env`.
+    pub fn read(env: &mut Env) -> Options {
+        Options { reserves_hosts: env.flag("ZEROSCALE_INGRESS_RESERVE_HOSTS") }
+    }
+}

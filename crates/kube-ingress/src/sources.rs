@@ -1,0 +1,223 @@
+//! The watched objects, and reads of them that record what a result depends on.
+
+use crate::backend::Cover;
+use crate::gateway::route::RouteInfo;
+use crate::gateway::{ClassInfo, GatewayInfo};
+use crate::id::{Id, Kind};
+use crate::knative::KnativeIngress;
+use crate::networking::IngressInfo;
+use crate::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
+use crate::users::{UserSecret, UserSecrets};
+use crate::{Options, Problem, Reason};
+use kube::api::Api;
+use kube_api::cache::{Cache, Entry, Key};
+use kube_api::changes::Changes;
+use kube_api::name::Name;
+use routes::{Certificate, Host};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+#[derive(Default)]
+pub struct Sources {
+    /// The namespace of the activators and of the Gateways' Services.
+    pub namespace: Arc<str>,
+    pub options: Options,
+    pub changes: Arc<Changes<Id>>,
+    pub classes: Cache<ClassInfo>,
+    pub gateways: Cache<GatewayInfo>,
+    pub http_routes: Cache<RouteInfo>,
+    pub grpc_routes: Cache<RouteInfo>,
+    pub ingresses: Cache<IngressInfo>,
+    pub knative: Cache<KnativeIngress>,
+    pub grants: Cache<GrantInfo>,
+    pub namespaces: Cache<NamespaceInfo>,
+    pub secrets: Cache<SecretInfo>,
+    pub users: UserSecrets,
+    pub services: Cache<ServiceInfo>,
+    pub slices: Cache<EndpointsInfo>,
+}
+
+impl Sources {
+    /// Starts the watches in `tasks`. `namespace` is our own.
+    pub fn watch(client: kube::Client, namespace: &str, options: Options, tasks: &mut JoinSet<()>) -> Arc<Sources> {
+        let namespace = namespace.into();
+        let users = UserSecrets::new(client.clone());
+        let sources = Arc::new(Sources { namespace, options, users, ..Sources::default() });
+        let this = sources.clone();
+        tasks.spawn(async move {
+            let custom = |kind: Kind| (kind, kind.resource());
+            tokio::select! {
+                () = this.follow(&this.classes, &client, custom(Kind::GatewayClass)) => {}
+                () = this.follow(&this.gateways, &client, custom(Kind::Gateway)) => {}
+                () = this.follow(&this.http_routes, &client, custom(Kind::HttpRoute)) => {}
+                () = this.follow(&this.grpc_routes, &client, custom(Kind::GrpcRoute)) => {}
+                () = this.follow(&this.grants, &client, custom(Kind::ReferenceGrant)) => {}
+                () = this.follow(&this.ingresses, &client, (Kind::Ingress, ())) => {}
+                () = this.follow(&this.namespaces, &client, (Kind::Namespace, ())) => {}
+                () = this.follow(&this.secrets, &client, (Kind::Secret, ())) => {}
+                () = this.follow(&this.services, &client, (Kind::Service, ())) => {}
+                () = this.follow(&this.slices, &client, (Kind::EndpointSlice, ())) => {}
+            }
+        });
+        sources
+    }
+
+    pub async fn follow<T: Entry>(
+        &self,
+        cache: &Cache<T>,
+        client: &kube::Client,
+        (kind, resource): (Kind, <T::Object as kube::Resource>::DynamicType),
+    ) {
+        let api = Api::all_with(client.clone(), &resource);
+        cache.follow(api, kind.name(), |name, entry| self.changed(kind, name, entry)).await;
+    }
+
+    pub fn changed(&self, kind: Kind, name: &Name, entry: &impl Entry) {
+        self.changes.add(&kind.id(entry.part_of().unwrap_or(name)));
+    }
+
+    /// Resolves once the first lists are complete.
+    pub async fn synced(&self) {
+        tokio::join!(self.classes.synced(), self.gateways.synced(), self.grants.synced(), self.namespaces.synced());
+        tokio::join!(self.http_routes.synced(), self.grpc_routes.synced(), self.ingresses.synced());
+        tokio::join!(self.secrets.synced(), self.services.synced(), self.slices.synced());
+    }
+}
+
+/// What only an activator knows. No status depends on it.
+#[derive(Default)]
+pub struct Local {
+    /// By the name of the Service.
+    pub covers: HashMap<Name, Cover>,
+    /// Knative's revisions. Each covers all ports of the Service of its name.
+    pub revisions: HashSet<Name>,
+    /// The results of finished DNS lookups.
+    pub addresses: HashMap<Arc<str>, Vec<IpAddr>>,
+}
+
+/// A result, and the keys of what was read to compute it.
+pub struct Tracked<T> {
+    pub value: T,
+    read: Box<[Key]>,
+    /// They are watched for as long as they are held.
+    secrets: Box<[Arc<UserSecret>]>,
+}
+
+impl<T> Tracked<T> {
+    /// True if it was computed before one of its Secrets had been read.
+    pub(super) fn awaits_secrets(&self) -> bool {
+        !self.secrets.is_empty() && self.read.contains(&pending_key())
+    }
+
+    pub fn is_stale(&self, changed: &BTreeSet<Key>) -> bool {
+        self.read.iter().any(|key| changed.contains(key))
+    }
+}
+
+pub(super) fn host_key(host: &Host) -> Key {
+    Key::new((Kind::Ingress, host))
+}
+
+pub(super) fn ingresses_key(host: &Host) -> Key {
+    Key::new((Kind::Ingress, host, "all"))
+}
+
+fn pending_key() -> Key {
+    Key::new(Kind::Secret)
+}
+
+/// The only way in which a translation reads other objects.
+pub struct Lookup<'a> {
+    pub(super) sources: &'a Sources,
+    pub(super) local: Option<&'a Local>,
+    read: Vec<Key>,
+    secrets: Vec<Arc<UserSecret>>,
+    /// DNS names that are needed and have not been looked up yet.
+    pub awaited: Vec<Arc<str>>,
+}
+
+impl<'a> Lookup<'a> {
+    pub fn new(sources: &'a Sources, local: Option<&'a Local>) -> Lookup<'a> {
+        Lookup { sources, local, read: Vec::new(), secrets: Vec::new(), awaited: Vec::new() }
+    }
+
+    pub fn finish<T>(mut self, value: T) -> Tracked<T> {
+        self.read.sort_unstable();
+        self.read.dedup();
+        Tracked { value, read: self.read.into(), secrets: self.secrets.into() }
+    }
+
+    pub(super) fn depend_on(&mut self, kind: Kind, name: &Name) -> &'a Sources {
+        self.read.push(kind.key(name));
+        self.sources
+    }
+
+    /// The Ingresses that change how others' rules for the host are served.
+    pub(super) fn influences(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(host_key(host));
+        self.sources.ingresses.find(host_key(host))
+    }
+
+    /// All Ingresses with a rule or a default backend for just this host.
+    pub(super) fn ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(ingresses_key(host));
+        self.sources.ingresses.find(ingresses_key(host))
+    }
+
+    /// Starts or keeps the watch of a Secret with users. `None` until it has been read.
+    pub(super) fn user_secret(&mut self, name: &Name) -> Result<Option<Arc<UserSecret>>, String> {
+        let sources = self.depend_on(Kind::Secret, name);
+        let secret = sources.users.watch(name, &sources.changes)?;
+        self.secrets.push(secret.clone());
+        let known = Some(secret).filter(|secret| secret.is_known());
+        self.read.extend(known.is_none().then(pending_key));
+        Ok(known)
+    }
+
+    pub(super) fn service(&mut self, name: &Name) -> Option<Arc<ServiceInfo>> {
+        self.depend_on(Kind::Service, name).services.get(name)
+    }
+
+    pub(super) fn slices(&mut self, service: &Name) -> Vec<Arc<EndpointsInfo>> {
+        self.depend_on(Kind::EndpointSlice, service).slices.find(Key::new(service))
+    }
+
+    pub(super) fn namespace(&mut self, of: &Name) -> Option<Arc<NamespaceInfo>> {
+        let name = Name::new("", of.namespace.clone());
+        self.depend_on(Kind::Namespace, &name).namespaces.get(&name)
+    }
+
+    /// The addresses of an ExternalName. An activator that has none yet awaits them.
+    pub(super) fn addresses(&mut self, host: &Arc<str>) -> &'a [IpAddr] {
+        let Some(local) = self.local else { return &[] };
+        let found = local.addresses.get(host);
+        self.awaited.extend(found.is_none().then(|| host.clone()));
+        found.map_or(&[], Vec::as_slice)
+    }
+
+    /// Checks that a reference stays in its namespace or has a ReferenceGrant.
+    pub(super) fn permit(&mut self, from: &Id, to: &Id) -> Result<(), Problem> {
+        if from.name.namespace == to.name.namespace {
+            return Ok(());
+        }
+        let namespace = Name::new("", to.name.namespace.clone());
+        let grants = self.depend_on(Kind::ReferenceGrant, &namespace).grants.find(Key::new(&namespace));
+        match grants.iter().any(|grant| grant.allows(from, to)) {
+            true => Ok(()),
+            false => Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}"))),
+        }
+    }
+
+    /// A bad pair is returned with its problem, so that the activator keeps the last good one.
+    pub(super) fn certificate(&mut self, name: &Name) -> (Option<Arc<Certificate>>, Option<Problem>) {
+        let problem = |text: &str| Problem::new(Reason::InvalidCertificateRef, format!("Secret {name} {text}"));
+        match self.depend_on(Kind::Secret, name).secrets.get(name) {
+            None => (None, Some(problem("does not exist or is not of type kubernetes.io/tls"))),
+            Some(secret) => {
+                (Some(secret.pair.clone()), secret.error().map(|error| problem(&format!("cannot be used: {error}"))))
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The activator in Knative's `activator` Deployment.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | the config maps' keys | [`settings`] |
+//! | Revisions and Endpoints, as snapshots | `objects`, `view`, `world` |
+//! | `system-internal-tls` | `tls` |
+//! | announced readiness | `announce`, `tokens` |
+//! | serving KIngresses, and their status | `ingress`, `status` |
+//! | what replicas and sidecars ask a replica | `replicas` |
+
+mod announce;
+mod ingress;
+mod objects;
+mod replicas;
+pub mod settings;
+pub mod start;
+mod status;
+mod tls;
+mod tokens;
+mod view;
+mod world;
+
+pub use replicas::Replicas;
+pub use tls::Certificates;
+
+use settings::Network;
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// What the platform must know of its activator.
+pub struct Config {
+    /// The pod's address.
+    pub address: IpAddr,
+    /// The address on which ports listen.
+    pub bind: IpAddr,
+    /// The port on which every replica serves [`Replicas::respond`].
+    pub replica_port: u16,
+    pub domain: Arc<str>,
+    /// Whether sidecars may announce their readiness, if `config-deployment` gives them a token.
+    pub announcements: bool,
+    /// The live `config-network`.
+    pub network: watch::Receiver<Network>,
+    /// The version of the routes that requests are served by.
+    pub routes_applied: watch::Receiver<u64>,
+}

@@ -1,0 +1,150 @@
+//! Verifies service account tokens against the API server's public keys. Knative's role for the
+//! activator allows no TokenReview, but every service account may read those keys.
+
+use crate::auth::Rejection;
+use jsonwebtoken::{Algorithm, DecodingKey, crypto};
+use kube::Client;
+use kube_api::client::errors::message;
+use parking_lot::RwLock;
+use serde::Deserialize;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+
+/// A token that no key verifies causes a fetch at most this often.
+const FETCH_PAUSE: Duration = Duration::from_secs(10);
+/// How often the keys are fetched anyway, so that a withdrawn one stops counting.
+pub(super) const REFRESH: Duration = Duration::from_secs(600);
+
+/// A JSON Web Key. Every field has a default, so that a key of an unknown type leaves the others usable.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Key {
+    alg: String,
+    n: String,
+    e: String,
+    x: String,
+    y: String,
+}
+
+#[derive(Default, Deserialize)]
+struct KeySet {
+    keys: Vec<Key>,
+}
+
+impl Key {
+    /// `None` for a malformed key, or one whose algorithm we do not accept.
+    fn verifier(&self) -> Option<(DecodingKey, Algorithm)> {
+        let algorithm = self.alg.parse().ok()?;
+        let key = match algorithm {
+            Algorithm::RS256 => DecodingKey::from_rsa_components(&self.n, &self.e),
+            Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_components(&self.x, &self.y),
+            _ => return None,
+        };
+        Some((key.ok()?, algorithm))
+    }
+}
+
+impl KeySet {
+    /// The algorithm is the key's own. `jsonwebtoken::decode` would take it from the token's header.
+    fn has_signed(&self, token: &str) -> bool {
+        let Some((message, signature)) = token.rsplit_once('.') else { return false };
+        let mut verifiers = self.keys.iter().filter_map(Key::verifier);
+        verifiers
+            .any(|(key, algorithm)| crypto::verify(signature, message.as_bytes(), &key, algorithm).unwrap_or(false))
+    }
+}
+
+pub(super) struct Issuer {
+    client: Client,
+    keys: RwLock<KeySet>,
+    /// When the last fetch began. Held during a fetch, so that callers share it.
+    fetched: Mutex<Option<Instant>>,
+}
+
+impl Issuer {
+    pub(super) fn new(client: Client) -> Issuer {
+        Issuer { client, keys: RwLock::default(), fetched: Mutex::default() }
+    }
+
+    pub(super) async fn verify(&self, token: &str) -> Result<(), Rejection> {
+        if self.keys.read().has_signed(token) {
+            return Ok(());
+        }
+        self.fetch().await;
+        let keys = self.keys.read();
+        match keys.has_signed(token) {
+            true => Ok(()),
+            false if keys.keys.is_empty() => Err(Rejection::Unavailable),
+            false => Err(Rejection::Invalid),
+        }
+    }
+
+    /// A failure keeps the known keys.
+    pub(super) async fn fetch(&self) {
+        let mut fetched = self.fetched.lock().await;
+        if fetched.is_some_and(|at| at.elapsed() < FETCH_PAUSE) {
+            return;
+        }
+        *fetched = Some(Instant::now());
+        let mut request = http::Request::new(Vec::new());
+        *request.uri_mut() = http::Uri::from_static("/openid/v1/jwks");
+        match self.client.request(request).await {
+            Ok(keys) => *self.keys.write() = keys,
+            Err(error) => tracing::warn!(
+                error = message(&error),
+                "cannot read /openid/v1/jwks, which announcements are verified with"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+    use ring::rand::SystemRandom;
+    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
+
+    #[test]
+    fn only_an_unchanged_token_of_a_listed_key_passes() {
+        let random = SystemRandom::new();
+        let [listed, other] = [(); 2].map(|()| {
+            let document = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
+            EcdsaKeyPair::from_pkcs8(&ES256, document.as_ref(), &random).unwrap()
+        });
+        let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&listed.public_key().as_ref()[part]));
+        let keys = KeySet { keys: vec![Key::default(), Key { alg: "ES256".into(), x, y, ..Key::default() }] };
+        let sign = |pair: &EcdsaKeyPair| URL_SAFE_NO_PAD.encode(pair.sign(&random, b"head.claims").unwrap());
+        assert!(keys.has_signed(&format!("head.claims.{}", sign(&listed))));
+        let changed = format!("head.other.{}", sign(&listed));
+        for token in [&changed, &format!("head.claims.{}", sign(&other)), "head.claims.", ""] {
+            assert!(!keys.has_signed(token), "{token}");
+        }
+    }
+
+    /// A 2048-bit key, and its signature of `head.claims` by `openssl dgst -sha256 -sign`.
+    const MODULUS: &str = "o0CRNpipWRDw54hHzqYRGCOZhzOl9Caywu21o3zRQ9ooUyQBGhTLz24LtUFIM0PWDdkqWFMT9aMZ-8riD6G4aN5l\
+        RqU7nRPpGzejwSCIPkkbcID84UriwsKY4SU_epJW49u-IXRrFCURdXrgyTTsqtbbBl66siizVLudXtjKClg5IkGx\
+        P74kbrCyTaSS5eoAYA-K9UwnyA4GxuNR1ysnoGy3aDsQzRbqlbv3kPtHuCawwBNHSyzXK42bo-rlqIRNTOUy4V12\
+        -J4ZG4PPzAVw6GNNI7aru7ARgXQE0QfDvN6o9jSLV9sT_Eg8Zf-O7bV4ysBThiKCFmWhEa3s_Z348w";
+    const SIGNATURE: &str = "ZqrbDA3ZnzD4bvxGk3yoOm-Tdh6ms8LHbSUsoxG1eYeMhvzpt0ybJiiPe7VHIpu_KbO0LhoQX-3Rjs6WLK_v3Rpo\
+        TuJmiKB0yOdFDUSUsyjFCzuDLeObSBaNMPPWnYnClgSqtxdYorj1cmgbX1815zPlognu-wg0LTJGXohXKZo-VEg9\
+        3kSWCeLnt0FSnTfPU7BEEPl0dhYEC9VEXGRs3ZHYXWBWmbUeNsEYvInlAYbk0Ppd4ljyuFEbKBx3sQgLGBs4ur_r\
+        t6Jf1XsIYhFUKuaJDuzsdnEUvPp9qRHL1pjFLfvrj53cgOnqEdYStmzbV5SNEJbxiOzoDe9BeCjWPA";
+
+    #[test]
+    fn an_rsa_key_counts_only_for_rs256() {
+        let passes = |alg: &str, token: &str| {
+            let key = Key { alg: alg.into(), n: MODULUS.into(), e: "AQAB".into(), ..Key::default() };
+            KeySet { keys: vec![key] }.has_signed(token)
+        };
+        let token = format!("head.claims.{SIGNATURE}");
+        assert!(passes("RS256", &token));
+        assert!(!passes("RS256", &format!("{token}==")));
+        assert!(!passes("RS256", &format!("head.other.{SIGNATURE}")));
+        for alg in ["", "rs256", "RS384", "PS256", "HS256", "ES256", "none"] {
+            assert!(!passes(alg, &token), "{alg}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! What a ScaledService's dependencies mean for the start of its first pod.
+
+use crate::cluster::Cluster;
+use crate::cluster::pod::PodInfo;
+use crate::cluster::scaled::Scaled;
+use crate::view;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube_api::name::Name;
+use model::world::TroubleKind;
+use policy::scaling::needs::start::{self, Progress};
+use std::cell::Cell;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// How long a ready pod may take to be reachable through its Service and DNS.
+const NAME_DELAY: SignedDuration = SignedDuration::from_secs(5);
+
+#[derive(Clone, Debug, Default)]
+pub struct Startup {
+    /// The dependencies that it waits for.
+    pub waiting_for: Vec<Arc<str>>,
+    /// A worker that others need is usually a database, whose files the old pod must have let go of first.
+    pub old_pod: Option<Name>,
+    /// Why it has no ready pod, in words that name its dependencies. Callers may read them.
+    pub failure: Option<(TroubleKind, String)>,
+    /// A dependency has a starting pod, which may time out without any event.
+    pub(crate) may_expire: bool,
+    /// A dependency has no ready pod.
+    pub lacks_dependency: bool,
+    /// When the last of the dependencies became ready.
+    pub(crate) complete_since: Option<Timestamp>,
+    /// Why its next wake-up will fail: something that it waits for has a template that does not start.
+    pub broken_dependency: Option<String>,
+}
+
+impl Startup {
+    /// `is_removed` tells the pods of a service that are about to terminate, although the cache does not show it yet.
+    pub fn of(
+        cluster: &Cluster,
+        scaled: &Scaled,
+        pods: &[Arc<PodInfo>],
+        is_removed: impl Fn(&Name, &PodInfo) -> bool,
+    ) -> Startup {
+        let links = cluster.links(&scaled.name);
+        let has_no_spare = links.is_dependency() && scaled.route().is_none();
+        let is_leaving = |pod: &PodInfo| pod.terminating || is_removed(&scaled.name, pod);
+        let old_pod = pods.iter().find(|pod| has_no_spare && is_leaving(pod) && !pod.node_is_down);
+        let old_pod = old_pod.map(|pod| pod.name.clone());
+        if links.needs.is_empty() {
+            return Startup { old_pod, ..Startup::default() };
+        }
+        let may_expire = Cell::new(false);
+        let find = |name: &Name| {
+            let dependency = adopted(cluster, name)?;
+            let mut pods = cluster.pods_of(&dependency);
+            pods.retain(|pod| !is_removed(name, pod));
+            let progress = progress(cluster, &dependency, &pods);
+            may_expire.set(may_expire.get() || (progress.has_started && !progress.is_ready));
+            Some(progress)
+        };
+        let dependencies = links.needs.iter().filter_map(|need| adopted(cluster, &need.revision));
+        let ready_times: Option<Vec<_>> = dependencies.map(|dependency| ready_since(cluster, &dependency)).collect();
+        let own = progress(cluster, scaled, pods);
+        let is_paused = scaled.is_paused_at_zero(pods);
+        Startup {
+            waiting_for: start::waiting_for(&own, find),
+            old_pod,
+            failure: if is_paused { None } else { start::failure(&own, find) },
+            may_expire: may_expire.get(),
+            lacks_dependency: ready_times.is_none(),
+            complete_since: ready_times.into_iter().flatten().max(),
+            broken_dependency: broken_dependency(cluster, &scaled.name),
+        }
+    }
+
+    /// Whether the pod's last exit may be for want of a dependency.
+    pub fn explains_crash(&self, pod: &PodInfo) -> bool {
+        let is_early = |(exit, complete): (Timestamp, Timestamp)| exit.duration_since(complete) < NAME_DELAY;
+        self.lacks_dependency || pod.exited.zip(self.complete_since).is_some_and(is_early)
+    }
+
+    /// Whether the replicas must stay at zero for now.
+    pub fn is_held(&self) -> bool {
+        !self.waiting_for.is_empty() || self.old_pod.is_some()
+    }
+}
+
+fn adopted(cluster: &Cluster, name: &Name) -> Option<Arc<Scaled>> {
+    cluster.scaled.get(name).filter(|scaled| scaled.status.binding.is_some())
+}
+
+/// `None` without a ready pod.
+fn ready_since(cluster: &Cluster, scaled: &Scaled) -> Option<Timestamp> {
+    let pods = cluster.pods_of(scaled);
+    pods.iter().filter(|pod| pod.is_serving()).map(|pod| pod.resources.ready_since().unwrap_or_default()).min()
+}
+
+fn broken_dependency(cluster: &Cluster, name: &Name) -> Option<String> {
+    let mut seen = HashSet::new();
+    let mut dependants = vec![name.clone()];
+    while let Some(dependant) = dependants.pop() {
+        let links = cluster.links(&dependant);
+        let awaited = links.needs.iter().filter(|need| need.is_awaited && seen.insert(need.revision.clone()));
+        for dependency in awaited.filter_map(|need| adopted(cluster, &need.revision)) {
+            if let Some(failure) = dependency.status.template.as_ref().and_then(|tried| tried.failure.as_ref()) {
+                return Some(format!("it needs {}, which cannot start: {failure}", dependency.name.name));
+            }
+            dependants.push(dependency.name.clone());
+        }
+    }
+    None
+}
+
+fn progress(cluster: &Cluster, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Progress {
+    let stall = scaled.stall(pods, Timestamp::now());
+    let paused = scaled.is_paused_at_zero(pods).then(|| (TroubleKind::StartFailed, "it is paused".to_owned()));
+    Progress {
+        name: scaled.name.name.clone(),
+        needs: cluster.links(&scaled.name).needs.clone(),
+        has_started: pods.iter().any(|pod| !pod.terminating),
+        is_ready: pods.iter().any(|pod| pod.is_serving()),
+        failure: paused.or_else(|| view::rejection(scaled, pods, stall)),
+    }
+}
