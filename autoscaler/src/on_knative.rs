@@ -76,7 +76,8 @@ pub(crate) async fn start(
     let config = knative_platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
     // No stats arrive during the drain, so the buckets are handed over as it begins.
     let draining = shutdown.clone();
-    let platform = kube_controller::knative::start::start(config, async move { draining.draining().await }).await?;
+    let stop = Box::pin(async move { draining.draining().await });
+    let platform = kube_controller::knative::start::start(config, stop).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
     let learner = autoscaler.clone();

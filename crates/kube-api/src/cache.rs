@@ -3,33 +3,16 @@
 //! A reflector's store keeps whole objects and has no index. With every pod of
 //! a cluster in it, that would cost kilobytes per pod and a scan per lookup.
 
-use crate::client::calls::code;
-use crate::client::decode::{Decoded, UNDECODABLE};
-use crate::client::errors::message;
-use crate::name::{Name, name_of};
-use futures::StreamExt;
-use kube::runtime::watcher::{self, Event};
-use kube::{Api, Client, Resource};
+use crate::name::Name;
+use crate::watch::{Store, Watch};
+use futures::future::BoxFuture;
+use kube::{Client, Resource};
 use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use std::collections::{HashMap, HashSet};
-use std::fmt::Debug;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-pub(super) const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
-/// Pause after a failed list or watch. It does not grow: cold starts depend on
-/// the watch, and there are only a few replicas to retry.
-pub const RETRY: Duration = Duration::from_secs(2);
-/// How often to look for a resource whose definition is not installed.
-const DISCOVER: Duration = Duration::from_secs(5);
-/// The API server ends a watch after this many seconds, so silence for much
-/// longer means a dead connection.
-pub(super) const WATCH_SECONDS: u32 = 60;
-/// Objects per page of a list, which sets the peak of memory.
-const PAGE: u32 = 200;
 
 /// An index key. The hash is keyed, so users cannot make two collide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -74,8 +57,9 @@ impl Key {
 }
 
 /// The part of an object that is cached.
-pub trait Entry: PartialEq + Sized {
-    type Object: Resource + Clone + DeserializeOwned + Debug + Send + 'static;
+pub trait Entry: PartialEq + Send + Sync + Sized {
+    /// What is decoded. It should have only the fields that are read.
+    type Object: DeserializeOwned;
     /// The resource's definition may be missing, which counts as an empty list.
     const OPTIONAL: bool = false;
     /// A field selector for the watch.
@@ -147,82 +131,21 @@ impl<T: Entry> Cache<T> {
         self.synced.is_cancelled()
     }
 
-    /// Follows the API server. `changed` gets both the old and the new entry of
-    /// each change. While the server is unreachable the entries stay. So does the
-    /// entry of an object that no longer decodes, until its deletion begins.
-    pub async fn watch(&self, client: Client, changed: impl Fn(&T))
+    /// Follows the API server. `changed` gets both the old and the new entry of each change. While the server is
+    /// unreachable the entries stay.
+    pub fn follow<'a>(&'a self, mut watch: Watch, changed: impl Fn(&Name, &T) + Send + Sync + 'a) -> BoxFuture<'a, ()> {
+        watch.fields = watch.fields.or(T::FIELDS.map(str::to_owned));
+        watch.labels = T::LABELS.map(str::to_owned);
+        watch.is_optional = T::OPTIONAL;
+        watch.run(Box::new(Followed { cache: self, changed: Box::new(changed) }))
+    }
+
+    /// [`Cache::follow`] for all objects of a built-in kind.
+    pub fn watch<'a>(&'a self, client: Client, changed: impl Fn(&T) + Send + Sync + 'a) -> BoxFuture<'a, ()>
     where
         T::Object: Resource<DynamicType = ()>,
     {
-        self.follow(Api::all(client), &T::Object::kind(&()), |_, entry| changed(entry)).await;
-    }
-
-    /// Like [`Cache::watch`], also for a resource that is named at run time.
-    pub async fn follow(&self, api: Api<Decoded<T::Object>>, kind: &str, changed: impl Fn(&Name, &T)) {
-        self.follow_selected(api, kind, T::FIELDS, changed).await;
-    }
-
-    /// Like [`Cache::follow`], with a field selector that is chosen at run time.
-    pub async fn follow_selected(
-        &self,
-        api: Api<Decoded<T::Object>>,
-        kind: &str,
-        fields: Option<&str>,
-        changed: impl Fn(&Name, &T),
-    ) {
-        let errors = metrics::counter!(WATCH_ERRORS, "kind" => kind.to_owned());
-        metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(0);
-        let config = watcher::Config {
-            field_selector: fields.map(str::to_owned),
-            label_selector: T::LABELS.map(str::to_owned),
-            ..watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
-        };
-        let mut events = watcher::watcher(api.clone(), config.clone()).boxed();
-        let mut unlisted = HashSet::new();
-        // The UID of each entry. After a relist, a name may belong to another object.
-        let mut uids = HashMap::new();
-        while let Some(event) = events.next().await {
-            let mut remove = |name: &Name| {
-                uids.remove(name);
-                self.set(name, None, &changed);
-            };
-            match event {
-                Ok(Event::Init) => unlisted = self.names().into_iter().collect(),
-                Ok(Event::InitApply(decoded) | Event::Apply(decoded)) => {
-                    let name = name_of(&decoded);
-                    let uid = Key::new(&decoded.meta().uid);
-                    let is_leaving = matches!(decoded, Decoded::Undecodable { deleting: true, .. });
-                    unlisted.remove(&name);
-                    if let Some(object) = decoded.or_skip(kind) {
-                        let entry = T::new(name.clone(), object, self.get(&name).as_deref());
-                        self.set(&name, Some(entry), &changed);
-                        uids.insert(name, uid);
-                    } else if is_leaving || uids.get(&name) != Some(&uid) {
-                        uids.remove(&name);
-                        self.set(&name, None, &changed);
-                    }
-                }
-                Ok(Event::Delete(decoded)) => remove(&name_of(&decoded)),
-                Ok(Event::InitDone) => {
-                    std::mem::take(&mut unlisted).iter().for_each(remove);
-                    self.synced.cancel();
-                }
-                Err(error) => match describe(&error) {
-                    (Some(404), _) if T::OPTIONAL => {
-                        // After a failed watch this is empty, and the list that follows decides.
-                        std::mem::take(&mut unlisted).iter().for_each(remove);
-                        self.synced.cancel();
-                        tokio::time::sleep(DISCOVER).await;
-                        events = watcher::watcher(api.clone(), config.clone()).boxed();
-                    }
-                    (_, error) => {
-                        errors.increment(1);
-                        tracing::warn!(kind, error, "watch failed; serving from the last known state");
-                        tokio::time::sleep(RETRY).await;
-                    }
-                },
-            }
-        }
+        self.follow(Watch::of::<T::Object>(client), move |_, entry| changed(entry))
     }
 
     pub fn set(&self, name: &Name, entry: Option<T>, changed: impl Fn(&Name, &T)) {
@@ -248,12 +171,31 @@ impl<T: Entry> Cache<T> {
     }
 }
 
-/// The status code, and a text for the log.
-fn describe(error: &watcher::Error) -> (Option<u16>, String) {
-    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    match error {
-        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => (code(error), message(error)),
-        WatchError(status) => (Some(status.code), status.message.clone()),
-        watcher::Error::NoResourceVersion => (None, error.to_string()),
+type Changed<'a, T> = Box<dyn Fn(&Name, &T) + Send + Sync + 'a>;
+
+/// A cache as its watch sees it.
+struct Followed<'a, T> {
+    cache: &'a Cache<T>,
+    changed: Changed<'a, T>,
+}
+
+impl<T: Entry> Store for Followed<'_, T> {
+    fn names(&self) -> Vec<Name> {
+        self.cache.names()
+    }
+
+    fn apply(&self, name: &Name, json: &str) -> bool {
+        let Ok(object) = serde_json::from_str(json) else { return false };
+        let entry = T::new(name.clone(), object, self.cache.get(name).as_deref());
+        self.cache.set(name, Some(entry), &self.changed);
+        true
+    }
+
+    fn remove(&self, name: &Name) {
+        self.cache.set(name, None, &self.changed);
+    }
+
+    fn mark_synced(&self) {
+        self.cache.synced.cancel();
     }
 }

@@ -1,14 +1,14 @@
 //! Reaches the autoscalers' diagnostics ports through the API server,
 //! which checks the user's own `pods/portforward` permission.
 
-use crate::client::decode::Decoded;
+use crate::client::decode::Raw;
 use crate::client::errors::message;
 use crate::client::transport::{self, CALL_DEADLINE};
 use crate::names;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::ListParams;
+use kube::api::{ApiResource, ListParams, PartialObjectMeta};
 use kube::{Api, Client, Config, ResourceExt};
 use policy::own;
 use std::collections::BTreeSet;
@@ -35,16 +35,17 @@ pub async fn connect(namespace: &str, pod: &str) -> Result<impl AsyncRead + Asyn
 /// The names of the running activator pods, Zeroscale's or Knative's.
 pub async fn activators(namespace: &str) -> Result<Vec<String>, String> {
     let running = ListParams::default().fields("status.phase=Running");
-    let pods = Api::<Decoded<Pod>>::namespaced(client().await?, namespace).list(&running).await.map_err(|error| {
+    let api = Api::<Raw>::namespaced_with(client().await?, namespace, &ApiResource::erase::<Pod>(&()));
+    let pods = api.list(&running).await.map_err(|error| {
         let error = message(&error);
         format!("cannot find the activators (needs to list pods, as in the Role zeroscale-diagnostics): {error}")
     })?;
-    let is_activator = |pod: &Pod| {
+    let is_activator = |pod: &PartialObjectMeta<Pod>| {
         ["app.kubernetes.io/component", "app"]
             .iter()
             .any(|key| pod.labels().get(*key).is_some_and(|of| of == "activator"))
     };
-    Ok(pods.into_iter().filter_map(Decoded::ok).filter(is_activator).map(|pod| pod.name_any()).collect())
+    Ok(pods.iter().filter_map(Raw::decode).filter(is_activator).map(|pod| pod.name_any()).collect())
 }
 
 /// Connects to a port of any pod.
@@ -72,6 +73,7 @@ pub(crate) async fn client() -> Result<Client, String> {
 /// The autoscaler Leases of one namespace.
 async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>, String> {
     let candidates = given.map_or(vec![names::DEFAULT_NAMESPACE, KNATIVE_NAMESPACE], |given| vec![given]);
+    let leases = ApiResource::erase::<Lease>(&());
     let mut first_error = None;
     for namespace in &candidates {
         let api = Api::<Lease>::namespaced(client.clone(), namespace);
@@ -81,13 +83,13 @@ async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>
             Err(kube::Error::Api(status)) => first_error = first_error.or(Some(status.message)),
             Err(error) => return Err(format!("cannot reach the API server: {}", message(&error))),
         }
-        let buckets = list(&Api::namespaced(client.clone(), namespace)).await;
+        let buckets = list(&Api::namespaced_with(client.clone(), namespace, &leases)).await;
         if !buckets.is_empty() {
             return Ok(buckets);
         }
     }
     if given.is_none() {
-        let found = list(&Api::all(client.clone())).await;
+        let found = list(&Api::all_with(client.clone(), &leases)).await;
         if found.first().is_some_and(|first| found.iter().all(|lease| lease.namespace() == first.namespace())) {
             return Ok(found);
         }
@@ -98,9 +100,9 @@ async fn installation(client: &Client, given: Option<&str>) -> Result<Vec<Lease>
 }
 
 /// Empty if the user may not list Leases.
-async fn list(api: &Api<Decoded<Lease>>) -> Vec<Lease> {
+async fn list(api: &Api<Raw>) -> Vec<Lease> {
     let listed = api.list(&ListParams::default()).await.map(|list| list.items).unwrap_or_default();
-    let mut leases: Vec<Lease> = listed.into_iter().filter_map(Decoded::ok).collect();
+    let mut leases: Vec<Lease> = listed.iter().filter_map(Raw::decode).collect();
     leases.retain(|lease| lease.name_any() == names::AUTOSCALER || own::is_bucket_host(&lease.name_any()));
     leases
 }

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | the `ScaledService` resource | [`resource`], [`names`] |
 //! | calls to the API server | [`client`] |
-//! | watched objects | [`cache`], [`changes`] |
+//! | watched objects | [`watch`], [`cache`], [`changes`], [`pod`] |
 //! | sidecar injection | [`inject`] |
 //! | Deployments and StatefulSets, and the trial of their templates | [`workload`] |
 //! | what ingresses, load balancers and meshes need | [`vendors`] |
@@ -22,8 +22,10 @@ pub mod hash;
 pub mod inject;
 pub mod name;
 pub mod names;
+pub mod pod;
 pub mod resource;
 pub mod selector;
 pub mod vendors;
 pub mod wake;
+pub mod watch;
 pub mod workload;

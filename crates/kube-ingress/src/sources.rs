@@ -9,10 +9,10 @@ use crate::networking::IngressInfo;
 use crate::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
 use crate::users::{UserSecret, UserSecrets};
 use crate::{Options, Problem, Reason};
-use kube::api::Api;
 use kube_api::cache::{Cache, Entry, Key};
 use kube_api::changes::Changes;
 use kube_api::name::Name;
+use kube_api::watch::Watch;
 use routes::{Certificate, Host};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -47,31 +47,25 @@ impl Sources {
         let sources = Arc::new(Sources { namespace, options, users, ..Sources::default() });
         let this = sources.clone();
         tasks.spawn(async move {
-            let custom = |kind: Kind| (kind, kind.resource());
             tokio::select! {
-                () = this.follow(&this.classes, &client, custom(Kind::GatewayClass)) => {}
-                () = this.follow(&this.gateways, &client, custom(Kind::Gateway)) => {}
-                () = this.follow(&this.http_routes, &client, custom(Kind::HttpRoute)) => {}
-                () = this.follow(&this.grpc_routes, &client, custom(Kind::GrpcRoute)) => {}
-                () = this.follow(&this.grants, &client, custom(Kind::ReferenceGrant)) => {}
-                () = this.follow(&this.ingresses, &client, (Kind::Ingress, ())) => {}
-                () = this.follow(&this.namespaces, &client, (Kind::Namespace, ())) => {}
-                () = this.follow(&this.secrets, &client, (Kind::Secret, ())) => {}
-                () = this.follow(&this.services, &client, (Kind::Service, ())) => {}
-                () = this.follow(&this.slices, &client, (Kind::EndpointSlice, ())) => {}
+                () = this.follow(&this.classes, &client, Kind::GatewayClass) => {}
+                () = this.follow(&this.gateways, &client, Kind::Gateway) => {}
+                () = this.follow(&this.http_routes, &client, Kind::HttpRoute) => {}
+                () = this.follow(&this.grpc_routes, &client, Kind::GrpcRoute) => {}
+                () = this.follow(&this.grants, &client, Kind::ReferenceGrant) => {}
+                () = this.follow(&this.ingresses, &client, Kind::Ingress) => {}
+                () = this.follow(&this.namespaces, &client, Kind::Namespace) => {}
+                () = this.follow(&this.secrets, &client, Kind::Secret) => {}
+                () = this.follow(&this.services, &client, Kind::Service) => {}
+                () = this.follow(&this.slices, &client, Kind::EndpointSlice) => {}
             }
         });
         sources
     }
 
-    pub async fn follow<T: Entry>(
-        &self,
-        cache: &Cache<T>,
-        client: &kube::Client,
-        (kind, resource): (Kind, <T::Object as kube::Resource>::DynamicType),
-    ) {
-        let api = Api::all_with(client.clone(), &resource);
-        cache.follow(api, kind.name(), |name, entry| self.changed(kind, name, entry)).await;
+    pub async fn follow<T: Entry>(&self, cache: &Cache<T>, client: &kube::Client, kind: Kind) {
+        let watch = Watch::all(client.clone(), kind.resource()).named(kind.name());
+        cache.follow(watch, |name, entry| self.changed(kind, name, entry)).await;
     }
 
     pub fn changed(&self, kind: Kind, name: &Name, entry: &impl Entry) {

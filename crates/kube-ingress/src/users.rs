@@ -5,10 +5,11 @@ use crate::Problem;
 use crate::id::{Id, Kind};
 use crate::sources::Lookup;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
+use kube::Client;
 use kube_api::cache::{Cache, Entry};
 use kube_api::changes::Changes;
 use kube_api::name::Name;
+use kube_api::watch::Watch;
 use parking_lot::Mutex;
 use routes::guards::UserSource;
 use routes::guards::users::Users;
@@ -84,10 +85,10 @@ impl UserSecrets {
 }
 
 async fn follow(cache: Arc<Cache<SecretUsers>>, client: Client, name: Name, changes: Arc<Changes<Id>>) {
-    let api = Api::namespaced(client, &name.namespace);
     let fields = format!("metadata.name={}", name.name);
+    let secret = Watch::of::<Secret>(client).in_namespace(&name.namespace).with_fields(fields);
     let changed = || changes.add(&Kind::Secret.id(&name));
-    tokio::join!(cache.follow_selected(api, Kind::Secret.name(), Some(&fields), |_, _| changed()), async {
+    tokio::join!(cache.follow(secret, |_, _| changed()), async {
         // That it does not exist is news too.
         cache.synced().await;
         changed();

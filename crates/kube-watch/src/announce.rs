@@ -2,6 +2,7 @@
 
 use crate::auth::{Authenticator, Rejection};
 use dashmap::DashMap;
+use futures::future::BoxFuture;
 use generated::readiness_server::{Readiness, ReadinessServer};
 use http::HeaderMap;
 use hyper::server::conn::http2;
@@ -98,8 +99,15 @@ impl Readiness for Handler {
 }
 
 /// Takes announcements until it is dropped.
-pub async fn serve(listener: TcpListener, authenticator: Arc<Authenticator>, announcements: Arc<Announcements>) {
-    serve_to(listener, Arc::new(OfScaledServices { authenticator, announcements })).await;
+pub fn serve(
+    listener: TcpListener,
+    authenticator: Arc<Authenticator>,
+    announcements: Arc<Announcements>,
+) -> impl Future<Output = ()> {
+    let serving: BoxFuture<'static, ()> = Box::pin(async move {
+        serve_to(listener, Arc::new(OfScaledServices { authenticator, announcements })).await;
+    });
+    serving
 }
 
 pub(crate) async fn serve_to(listener: TcpListener, receiver: Arc<dyn Receiver>) {

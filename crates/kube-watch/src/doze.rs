@@ -3,11 +3,11 @@
 //! All state is in one annotation of the pod, so that any leader can continue or undo a doze.
 
 use input::printable;
-use k8s_openapi::api::core::v1::{PodSpec, PodStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::ObjectMeta;
 use kube_api::names::DOZE_ANNOTATION;
+use kube_api::pod::{PodSpec, PodStatus};
 use kube_api::resource::thousandths;
 use model::doze::Problems;
 use policy::scaling::doze::mebibytes;

@@ -2,9 +2,10 @@
 
 use super::appliers;
 use crate::cache::Key;
-use crate::name::Name;
+use crate::name::{Name, name_of};
 use kube::Resource;
-use kube::api::ObjectMeta;
+use kube::api::{ApiResource, ObjectMeta};
+use kube::core::DynamicResourceScope;
 use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
@@ -12,39 +13,41 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-pub const UNDECODABLE: &str = "zeroscale_kubernetes_undecodable_objects_total";
+pub(crate) const UNDECODABLE: &str = "zeroscale_kubernetes_undecodable_objects_total";
 /// The log names at most this many undecodable objects in each [`LOG_PERIOD`].
 const LOG_LINES_MAX: usize = 10;
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 
-/// An item of a list or watch. Decoding it never fails.
+/// An object of any kind, of which only the identity is decoded. Decoding it never fails.
 #[derive(Clone, Debug)]
-pub enum Decoded<K> {
-    Object(K),
-    /// `meta` has only the name, namespace, UID and resource version.
-    Undecodable {
-        meta: Box<ObjectMeta>,
-        deleting: bool,
-    },
+pub struct Raw {
+    /// It has only the name, namespace, UID and resource version.
+    meta: ObjectMeta,
+    pub(crate) is_deleting: bool,
+    /// Unlike a `Value`, raw text has no limit on nesting or on the size of numbers.
+    pub(crate) json: Box<RawValue>,
 }
 
-impl<K> Decoded<K> {
-    pub(crate) fn ok(self) -> Option<K> {
-        if let Decoded::Object(object) = self { Some(object) } else { None }
+impl Raw {
+    pub fn decode<K: DeserializeOwned>(&self) -> Option<K> {
+        serde_json::from_str(self.json.get()).ok()
     }
 
-    /// Like [`Decoded::ok`], but counts and logs an undecodable object.
-    pub fn or_skip(self, kind: &str) -> Option<K> {
-        static LOGGED: Mutex<Logged> = Mutex::new(Logged(Vec::new()));
-        if let Decoded::Undecodable { meta, .. } = &self {
-            let [namespace, name] = [&meta.namespace, &meta.name].map(|part| part.as_deref().unwrap_or_default());
-            let object = Name::new(namespace, name);
-            metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(1);
-            if LOGGED.lock().admit(Key::new((kind, &object)), Instant::now()) {
-                tracing::warn!(kind, %object, "skipped an object that does not decode");
-            }
+    /// Like [`Raw::decode`], but counts and logs an undecodable object.
+    pub fn decode_or_note<K: DeserializeOwned>(&self, kind: &str) -> Option<K> {
+        let object = self.decode();
+        if object.is_none() {
+            note_undecodable(kind, &name_of(self));
         }
-        self.ok()
+        object
+    }
+}
+
+pub(crate) fn note_undecodable(kind: &str, object: &Name) {
+    static LOGGED: Mutex<Logged> = Mutex::new(Logged(Vec::new()));
+    metrics::counter!(UNDECODABLE, "kind" => kind.to_owned()).increment(1);
+    if LOGGED.lock().admit(Key::new((kind, object)), Instant::now()) {
+        tracing::warn!(kind, %object, "skipped an object that does not decode");
     }
 }
 
@@ -60,51 +63,43 @@ impl Logged {
     }
 }
 
-impl<'de, K: DeserializeOwned> Deserialize<'de> for Decoded<K> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Decoded<K>, D::Error> {
-        // Unlike a `Value`, raw text has no limit on nesting or on the size of numbers.
-        let raw = Box::<RawValue>::deserialize(deserializer)?;
-        Ok(serde_json::from_str(raw.get()).map(Decoded::Object).unwrap_or_else(|_| {
-            let Identity { name, namespace, uid, resource_version, deletion_timestamp } =
-                serde_json::from_str(raw.get()).ok().and_then(|object: Object<_>| object.metadata).unwrap_or_default();
-            let meta = ObjectMeta { name, namespace, uid, resource_version, ..ObjectMeta::default() };
-            Decoded::Undecodable { meta: meta.into(), deleting: deletion_timestamp.is_some() }
-        }))
+impl<'de> Deserialize<'de> for Raw {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Raw, D::Error> {
+        let json = Box::<RawValue>::deserialize(deserializer)?;
+        let object = serde_json::from_str::<Object<Identity>>(json.get()).ok();
+        let Identity { name, namespace, uid, resource_version, deletion_timestamp } =
+            object.and_then(|object| object.metadata).unwrap_or_default();
+        let meta = ObjectMeta { name, namespace, uid, resource_version, ..ObjectMeta::default() };
+        Ok(Raw { meta, is_deleting: deletion_timestamp.is_some(), json })
     }
 }
 
-impl<K: Resource> Resource for Decoded<K> {
-    type DynamicType = K::DynamicType;
-    type Scope = K::Scope;
+impl Resource for Raw {
+    type DynamicType = ApiResource;
+    type Scope = DynamicResourceScope;
 
-    fn kind(resource: &K::DynamicType) -> Cow<'_, str> {
-        K::kind(resource)
+    fn kind(resource: &ApiResource) -> Cow<'_, str> {
+        resource.kind.as_str().into()
     }
 
-    fn group(resource: &K::DynamicType) -> Cow<'_, str> {
-        K::group(resource)
+    fn group(resource: &ApiResource) -> Cow<'_, str> {
+        resource.group.as_str().into()
     }
 
-    fn version(resource: &K::DynamicType) -> Cow<'_, str> {
-        K::version(resource)
+    fn version(resource: &ApiResource) -> Cow<'_, str> {
+        resource.version.as_str().into()
     }
 
-    fn plural(resource: &K::DynamicType) -> Cow<'_, str> {
-        K::plural(resource)
+    fn plural(resource: &ApiResource) -> Cow<'_, str> {
+        resource.plural.as_str().into()
     }
 
     fn meta(&self) -> &ObjectMeta {
-        match self {
-            Decoded::Object(object) => object.meta(),
-            Decoded::Undecodable { meta, .. } => meta,
-        }
+        &self.meta
     }
 
     fn meta_mut(&mut self) -> &mut ObjectMeta {
-        match self {
-            Decoded::Object(object) => object.meta_mut(),
-            Decoded::Undecodable { meta, .. } => meta,
-        }
+        &mut self.meta
     }
 }
 

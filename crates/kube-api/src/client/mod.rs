@@ -6,8 +6,8 @@ pub mod decode;
 pub mod errors;
 pub mod transport;
 
-use crate::cache::{self, WATCH_ERRORS};
 use crate::client::decode::UNDECODABLE;
+use crate::watch::{WATCH_ERRORS, WATCH_SECONDS};
 use kube::{Client, Config};
 use std::time::Duration;
 use transport::CALL_DEADLINE;
@@ -40,7 +40,7 @@ impl Clients {
         metrics::describe_counter!(UNDECODABLE, "Times that an object was skipped because it does not decode.");
         Ok(Clients {
             client: client(CALL_DEADLINE)?,
-            watch_client: client(CALL_DEADLINE + Duration::from_secs(cache::WATCH_SECONDS.into()))?,
+            watch_client: client(CALL_DEADLINE + Duration::from_secs(WATCH_SECONDS.into()))?,
             namespace: config.default_namespace,
         })
     }

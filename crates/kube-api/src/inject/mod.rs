@@ -10,11 +10,11 @@ mod secrets;
 
 pub use secrets::Secrets;
 
+use crate::pod::PodSpec;
 use crate::resource::spec::{AppAddress, PortRef};
 use crate::resource::status::ScaledPort;
 use crate::resource::{self, Settings};
 use crate::{names, vendors};
-use k8s_openapi::api::core::v1::PodSpec;
 use model::duration;
 use model::world::Protocol;
 use ports::Ports;

@@ -1,8 +1,9 @@
 //! The app's readiness probes, as the sidecar runs them.
 
 use crate::names;
+use crate::pod::{Container, PodSpec};
 use crate::resource::spec::PortRef;
-use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
+use k8s_openapi::api::core::v1::Probe;
 use serde_json::{Value, json};
 
 pub(super) fn containers(spec: &PodSpec) -> impl Iterator<Item = &Container> {

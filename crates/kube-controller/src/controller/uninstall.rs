@@ -2,6 +2,7 @@
 //! so the hook itself only waits, and needs no right to write.
 
 use super::handover;
+use futures::future::BoxFuture;
 use kube::Api;
 use kube::api::ListParams;
 use kube_api::client::Clients;
@@ -20,28 +21,30 @@ const NAMES_MAX: usize = 20;
 ///
 /// # Errors
 /// Which ones are left, and what to do.
-pub async fn await_release() -> Result<(), String> {
-    let api = Api::<ScaledService>::all(Clients::in_cluster("--await-release")?.client);
-    let began = Instant::now();
-    loop {
-        let problem = match api.list_metadata(&ListParams::default()).await {
-            Err(error) if code(&error) == Some(404) => return Ok(()),
-            Err(error) => format!("cannot list the ScaledServices: {}", message(&error)),
-            Ok(all) => {
-                let held: Vec<_> = all.iter().filter(|it| handover::has_finalizer(*it)).map(name_of).collect();
-                if held.is_empty() {
-                    return Ok(());
+pub fn await_release() -> BoxFuture<'static, Result<(), String>> {
+    Box::pin(async move {
+        let api = Api::<ScaledService>::all(Clients::in_cluster("--await-release")?.client);
+        let began = Instant::now();
+        loop {
+            let problem = match api.list_metadata(&ListParams::default()).await {
+                Err(error) if code(&error) == Some(404) => return Ok(()),
+                Err(error) => format!("cannot list the ScaledServices: {}", message(&error)),
+                Ok(all) => {
+                    let held: Vec<_> = all.iter().filter(|it| handover::has_finalizer(*it)).map(name_of).collect();
+                    if held.is_empty() {
+                        return Ok(());
+                    }
+                    let names: Vec<_> = held.iter().take(NAMES_MAX).map(ToString::to_string).collect();
+                    format!("{} ScaledServices are not restored yet: {}", held.len(), names.join(", "))
                 }
-                let names: Vec<_> = held.iter().take(NAMES_MAX).map(ToString::to_string).collect();
-                format!("{} ScaledServices are not restored yet: {}", held.len(), names.join(", "))
-            }
-        };
-        if began.elapsed() >= WAIT_MAX {
-            return Err(format!(
-                "{problem}\nNothing was removed. Check that the autoscalers run, read `kubectl describe scaledservice`, \
+            };
+            if began.elapsed() >= WAIT_MAX {
+                return Err(format!(
+                    "{problem}\nNothing was removed. Check that the autoscalers run, read `kubectl describe scaledservice`, \
                  and run `helm uninstall` again. With --no-hooks their Services would stop working."
-            ));
+                ));
+            }
+            tokio::time::sleep(POLL).await;
         }
-        tokio::time::sleep(POLL).await;
-    }
+    })
 }

@@ -7,12 +7,14 @@ use super::objects::{EndpointsInfo, Manager, NodeInfo, ServiceInfo, SliceInfo};
 use super::orphans;
 use super::queue::Due;
 use futures::future::join_all;
-use kube::Api;
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::networking::v1::IngressClass;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::{Name, name_of};
 use kube_api::names;
 use kube_api::vendors::router::Router;
 use kube_api::vendors::table::AMBIENT;
+use kube_api::watch::Watch;
 use kube_ingress::objects::NamespaceInfo;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,7 @@ impl Context {
         };
         let routers = self.caches.routers.iter().map(|(resource, cache)| {
             let router_changed = |_: &Name, router: &Router| router.keys().into_iter().for_each(changed);
-            cache.follow(Api::all_with(client(), resource), &resource.kind, router_changed)
+            cache.follow(Watch::all(client(), resource.clone()), router_changed)
         });
         let class_changed = |_: &Name, _: &_| self.cluster.notify_all();
         // The chart's policy owns the copies.
@@ -62,7 +64,7 @@ impl Context {
         };
         let workloads = self.caches.workloads.iter().map(|(resource, cache)| {
             let changed = |name: &Name, _: &_| notify(Key::workload(&name.namespace, &resource.kind, &name.name));
-            cache.follow(Api::all_with(client(), resource), &resource.kind, changed)
+            cache.follow(Watch::all(client(), resource.clone()), changed)
         });
         let service_changed = |service: &ServiceInfo| {
             changed(service.key());
@@ -78,7 +80,7 @@ impl Context {
         tokio::select! {
             _ = join_all(workloads) => {}
             _ = join_all(routers) => {}
-            () = self.caches.ingress_classes.follow(Api::all(client()), "IngressClass", class_changed) => {}
+            () = self.caches.ingress_classes.follow(Watch::of::<IngressClass>(client()), class_changed) => {}
             () = self.caches.endpoints.watch(client(), endpoints_changed) => {}
             () = self.caches.limit_ranges.watch(client(), |_| {}) => {}
             () = self.caches.quotas.watch(client(), |_| {}) => {}
@@ -87,7 +89,7 @@ impl Context {
             () = self.caches.services.watch(client(), service_changed) => {}
             () = self.caches.slices.watch(client(), slice_changed) => {}
             () = self.caches.nodes.watch(client(), node_changed) => {}
-            () = self.caches.namespaces.follow(Api::all(client()), "Namespace", namespace_changed) => {}
+            () = self.caches.namespaces.follow(Watch::of::<Namespace>(client()), namespace_changed) => {}
             () = self.caches.policies.watch(client(), policy_changed) => {}
             () = self.caches.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
         }

@@ -5,16 +5,17 @@
 mod cgroups;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use http_proxy::server::side;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kube::Api;
 use kube_api::cache::{Cache, Entry, Key};
 use kube_api::client::Clients;
 use kube_api::name::Name;
 use kube_api::names;
+use kube_api::pod::Pod;
+use kube_api::watch::Watch;
 use kube_watch::doze::{Record, Report};
 use parking_lot::Mutex;
 use policy::scaling::doze::reason;
@@ -99,35 +100,37 @@ struct Agent {
 ///
 /// # Errors
 /// If it has no port, service account or cgroup tree.
-pub async fn run(options: Options) -> Result<(), String> {
-    let port = names::DOZE_AGENT_PORT;
-    let listener =
-        listen((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| listen((Ipv4Addr::UNSPECIFIED, port).into()));
-    let listener = listener.map_err(|error| format!("cannot listen on port {port}: {error}"))?;
-    let api = Api::all(Clients::in_cluster("--doze-agent")?.watch_client);
-    let found: Vec<_> = cgroups::all(&options.root).into_iter().flat_map(Cgroup::open).collect();
-    if found.is_empty() {
-        return Err(format!("ZEROSCALE_DOZE_CGROUP_ROOT: {} has no memory cgroups", options.root.display()));
-    }
-    found.iter().for_each(Cgroup::restore_swap_limit);
-    let selector = format!("spec.nodeName={}", options.node);
-    let changed = Notify::new();
-    let turns = Arc::new(Semaphore::new(RECLAIMS_MAX));
-    let agent = Arc::new(Agent { options, pods: Cache::default(), work: Mutex::default(), turns });
-    let serving = agent.clone();
-    let respond = move |request: Request<_>| std::future::ready(serving.respond(request.uri().path()));
-    let follow = async {
-        loop {
-            changed.notified().await;
-            agent.follow();
+pub fn run(options: Options) -> BoxFuture<'static, Result<(), String>> {
+    Box::pin(async move {
+        let port = names::DOZE_AGENT_PORT;
+        let listener =
+            listen((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| listen((Ipv4Addr::UNSPECIFIED, port).into()));
+        let listener = listener.map_err(|error| format!("cannot listen on port {port}: {error}"))?;
+        let pods = Watch::of::<Pod>(Clients::in_cluster("--doze-agent")?.watch_client);
+        let found: Vec<_> = cgroups::all(&options.root).into_iter().flat_map(Cgroup::open).collect();
+        if found.is_empty() {
+            return Err(format!("ZEROSCALE_DOZE_CGROUP_ROOT: {} has no memory cgroups", options.root.display()));
         }
-    };
-    tokio::select! {
-        () = agent.pods.follow_selected(api, "Pod", Some(&selector), |_, _| changed.notify_one()) => {}
-        () = side::serve(listener, Shutdown::new(), respond) => {}
-        () = follow => {}
-    }
-    Err("the agent's watch or port has ended".to_owned())
+        found.iter().for_each(Cgroup::restore_swap_limit);
+        let selector = format!("spec.nodeName={}", options.node);
+        let changed = Notify::new();
+        let turns = Arc::new(Semaphore::new(RECLAIMS_MAX));
+        let agent = Arc::new(Agent { options, pods: Cache::default(), work: Mutex::default(), turns });
+        let serving = agent.clone();
+        let respond = move |request: Request<_>| std::future::ready(serving.respond(request.uri().path()));
+        let follow = async {
+            loop {
+                changed.notified().await;
+                agent.follow();
+            }
+        };
+        tokio::select! {
+            () = agent.pods.follow(pods.with_fields(selector), |_, _| changed.notify_one()) => {}
+            () = side::serve(listener, Shutdown::new(), respond) => {}
+            () = follow => {}
+        }
+        Err("the agent's watch or port has ended".to_owned())
+    })
 }
 
 impl Agent {

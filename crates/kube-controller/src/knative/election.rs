@@ -11,6 +11,7 @@ use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
 use kube_api::client::errors::message;
 use kube_api::name::Name;
+use kube_api::watch::Watch;
 use policy::own;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -77,9 +78,9 @@ impl Election {
             self.buckets.borrow().keys().map(|bucket| (bucket.clone(), Notify::new())).collect();
         let holders = Cache::<HolderIdentity>::default();
         let clients = &self.clients;
-        let api = Api::namespaced(clients.watch_client.clone(), &clients.namespace);
+        let leases = Watch::of::<Lease>(clients.watch_client.clone()).in_namespace(&clients.namespace);
         tokio::select! {
-            () = holders.follow(api, "Lease", |name, _| signals.get(&name.name).into_iter().for_each(Notify::notify_one)) => {}
+            () = holders.follow(leases, |name, _| signals.get(&name.name).into_iter().for_each(Notify::notify_one)) => {}
             _ = join_all(signals.iter().map(|(bucket, signal)| self.compete(bucket, signal))) => {}
             _ = join_all(signals.keys().map(|bucket| self.publish_address(bucket))) => {}
         }

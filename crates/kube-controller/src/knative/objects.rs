@@ -2,17 +2,17 @@
 
 use super::parse::{Metric, Resource};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::Pod;
 use knative::annotations::{class, keys};
 use knative::object::{Existing, Kind};
 use knative::pa::PodAutoscaler;
 use knative::sks::ServerlessService;
-use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, NotUsed, Object};
 use kube_api::cache::{Cache, Entry, Key};
 use kube_api::changes::Changes;
 use kube_api::client::Clients;
 use kube_api::name::Name;
+use kube_api::pod::Pod;
+use kube_api::watch::Watch;
 use kube_watch::cluster::pod::PodInfo;
 use model::profile::Profile;
 use model::world::Path;
@@ -133,12 +133,12 @@ impl Objects {
                 changes.add(&Name::new(&*pa.meta.namespace, &*pa.meta.name));
             }
         };
-        let deployments = Api::all_with(client(), &ApiResource::erase::<Deployment>(&()));
+        let deployments = Watch::of::<Deployment>(client());
         tokio::select! {
             () = follow(&self.autoscalers, clients, changes) => {}
             () = follow(&self.services, clients, changes) => {}
             () = follow(&self.metrics, clients, changes) => {}
-            () = self.workloads.follow(deployments, "Deployment", |name, _| {
+            () = self.workloads.follow(deployments, |name, _| {
                 indexed(target_key(&name.namespace, &name.name));
             }) => {}
             () = self.pods.watch(client(), |pod| pod.keys().into_iter().for_each(&indexed)) => {}
@@ -177,8 +177,8 @@ impl Objects {
 }
 
 async fn follow<T: Resource>(cache: &Cache<Stored<T>>, clients: &Clients, changes: &Changes) {
-    let api = Api::all_with(clients.watch_client.clone(), &api_resource(T::KIND));
-    cache.follow(api, T::KIND.name, |name, _| changes.add(name)).await;
+    let watch = Watch::all(clients.watch_client.clone(), api_resource(T::KIND));
+    cache.follow(watch, |name, _| changes.add(name)).await;
 }
 
 /// A PodAutoscaler and what belongs to it, as cached at one moment.

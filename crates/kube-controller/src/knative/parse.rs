@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A resource of Knative's.
-pub(super) trait Resource: PartialEq + Sized {
+pub(super) trait Resource: Send + Sync + PartialEq + Sized {
     const KIND: Kind;
 
     /// The error names the invalid field.

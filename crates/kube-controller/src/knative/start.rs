@@ -2,6 +2,7 @@
 
 use super::election::Election;
 use super::{Buckets, Config, Context, Limits, Objects, Settings, publish};
+use futures::future::BoxFuture;
 use knative::config::MeshConfig;
 use kube_api::changes::Changes;
 use kube_api::name::Name;
@@ -37,7 +38,11 @@ pub struct Platform {
 ///
 /// # Errors
 /// Outside a pod, or when a config map is invalid at startup.
-pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'static) -> Result<Platform, String> {
+pub fn start(config: Config, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, Result<Platform, String>> {
+    Box::pin(connect(config, stop))
+}
+
+async fn connect(config: Config, stop: BoxFuture<'static, ()>) -> Result<Platform, String> {
     let mut tasks = JoinSet::new();
     let Installation { clients, config_maps } = Installation::connect("autoscaler", &mut tasks).await?;
     let settings = Settings::load(&config_maps, config.compat)?;

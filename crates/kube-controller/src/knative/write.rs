@@ -6,10 +6,10 @@ use k8s_openapi::api::apps::v1::Deployment;
 use knative::metric::MetricStatus;
 use knative::object::{Kind, METRIC, SERVERLESS_SERVICE};
 use knative::pa::Write;
-use kube::api::{DynamicObject, Patch, PatchParams};
+use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
 use kube::{Api, Client};
 use kube_api::client::calls::{code, post_params};
-use kube_api::client::decode::Decoded;
+use kube_api::client::decode::Raw;
 use kube_api::names;
 use model::profile::Profile;
 use serde_json::{Value, json};
@@ -38,7 +38,8 @@ impl Writer<'_> {
             Write::Scale(_) => {
                 let patch = Patch::<()>::Json(serde_json::from_value(write.body(pa)).map_err(kube::Error::SerdeError)?);
                 let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-                let api = Api::<Decoded<Deployment>>::namespaced(self.client.clone(), &pa.meta.namespace);
+                let deployments = ApiResource::erase::<Deployment>(&());
+                let api = Api::<Raw>::namespaced_with(self.client.clone(), &pa.meta.namespace, &deployments);
                 match api.patch_scale(&pa.spec.target.name, &params, &patch).await {
                     // Older releases grant access to the Deployment, but not to its scale.
                     Err(error) if code(&error) == Some(403) => {

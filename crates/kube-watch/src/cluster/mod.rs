@@ -13,12 +13,14 @@ mod tests;
 
 use activators::Activators;
 use dashmap::DashMap;
-use kube::{Api, Client};
+use k8s_openapi::api::core::v1::Service;
+use kube::Client;
 use kube_api::cache::{Cache, Key};
 use kube_api::changes::Changes;
 use kube_api::client::Clients;
 use kube_api::name::Name;
 use kube_api::names;
+use kube_api::watch::Watch;
 use needs::{Graphs, Links};
 use parking_lot::Mutex;
 use pod::PodInfo;
@@ -94,10 +96,10 @@ impl Cluster {
     }
 
     async fn watch(self: Arc<Self>) {
-        let own_services = Api::namespaced(self.watch_client.clone(), &self.namespace);
+        let own_services = Watch::of::<Service>(self.watch_client.clone()).in_namespace(&self.namespace);
         tokio::select! {
             () = contact::follow(&self.client, &self.contact) => {}
-            () = self.own_services.follow(own_services, "Service", |_, _| self.own_objects.send_replace(())) => {}
+            () = self.own_services.follow(own_services, |_, _| self.own_objects.send_replace(())) => {}
             () = self.scaled.watch(self.watch_client.clone(), |scaled| self.scaled_changed(scaled)) => {}
             () = self.pods.watch(self.watch_client.clone(), |pod| self.pod_changed(pod)) => {}
         }

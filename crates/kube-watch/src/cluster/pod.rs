@@ -3,11 +3,12 @@
 use super::sidecar::SidecarInfo;
 use crate::doze::Dozing;
 use crate::signals::usage::Resources;
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, Toleration};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Toleration};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
+use kube_api::pod::Pod;
 use kube_api::resource::Labels;
 use kube_api::resource::spec::PortRef;
 use kube_api::selector::selects;

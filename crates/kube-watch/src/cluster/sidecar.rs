@@ -1,11 +1,12 @@
 //! What is kept of a pod's sidecar.
 
 use super::pod::failure;
-use k8s_openapi::api::core::v1::{ContainerStatus, PodSpec, PodStatus};
+use k8s_openapi::api::core::v1::ContainerStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
 use kube_api::inject::probes::app_probes;
 use kube_api::names;
+use kube_api::pod::{PodSpec, PodStatus};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq)]

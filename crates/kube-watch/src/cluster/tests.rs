@@ -3,14 +3,15 @@
 use super::Cluster;
 use super::pod::PodInfo;
 use super::scaled::Scaled;
-use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, Config};
-use kube_api::cache::{Cache, Entry, RETRY};
+use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
 use kube_api::client::calls::code;
 use kube_api::client::errors::message;
 use kube_api::client::transport::{self, CALL_DEADLINE};
 use kube_api::name::Name;
+use kube_api::pod::Pod;
+use kube_api::watch::RETRY;
 use serde_json::{from_value, json};
 use std::sync::Arc;
 use std::time::Duration;

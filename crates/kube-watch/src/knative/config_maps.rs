@@ -2,10 +2,10 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 pub use knative::config::Data;
-use kube::Api;
 use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
 use kube_api::name::Name;
+use kube_api::watch::Watch;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -42,8 +42,8 @@ impl ConfigMaps {
     pub(crate) async fn start(clients: &Clients, tasks: &mut JoinSet<()>) -> Arc<ConfigMaps> {
         let maps = Arc::new(ConfigMaps::new(clients.namespace.clone()));
         let watched = maps.clone();
-        let api = Api::namespaced(clients.watch_client.clone(), &clients.namespace);
-        tasks.spawn(async move { watched.cache.follow(api, "ConfigMap", |name, _| watched.changed(name)).await });
+        let watch = Watch::of::<ConfigMap>(clients.watch_client.clone()).in_namespace(&clients.namespace);
+        tasks.spawn(async move { watched.cache.follow(watch, |name, _| watched.changed(name)).await });
         maps.cache.synced().await;
         maps
     }

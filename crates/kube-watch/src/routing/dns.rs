@@ -20,7 +20,7 @@ type Outcome = (Arc<str>, Option<Vec<IpAddr>>);
 
 /// The lookups in progress, at most one per name.
 #[derive(Default)]
-pub(super) struct Lookups {
+pub(crate) struct Lookups {
     names: HashSet<Arc<str>>,
     running: FuturesUnordered<BoxFuture<'static, Outcome>>,
 }

@@ -42,12 +42,11 @@ pub(crate) struct Links {
 pub(crate) async fn run(clients: &Clients, links: &mut Links) {
     let sources = Arc::new(Sources { namespace: clients.namespace.as_str().into(), ..Sources::default() });
     let client = &clients.watch_client;
-    let kind = Kind::KnativeIngress;
     tokio::select! {
-        () = sources.follow(&sources.knative, client, (kind, kind.resource())) => {}
-        () = sources.follow(&sources.secrets, client, (Kind::Secret, ())) => {}
-        () = sources.follow(&sources.services, client, (Kind::Service, ())) => {}
-        () = sources.follow(&sources.slices, client, (Kind::EndpointSlice, ())) => {}
+        () = sources.follow(&sources.knative, client, Kind::KnativeIngress) => {}
+        () = sources.follow(&sources.secrets, client, Kind::Secret) => {}
+        () = sources.follow(&sources.services, client, Kind::Service) => {}
+        () = sources.follow(&sources.slices, client, Kind::EndpointSlice) => {}
         () = publish(&sources, links) => {}
     }
 }

@@ -1,12 +1,13 @@
 //! Triggers' credentials. All come from the ScaledService's own namespace.
 
-use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, PodSpec, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, EnvVar, Secret};
 use kube::Client;
 use kube::api::GetParams;
 use kube::core::Request;
 use kube_api::client::calls::code;
 use kube_api::client::errors::message;
 use kube_api::names;
+use kube_api::pod::{Container, PodSpec};
 use kube_api::resource::status::Binding;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,7 @@
 //! CPU and memory usage from the resource metrics API.
 
 use crate::cluster::pod::PodInfo;
-use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::api::core::v1::{PodSpec, PodStatus, ResourceRequirements};
+use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -10,9 +9,11 @@ use kube::Client;
 use kube::api::{ListParams, ObjectMeta};
 use kube::core::Request;
 use kube_api::client::calls::code;
-use kube_api::client::decode::Decoded;
+use kube_api::client::decode::Raw;
 use kube_api::client::errors::message;
 use kube_api::names;
+use kube_api::pod;
+use kube_api::pod::{PodSpec, PodStatus};
 use kube_api::resource::thousandths;
 use model::duration;
 use model::moment::Moment;
@@ -42,7 +43,7 @@ impl Resources {
         let requests = |of: &Option<ResourceRequirements>| {
             of.as_ref().and_then(|of| of.requests.as_ref()).map(quantities).unwrap_or_default()
         };
-        let container = |of: &core::Container, kind| Container {
+        let container = |of: &pod::Container, kind| Container {
             name: of.name.as_str().into(),
             kind,
             requests: requests(&of.resources),
@@ -70,7 +71,7 @@ impl Resources {
 
 #[derive(Deserialize)]
 struct List {
-    items: Option<Vec<Decoded<Item>>>,
+    items: Option<Vec<Raw>>,
 }
 
 #[derive(Deserialize)]
@@ -105,7 +106,7 @@ fn usage(pods: &[Arc<PodInfo>], list: List) -> Usage {
     let counts = |pod: &PodInfo, container: &str| pod.sidecar.is_none() || container != names::SIDECAR;
     let by_name: HashMap<&str, &PodInfo> = pods.iter().map(|pod| (&*pod.name.name, &**pod)).collect();
     let metrics = list.items.into_iter().flatten().filter_map(|item| {
-        let item = item.or_skip("PodMetrics")?;
+        let item: Item = item.decode_or_note("PodMetrics")?;
         let pod = by_name.get(item.metadata.name.as_deref()?)?;
         let containers = item.containers.into_iter().flatten().filter(|container| counts(pod, &container.name));
         Some(PodMetrics {

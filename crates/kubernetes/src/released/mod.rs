@@ -113,7 +113,7 @@ pub(crate) mod knative_autoscaler {
     /// Starts the platform, which runs until `stop`. Fails outside a pod, or if a config map is invalid.
     pub async fn start(config: Config, stop: impl Future<Output = ()> + Send + 'static) -> Result<Platform, String> {
         let kube_controller::knative::start::Platform { world, reconciler, buckets, mesh, ended, .. } =
-            kube_controller::knative::start::start(config, stop).await?;
+            kube_controller::knative::start::start(config, Box::pin(stop)).await?;
         Ok(Platform { world: bridge::export(world), reconciler, buckets, mesh, ended })
     }
 }

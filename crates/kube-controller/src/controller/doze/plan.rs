@@ -1,10 +1,10 @@
 //! The next step for a pod that dozes or should, and the requests that it may give back. No I/O.
 
-use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube_api::inject::resources::{self, LimitRangeInfo};
+use kube_api::pod::PodSpec;
 use kube_api::resource::thousandths;
 use kube_watch::doze::{CPU, Dozing, MEMORY, Record, Report, Requests, Resize, differ};
 use policy::scaling::doze::{self, Room, reason};

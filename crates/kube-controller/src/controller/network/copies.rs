@@ -6,14 +6,14 @@ use crate::controller::context::Context;
 use crate::controller::objects::COPY_LABEL;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use kube::Api;
 use kube::api::Patch;
-use kube_api::cache::{Key, RETRY};
+use kube_api::cache::Key;
 use kube_api::client::calls::{ERRORS, code, patch_params};
 use kube_api::client::errors::message;
 use kube_api::hash::hash;
 use kube_api::name::Name;
 use kube_api::names::ACTIVATOR;
+use kube_api::watch::{RETRY, Watch};
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -72,8 +72,8 @@ pub(in crate::controller) async fn run(context: Arc<Context>) {
     let cluster = &context.cluster;
     let options = &context.setup.options;
     let changes = cluster.subscribe();
-    let api = Api::namespaced(cluster.watch_client.clone(), &cluster.namespace);
-    let watching = context.caches.copies.follow(api, "NetworkPolicy", |name, _| {
+    let policies = Watch::of::<NetworkPolicy>(cluster.watch_client.clone()).in_namespace(&cluster.namespace);
+    let watching = context.caches.copies.follow(policies, |name, _| {
         // No service has an empty name, so this marks just the namespace.
         changes.add(&Name::new(name.name.strip_prefix(PREFIX).unwrap_or_default(), ""));
     });

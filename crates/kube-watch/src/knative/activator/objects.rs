@@ -2,13 +2,13 @@
 //! neither pods nor EndpointSlices.
 
 use k8s_openapi::api::core::v1::{EndpointAddress, Endpoints, Service};
-use kube::Api;
 use kube::api::{ApiResource, GroupVersionKind, ObjectMeta};
 use kube_api::cache::{Cache, Entry};
 use kube_api::changes::Changes;
 use kube_api::client::Clients;
 use kube_api::name::Name;
 use kube_api::names;
+use kube_api::watch::Watch;
 use kube_ingress::gateway::api::Object;
 use model::revision::{NO_LIMIT, Timeouts};
 use model::world::PodName;
@@ -48,13 +48,13 @@ impl Objects {
         let Clients { watch_client: client, namespace, .. } = clients.clone();
         tasks.spawn(async move {
             let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("serving.knative.dev", "v1", "Revision"));
-            let revisions = Api::all_with(client.clone(), &resource);
-            let system = Api::namespaced(client.clone(), &namespace);
+            let revisions = Watch::all(client.clone(), resource);
+            let system = Watch::of::<Endpoints>(client.clone()).in_namespace(&namespace);
             tokio::select! {
-                () = this.revisions.follow(revisions, "Revision", |name, _| this.changes.add(name)) => {}
+                () = this.revisions.follow(revisions, |name, _| this.changes.add(name)) => {}
                 () = this.endpoints.watch(client.clone(), |endpoints| this.changes.add(&endpoints.revision)) => {}
                 () = this.services.watch(client.clone(), |service| this.changes.add(&service.revision)) => {}
-                () = this.system.follow(system, "Endpoints", |name, _| this.system_changed(name)) => {}
+                () = this.system.follow(system, |name, _| this.system_changed(name)) => {}
             }
         });
         objects

@@ -3,6 +3,7 @@
 use super::{Certificates, Config, Replicas, announce, ingress, objects, world};
 use crate::knative::Installation;
 use crate::routing::knative::Links;
+use futures::future::BoxFuture;
 use model::service::Snapshot;
 use routes::config::RouteConfig;
 use std::sync::Arc;
@@ -21,19 +22,26 @@ pub struct Platform {
 }
 
 /// Starts the watches in `tasks`, and resolves once the first snapshot and routes are complete.
-pub async fn start(installation: &Installation, config: Config, tasks: &mut JoinSet<()>) -> Platform {
-    let clients = &installation.clients;
-    let objects = objects::Objects::watch(clients, tasks);
-    let certificates = Certificates::start(clients, config.network.clone(), tasks).await;
-    let mut world = world::start(objects.clone(), config.address, config.network.clone(), tasks);
-    let announcing = config.announcements.then(|| announce::start(installation, objects.clone(), config.bind, tasks));
-    let routes = watch::Sender::default();
-    let states = watch::Sender::default();
-    let replicas = Replicas { objects: objects.clone(), announcing, states: states.subscribe() };
-    let mut published = routes.subscribe();
-    let links = Links { world: world.clone(), routes, applied: config.routes_applied.clone(), states };
-    tasks.spawn(ingress::run(clients.clone(), objects, config, links));
-    let _ = world.wait_for(|world| world.version > 0).await;
-    let _ = published.wait_for(|routes: &Arc<RouteConfig>| routes.version > 0).await;
-    Platform { world, routes: published, certificates, replicas }
+pub fn start<'a>(
+    installation: &'a Installation,
+    config: Config,
+    tasks: &'a mut JoinSet<()>,
+) -> BoxFuture<'a, Platform> {
+    Box::pin(async move {
+        let clients = &installation.clients;
+        let objects = objects::Objects::watch(clients, tasks);
+        let certificates = Certificates::start(clients, config.network.clone(), tasks).await;
+        let mut world = world::start(objects.clone(), config.address, config.network.clone(), tasks);
+        let announcing =
+            config.announcements.then(|| announce::start(installation, objects.clone(), config.bind, tasks));
+        let routes = watch::Sender::default();
+        let states = watch::Sender::default();
+        let replicas = Replicas { objects: objects.clone(), announcing, states: states.subscribe() };
+        let mut published = routes.subscribe();
+        let links = Links { world: world.clone(), routes, applied: config.routes_applied.clone(), states };
+        tasks.spawn(ingress::run(clients.clone(), objects, config, links));
+        let _ = world.wait_for(|world| world.version > 0).await;
+        let _ = published.wait_for(|routes: &Arc<RouteConfig>| routes.version > 0).await;
+        Platform { world, routes: published, certificates, replicas }
+    })
 }

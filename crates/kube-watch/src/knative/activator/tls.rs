@@ -3,10 +3,10 @@
 use super::settings::Network;
 use http_proxy::net::tls::upstream::Roots;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::Api;
 use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
 use kube_api::name::Name;
+use kube_api::watch::Watch;
 use parking_lot::RwLock;
 use runtime::tls::CertifiedKey;
 use runtime::tls::pem::certified_key;
@@ -74,14 +74,14 @@ impl Certificates {
         let certificates = Arc::<Certificates>::default();
         let client = &clients.watch_client;
         let namespace = clients.namespace.as_str();
-        let secrets = Api::namespaced(client.clone(), namespace);
-        let maps = Api::namespaced(client.clone(), namespace);
+        let secrets = Watch::of::<Secret>(client.clone()).in_namespace(namespace);
+        let maps = Watch::of::<ConfigMap>(client.clone()).in_namespace(namespace);
         let this = certificates.clone();
         let secret = Name::new(namespace, SECRET);
         tasks.spawn(async move {
             tokio::select! {
-                () = this.secrets.follow(secrets, "Secret", |_, _| this.changed.notify_one()) => {}
-                () = this.bundles.follow(maps, "ConfigMap", |_, _| this.changed.notify_one()) => {}
+                () = this.secrets.follow(secrets, |_, _| this.changed.notify_one()) => {}
+                () = this.bundles.follow(maps, |_, _| this.changed.notify_one()) => {}
             }
         });
         tokio::join!(certificates.secrets.synced(), certificates.bundles.synced());
