@@ -2,45 +2,94 @@
 
 use std::time::Duration;
 
-const UNITS: [(&str, f64); 9] = [
-    ("ns", 1e-9),
-    ("us", 1e-6),
-    ("µs", 1e-6),
-    ("μs", 1e-6),
-    ("ms", 1e-3),
-    ("s", 1.0),
-    ("m", 60.0),
-    ("h", 3600.0),
-    ("d", 86400.0),
+/// Units, in nanoseconds. The two spellings of micro are different letters.
+const UNITS: [(&str, u64); 9] = [
+    ("ns", 1),
+    ("us", 1_000),
+    ("µs", 1_000),
+    ("μs", 1_000),
+    ("ms", 1_000_000),
+    ("s", 1_000_000_000),
+    ("m", 60_000_000_000),
+    ("h", 3_600_000_000_000),
+    ("d", 86_400_000_000_000),
 ];
+/// Go has no days.
+pub const GO_UNITS: &[(&str, u64)] = UNITS.split_at(8).0;
 
 /// Longest duration that is accepted: 100 years, far from any overflow.
-const SECONDS_MAX: f64 = 100.0 * 365.25 * 86400.0;
+const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
+
+/// What is wrong with a duration.
+pub enum ParseError<'a> {
+    /// A part has no number.
+    Invalid,
+    NoUnit,
+    /// This unit is unknown.
+    Unit(&'a str),
+    /// It exceeds 292 years.
+    TooLong,
+}
 
 /// Parses a non-negative duration; a bare `0` needs no unit.
 ///
 /// # Errors
 /// A message that quotes the invalid text.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("`{text}` is not a duration such as 500ms, 60s, 1m30s or 1.5h");
     if text == "0" {
         return Ok(Duration::ZERO);
     }
+    match nanos(text, &UNITS).map(Duration::from_nanos) {
+        Ok(span) if span <= LONGEST => Ok(span),
+        Ok(_) | Err(ParseError::TooLong) => Err(format!("`{text}` is longer than 100 years")),
+        Err(_) => Err(format!("`{text}` is not a duration such as 500ms, 60s, 1m30s or 1.5h")),
+    }
+}
+
+/// Adds up the parts of a duration without a sign, as Go does.
+///
+/// # Errors
+/// At the first part that is wrong.
+pub fn nanos<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<u64, ParseError<'a>> {
+    const FARTHEST: u64 = i64::MIN.unsigned_abs();
+    if text.is_empty() {
+        return Err(ParseError::Invalid);
+    }
     let mut rest = text;
-    let mut seconds = 0.0;
-    while !rest.is_empty() || rest.len() == text.len() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let number: f64 = rest[..digits].parse().map_err(|_| invalid())?;
-        rest = &rest[digits..];
-        let letters = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
-        let unit = UNITS.iter().find(|(name, _)| *name == &rest[..letters]).ok_or_else(invalid)?;
-        seconds += number * unit.1;
-        rest = &rest[letters..];
+    let mut sum = 0_u64;
+    while !rest.is_empty() {
+        let (whole, after) = digits(rest);
+        let (fraction, after) = match after.strip_prefix('.') {
+            Some(after) => digits(after),
+            None => ("", after),
+        };
+        if whole.is_empty() && fraction.is_empty() {
+            return Err(ParseError::Invalid);
+        }
+        let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
+        let (name, after) = after.split_at(end);
+        if name.is_empty() {
+            return Err(ParseError::NoUnit);
+        }
+        let (_, unit) = units.iter().find(|(unit, _)| *unit == name).ok_or(ParseError::Unit(name))?;
+        let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::TooLong)? };
+        let part = whole.checked_mul(*unit).and_then(|part| part.checked_add(of_fraction(fraction, *unit)));
+        sum = part.and_then(|part| sum.checked_add(part)).filter(|&sum| sum <= FARTHEST).ok_or(ParseError::TooLong)?;
+        rest = after;
     }
-    if seconds > SECONDS_MAX {
-        return Err(format!("`{text}` is longer than 100 years"));
-    }
-    Ok(Duration::from_secs_f64(seconds))
+    Ok(sum)
+}
+
+/// Splits off the leading digits.
+fn digits(text: &str) -> (&str, &str) {
+    text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
+}
+
+/// That fraction of a unit, rounded down; more than 18 digits change nothing.
+fn of_fraction(digits: &str, unit: u64) -> u64 {
+    let digits = &digits[..digits.len().min(18)];
+    let scale = 10_f64.powi(i32::try_from(digits.len()).unwrap_or(0));
+    digits.parse::<u64>().map_or(0, |digits| (digits as f64 * (unit as f64 / scale)) as u64)
 }
 
 /// A duration as Go prints it: `30s`, `1m30s`, `1.5s`, `300ms`, `0s`.

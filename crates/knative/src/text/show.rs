@@ -1,6 +1,6 @@
 //! Formats values for error messages as Go does.
 
-const SECOND: u64 = 1_000_000_000;
+use std::time::Duration;
 
 /// Formats like Go's `%v`: the shortest exact text, with an exponent below 0.0001 and from a million.
 pub fn show_float(value: f64) -> String {
@@ -22,34 +22,7 @@ pub fn show_float(value: f64) -> String {
 /// Formats nanoseconds: `1h0m0s`, `1m30s`, `1.5s`, `500ms`, `-1ns`.
 pub fn show_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
-    let span = nanos.unsigned_abs();
-    if span == 0 {
-        return "0s".to_owned();
-    }
-    if span < SECOND {
-        let (unit, name) = match span {
-            0..1_000 => (1, "ns"),
-            1_000..1_000_000 => (1_000, "µs"),
-            _ => (1_000_000, "ms"),
-        };
-        return format!("{sign}{}{}{name}", span / unit, fraction(span % unit, unit));
-    }
-    let seconds = span / SECOND;
-    let hours = seconds / 3600;
-    let minutes = seconds / 60 % 60;
-    let last = seconds % 60;
-    let last = format!("{last}{}s", fraction(span % SECOND, SECOND));
-    match (hours, minutes) {
-        (0, 0) => format!("{sign}{last}"),
-        (0, _) => format!("{sign}{minutes}m{last}"),
-        _ => format!("{sign}{hours}h{minutes}m{last}"),
-    }
-}
-
-/// `.5` for 500 of 1000; nothing for a whole number.
-fn fraction(rest: u64, unit: u64) -> String {
-    let digits = unit.ilog10() as usize;
-    if rest == 0 { String::new() } else { format!(".{rest:0digits$}").trim_end_matches('0').to_owned() }
+    format!("{sign}{}", model::duration::text(Duration::from_nanos(nanos.unsigned_abs())))
 }
 
 #[cfg(test)]
