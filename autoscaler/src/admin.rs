@@ -1,21 +1,17 @@
-//! The admin port: `/livez`, `/healthz`, `/status` (JSON), `/metrics` (Prometheus text),
-//! `/why/NAME` (JSON or text) and `/record` (JSON lines).
+//! The admin port: `/livez`, and the routes of [`admin`].
 
 use autoscaler::Autoscaler;
-use autoscaler::diagnostics::record::answer::{self, Body};
-use autoscaler::diagnostics::report::RevisionReport;
-use autoscaler::diagnostics::why::api;
-use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderValue};
-use http::{Method, Request, Response, StatusCode, Uri};
-use http_body_util::{Either, Full};
+use autoscaler::diagnostics::admin::{self, Page, Reports, SnapshotStatus, Status};
+use autoscaler::diagnostics::record::answer::Body;
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::Either;
 use http_proxy::server::side;
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::service::Snapshot;
+use runtime::critical;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;
-use runtime::{clock, critical};
 use serde::Serialize;
 use snapshot_file::Health;
 use std::sync::Arc;
@@ -43,23 +39,6 @@ pub(crate) struct Source {
 }
 
 #[derive(Serialize)]
-struct Status {
-    version: &'static str,
-    snapshot: SnapshotStatus,
-    revisions: Vec<RevisionReport>,
-}
-
-#[derive(Serialize)]
-struct SnapshotStatus {
-    /// 0 until a valid snapshot has been read.
-    version: u64,
-    /// The file's current error.
-    fault: Option<Arc<str>>,
-    good: u64,
-    bad: u64,
-}
-
-#[derive(Serialize)]
 struct Healthy {
     ok: bool,
     /// The file's current error, even while an earlier valid snapshot keeps `ok` true.
@@ -81,63 +60,30 @@ impl Source {
         self.file.as_ref().map(|file| file.borrow().clone())
     }
 
-    /// Renders responses on a blocking thread, so that a large one does not delay decisions and stats.
     async fn handle(self, request: Request<Incoming>, all_paths: bool) -> Response<Body> {
-        if !all_paths && !matches!(request.uri().path(), "/livez" | "/healthz" | "/metrics") {
-            return not_found().map(Either::Left);
-        }
-        if request.uri().path() == answer::PATH && request.method() == Method::GET {
-            return answer::answer(&self.autoscaler, request.uri().query().unwrap_or_default());
-        }
-        let response = tokio::task::spawn_blocking(move || self.route(&request)).await;
-        let response = response.unwrap_or_else(|error| {
-            text(StatusCode::INTERNAL_SERVER_ERROR, "text/plain; charset=utf-8", format!("{error}\n"))
-        });
-        response.map(Either::Left)
-    }
-
-    fn route(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
-        let mut response = match (request.method(), request.uri().path()) {
-            (_, "/livez") => text(StatusCode::OK, "text/plain; charset=utf-8", "alive\n".to_owned()),
-            (_, "/healthz") => self.health(),
-            (_, "/status") => json(StatusCode::OK, &self.status(request.uri().query().unwrap_or_default())),
-            (_, path) if path.starts_with(api::PREFIX) => self.why(request.uri()),
-            (_, "/metrics") => text(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", self.metrics()),
-            (_, answer::PATH) => Response::default(),
-            _ => return not_found(),
+        let page = match request.uri().path() {
+            "/livez" if request.method() == Method::GET => admin::plain(StatusCode::OK, "alive\n"),
+            "/livez" => admin::get_only(),
+            path if !all_paths && !matches!(path, "/healthz" | "/metrics") => not_found(),
+            _ => match admin::respond(&self, request.method(), request.uri()).await {
+                Some(response) => return response,
+                None => not_found(),
+            },
         };
-        if request.method() != Method::GET {
-            response = text(StatusCode::METHOD_NOT_ALLOWED, "text/plain; charset=utf-8", "GET only\n".to_owned());
-        }
-        response
+        page.map(Either::Left)
     }
 
-    fn why(&self, uri: &Uri) -> Response<Full<Bytes>> {
-        let Some(response) = api::answer(&self.autoscaler, uri.path(), uri.query(), clock::now()) else {
-            return not_found();
-        };
-        let kind = if response.json { "application/json" } else { "text/plain; charset=utf-8" };
-        let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        text(code, kind, response.body)
-    }
-
-    fn health(&self) -> Response<Full<Bytes>> {
-        let ok = self.world.borrow().version > 0 && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
-        let code = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        json(code, &Healthy { ok, fault: self.file().and_then(|file| file.fault) })
-    }
-
-    fn status(&self, query: &str) -> Status {
+    fn report(&self, query: &str) -> Status {
         let Health { fault, good, bad } = self.file().unwrap_or_default();
         let version = self.world.borrow().version;
         Status {
-            version: env!("CARGO_PKG_VERSION"),
-            snapshot: SnapshotStatus { version, fault, good, bad },
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            snapshot: Some(SnapshotStatus { version, fault, good, bad }),
             revisions: self.autoscaler.report(query),
         }
     }
 
-    fn metrics(&self) -> String {
+    fn exposition(&self) -> String {
         if let Some(Health { fault, good, bad }) = self.file() {
             metrics::counter!(FILE_CHANGES).absolute(good);
             metrics::counter!(FILE_FAULTS).absolute(bad);
@@ -150,20 +96,29 @@ impl Source {
     }
 }
 
-fn json(code: StatusCode, value: &impl Serialize) -> Response<Full<Bytes>> {
-    match serde_json::to_string(value) {
-        Ok(body) => text(code, "application/json", body + "\n"),
-        Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, "text/plain; charset=utf-8", format!("{error}\n")),
+impl Reports for Source {
+    fn autoscaler(&self) -> &Autoscaler {
+        &self.autoscaler
+    }
+
+    async fn status(&self, query: &str) -> Page {
+        let source = self.clone();
+        let query = query.to_owned();
+        admin::in_background(move || admin::json(StatusCode::OK, &source.report(&query))).await
+    }
+
+    async fn metrics(&self) -> Page {
+        let source = self.clone();
+        admin::in_background(move || admin::prometheus(source.exposition())).await
+    }
+
+    fn health(&self) -> Page {
+        let ok = self.world.borrow().version > 0 && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
+        let code = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        admin::json(code, &Healthy { ok, fault: self.file().and_then(|file| file.fault) })
     }
 }
 
-fn text(code: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::from(body));
-    *response.status_mut() = code;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    response
-}
-
-fn not_found() -> Response<Full<Bytes>> {
-    text(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "404 page not found\n".to_owned())
+fn not_found() -> Page {
+    admin::plain(StatusCode::NOT_FOUND, "404 page not found\n")
 }

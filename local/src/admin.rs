@@ -8,8 +8,7 @@
 //! | gauges computed at scrape time | [`gauges`] |
 //! | logs, and waking, stopping and restarting a service | [`services`] |
 //!
-//! It serves `/status` (JSON), `/why/NAME` (JSON or text), `/metrics` (Prometheus text),
-//! `/healthz` and `/record`, which streams until the client disconnects.
+//! Its other routes are those of [`admin`].
 
 pub(crate) mod folder;
 mod gauges;
@@ -20,18 +19,15 @@ mod services;
 use crate::instance::actions::Actions;
 use anyhow::Context;
 use autoscaler::Autoscaler;
-use autoscaler::diagnostics::record::answer::{self as recording, Body};
-use autoscaler::diagnostics::why::api;
-use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
-use http::{Method, Request, Response, StatusCode, Uri};
-use http_body_util::{Either, Full};
+use autoscaler::diagnostics::admin::{self, Page, Reports};
+use autoscaler::diagnostics::record::answer as recording;
+use http::{Method, Request, StatusCode};
+use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 pub(crate) use report::Source;
-use runtime::clock;
 use runtime::net::accept;
 use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
@@ -155,19 +151,14 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
         let is_long = &is_long;
         async move {
             let uri = request.uri();
-            is_long.store(request.method() == Method::POST, Ordering::Relaxed);
+            is_long.store(request.method() == Method::POST || uri.path() == recording::PATH, Ordering::Relaxed);
             if let Some(actions) = actions
                 && let Some(answer) = services::answer(actions, request.method(), uri).await
             {
                 return Ok(answer.map(Either::Left));
             }
-            let answer: Response<Body> = if uri.path() == recording::PATH && request.method() == Method::GET {
-                is_long.store(true, Ordering::Relaxed);
-                recording::answer(source.autoscaler(), uri.query().unwrap_or_default())
-            } else {
-                answer(&source, request.method(), uri).await.map(Either::Left)
-            };
-            Ok::<_, Infallible>(answer)
+            let response = admin::respond(&*source, request.method(), uri).await;
+            Ok::<_, Infallible>(response.unwrap_or_else(|| not_found().map(Either::Left)))
         }
     });
     let mut builder = http1::Builder::new();
@@ -185,62 +176,27 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
     }
 }
 
-async fn answer(source: &Source, method: &Method, uri: &Uri) -> Response<Full<Bytes>> {
-    let path = uri.path();
-    let known = matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) || path.starts_with(api::PREFIX);
-    if !known {
-        return plain(StatusCode::NOT_FOUND, "not found; try /status, /why/NAME, /metrics, /healthz or /record\n");
-    }
-    if method != Method::GET {
-        let mut refusal = plain(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
-        refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
-        return refusal;
-    }
-    match path {
-        "/status" => json(StatusCode::OK, &source.status_with_memory(uri.query().unwrap_or_default()).await),
-        path if path.starts_with(api::PREFIX) => why(source, uri).await,
-        "/metrics" => {
-            gauges::set(&source.instance());
-            text(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", source.metrics())
-        }
-        _ => {
-            let health = source.health();
-            let code = if health.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-            json(code, &health)
-        }
-    }
+fn not_found() -> Page {
+    admin::plain(StatusCode::NOT_FOUND, "not found; try /status, /why/NAME, /metrics, /healthz or /record\n")
 }
 
-/// Runs on the blocking pool, because the forecast is slow and this thread makes scaling decisions.
-async fn why(source: &Source, uri: &Uri) -> Response<Full<Bytes>> {
-    let autoscaler = source.autoscaler().clone();
-    let uri = uri.clone();
-    let now = clock::now();
-    let asked = move || api::answer(&autoscaler, uri.path(), uri.query(), now);
-    match tokio::task::spawn_blocking(asked).await {
-        Ok(Some(answer)) => {
-            let kind = if answer.json { "application/json" } else { "text/plain; charset=utf-8" };
-            text(StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), kind, answer.body)
-        }
-        Ok(None) => plain(StatusCode::NOT_FOUND, "not found\n"),
-        Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
+impl Reports for Source {
+    fn autoscaler(&self) -> &Autoscaler {
+        &self.autoscaler
     }
-}
 
-fn json(code: StatusCode, value: &impl serde::Serialize) -> Response<Full<Bytes>> {
-    match serde_json::to_string(value) {
-        Ok(body) => text(code, "application/json", body + "\n"),
-        Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
+    async fn status(&self, query: &str) -> Page {
+        admin::json(StatusCode::OK, &self.status_with_memory(query).await)
     }
-}
 
-fn plain(code: StatusCode, words: &str) -> Response<Full<Bytes>> {
-    text(code, "text/plain; charset=utf-8", words.to_owned())
-}
+    async fn metrics(&self) -> Page {
+        gauges::set(&self.instance());
+        admin::prometheus(self.exposition())
+    }
 
-fn text(code: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut answer = Response::new(Full::new(Bytes::from(body)));
-    *answer.status_mut() = code;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+    fn health(&self) -> Page {
+        let health = Source::health(self);
+        let code = if health.ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        admin::json(code, &health)
+    }
 }

@@ -2,9 +2,8 @@
 
 use crate::client::{self, Port, Reply};
 use anyhow::{Context, anyhow, bail};
-use autoscaler::diagnostics::report::RevisionReport;
+use autoscaler::diagnostics::admin::Status;
 use clap::Args;
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Includes a credential plugin's login and the port forward.
@@ -21,13 +20,6 @@ pub(crate) struct KubeFlags {
     /// Namespace of the autoscaler [default: zeroscale-system, then knative-serving, else discovered]
     #[arg(long, value_name = "NAMESPACE", requires = "kube")]
     system_namespace: Option<String>,
-}
-
-/// What the autoscaler reports.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Status {
-    version: String,
-    pub(crate) revisions: Vec<RevisionReport>,
 }
 
 impl KubeFlags {

@@ -1,6 +1,8 @@
 //! Read-only views of the scaler: [`status`], [`why`], Prometheus metrics, and recordings
 //! ([`record`]) that [`explain`] replays. Nothing here changes a decision.
 
+#[doc(hidden)]
+pub mod admin;
 pub(crate) mod capacity;
 pub(crate) mod doze;
 pub mod explain;

@@ -138,7 +138,7 @@ pub(crate) struct Source {
     address: SocketAddr,
     started: Moment,
     activator: Activator,
-    autoscaler: Autoscaler,
+    pub(super) autoscaler: Autoscaler,
     recorder: PrometheusHandle,
     parts: Vec<Part>,
     overview: watch::Receiver<Overview>,
@@ -166,23 +166,19 @@ impl Source {
     }
 
     /// All metrics, in Prometheus text format.
-    pub(super) fn metrics(&self) -> String {
+    pub(super) fn exposition(&self) -> String {
         self.recorder.render() + &runtime::telemetry::log_writer::exposition() + &self.autoscaler.own_exposition()
     }
 
-    pub(super) fn autoscaler(&self) -> &Autoscaler {
-        &self.autoscaler
-    }
-
     pub(crate) fn instance(&self) -> Instance {
-        self.status("")
+        self.report("")
     }
 
     /// The response to `GET /status` with this query.
     pub(super) async fn status_with_memory(&self, query: &str) -> Instance {
         let snapshot = self.world.borrow().clone();
         let mut readings = self.memory.lock().await.read(&self.pods, &snapshot).await;
-        let mut instance = self.status(query);
+        let mut instance = self.report(query);
         for revision in instance.revisions.iter_mut().filter(|revision| !revision.status.pods.is_empty()) {
             match readings.remove(&revision.status.revision) {
                 Some(Ok(bytes)) => revision.memory_bytes = Some(bytes),
@@ -193,7 +189,7 @@ impl Source {
         instance
     }
 
-    fn status(&self, query: &str) -> Instance {
+    fn report(&self, query: &str) -> Instance {
         let now = clock::now();
         let mut traffic: BTreeMap<String, Traffic> =
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();

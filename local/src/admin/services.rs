@@ -1,13 +1,11 @@
 //! The routes for daily use: `GET /logs[/NAME]`, `GET /services/NAME[/drain]` and `POST /services/NAME/ACTION`.
 
-use super::{json, plain};
 use crate::instance::actions::{Action, Actions};
-use bytes::Bytes;
-use http::{Method, Response, StatusCode, Uri};
-use http_body_util::Full;
+use autoscaler::diagnostics::admin::{Page, json, plain};
+use http::{Method, StatusCode, Uri};
 
 /// `None` for any other request.
-pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Option<Response<Full<Bytes>>> {
+pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Option<Page> {
     let path: Vec<&str> = uri.path().split('/').skip(1).collect();
     let unknown = || plain(StatusCode::NOT_FOUND, "no such service\n");
     let number = |name: &str| uri.query()?.split('&').find_map(|pair| pair.strip_prefix(name)?.parse::<u64>().ok());
@@ -27,7 +25,7 @@ pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Opt
             json(StatusCode::OK, &Vec::from_iter(actions.named(name).into_iter().map(|id| id.name)))
         }
         (&Method::GET, ["services", name, "drain"]) => match actions.drain_waits_for(name) {
-            Some(text) => plain(StatusCode::OK, &format!("{text}\n")),
+            Some(text) => plain(StatusCode::OK, format!("{text}\n")),
             None => plain(StatusCode::NO_CONTENT, ""),
         },
         (&Method::POST, ["services", name, action]) => {
@@ -45,8 +43,8 @@ pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Opt
                 Action::Sleep | Action::ForceSleep | Action::Restart => "is asleep",
             };
             match actions.perform(action, name).await {
-                Ok(()) => plain(StatusCode::OK, &format!("{name} {state}\n")),
-                Err(why) => plain(StatusCode::CONFLICT, &format!("{why}\n")),
+                Ok(()) => plain(StatusCode::OK, format!("{name} {state}\n")),
+                Err(why) => plain(StatusCode::CONFLICT, format!("{why}\n")),
             }
         }
         _ => return None,

@@ -3,6 +3,7 @@
 use super::units::{ago, percentiles, rough_span, size, span};
 use crate::admin::report::{Instance, Revision};
 use crate::instance::overview::{ServiceRoute, Share};
+use autoscaler::diagnostics::admin::Status;
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
 use policy::signal::Requests;
@@ -13,7 +14,7 @@ pub(super) fn text(instances: &[Instance]) -> String {
 }
 
 /// An autoscaler does not know how many requests the activators hold.
-pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
+pub(super) fn clusters(all: &[Status]) -> String {
     let revisions = all.iter().flat_map(|cluster| &cluster.revisions).cloned();
     let blocks = revisions.map(|report| block(&Revision::new(report, None), None, None));
     blocks.collect::<Vec<_>>().join("\n")

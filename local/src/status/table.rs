@@ -3,6 +3,7 @@
 use super::layout;
 use super::units::{ago, rough_span, size};
 use crate::admin::report::Instance;
+use autoscaler::diagnostics::admin::Status;
 use dashboard::summaries;
 use dashboard::summary::{State, Summary};
 use std::fmt::Write;
@@ -17,7 +18,7 @@ pub(super) fn instances(all: &[Instance]) -> String {
     with_hint(all.iter().map(of_instance).collect::<Vec<_>>().join("\n"), "zeroscale status NAME")
 }
 
-pub(super) fn clusters(all: &[crate::cluster::Status]) -> String {
+pub(super) fn clusters(all: &[Status]) -> String {
     let text = if all.is_empty() {
         String::new()
     } else {

@@ -1,0 +1,109 @@
+//! The admin routes that `autoscaler` and `zeroscale` share: `/status` (JSON), `/why/NAME` (JSON or text),
+//! `/metrics` (Prometheus text), `/healthz` and `/record`, which streams until the client disconnects.
+
+use super::record::answer::{self as recording, Body};
+use super::report::RevisionReport;
+use super::why::api;
+use crate::Autoscaler;
+use bytes::Bytes;
+use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use http::{Method, Response, StatusCode, Uri};
+use http_body_util::{Either, Full};
+use runtime::clock;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// A response that is not streamed.
+pub type Page = Response<Full<Bytes>>;
+
+/// The pages whose content depends on the program.
+pub trait Reports {
+    fn autoscaler(&self) -> &Autoscaler;
+    fn status(&self, query: &str) -> impl Future<Output = Page> + Send;
+    fn metrics(&self) -> impl Future<Output = Page> + Send;
+    fn health(&self) -> Page;
+}
+
+/// `/status` of the autoscaler's program.
+#[derive(Serialize, Deserialize)]
+pub struct Status {
+    pub version: String,
+    /// It describes one replica, so `zeroscale status --kube` leaves it out.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<SnapshotStatus>,
+    pub revisions: Vec<RevisionReport>,
+}
+
+#[derive(Serialize)]
+pub struct SnapshotStatus {
+    /// 0 until a valid snapshot has been read.
+    pub version: u64,
+    /// The file's current error.
+    pub fault: Option<Arc<str>>,
+    pub good: u64,
+    pub bad: u64,
+}
+
+/// `None` for an unknown path.
+pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Option<Response<Body>> {
+    let query = uri.query().unwrap_or_default();
+    let path = uri.path();
+    if !matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) && !path.starts_with(api::PREFIX) {
+        return None;
+    }
+    let page = match path {
+        _ if method != Method::GET => get_only(),
+        recording::PATH => return Some(recording::answer(reports.autoscaler(), query)),
+        "/status" => reports.status(query).await,
+        "/metrics" => reports.metrics().await,
+        "/healthz" => reports.health(),
+        _ => why(reports.autoscaler().clone(), uri.clone()).await,
+    };
+    Some(page.map(Either::Left))
+}
+
+async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
+    let now = clock::now();
+    in_background(move || {
+        let Some(answer) = api::answer(&autoscaler, uri.path(), uri.query(), now) else {
+            return plain(StatusCode::NOT_FOUND, "not found\n");
+        };
+        let code = StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        if answer.json { page(code, "application/json", answer.body) } else { plain(code, answer.body) }
+    })
+    .await
+}
+
+/// Renders on the blocking pool, so that a slow page does not delay decisions and stats.
+pub async fn in_background(render: impl FnOnce() -> Page + Send + 'static) -> Page {
+    let rendered = tokio::task::spawn_blocking(render).await;
+    rendered.unwrap_or_else(|error| plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
+}
+
+pub fn get_only() -> Page {
+    let mut refusal = plain(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
+    refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
+    refusal
+}
+
+pub fn json(code: StatusCode, value: &impl Serialize) -> Page {
+    match serde_json::to_string(value) {
+        Ok(body) => page(code, "application/json", body + "\n"),
+        Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+    }
+}
+
+pub fn plain(code: StatusCode, text: impl Into<String>) -> Page {
+    page(code, "text/plain; charset=utf-8", text.into())
+}
+
+pub fn prometheus(text: String) -> Page {
+    page(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
+}
+
+fn page(code: StatusCode, kind: &'static str, body: String) -> Page {
+    let mut response = Response::new(Full::from(body));
+    *response.status_mut() = code;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
+}
