@@ -110,10 +110,8 @@ impl Inputs<'_> {
         } else {
             Path::Direct
         };
-        let trouble = self.trouble.as_ref().map(|(kind, text)| {
-            let same = previous.and_then(|previous| previous.trouble.as_ref()).filter(|known| known.kind == *kind);
-            Trouble { kind: *kind, text: text.as_str().into(), since: same.map_or(now, |known| known.since) }
-        });
+        let known = previous.and_then(|previous| previous.trouble.as_ref());
+        let trouble = self.trouble.as_ref().map(|(kind, text)| Trouble::after(known, *kind, text.as_str(), now));
         let activators = self.activators.iter().filter_map(|pod| Some(pod.ips.first()?.to_string().into())).collect();
         ServiceView {
             spec: previous.map(|view| view.spec.clone()).filter(|old| **old == spec).unwrap_or_else(|| Arc::new(spec)),

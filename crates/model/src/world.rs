@@ -46,6 +46,15 @@ pub struct Trouble {
     pub since: Moment,
 }
 
+impl Trouble {
+    /// The failure that follows `previous`. It keeps `since` while the kind stays the same.
+    #[doc(hidden)]
+    pub fn after(previous: Option<&Trouble>, kind: TroubleKind, text: impl Into<Arc<str>>, now: Moment) -> Trouble {
+        let since = previous.filter(|previous| previous.kind == kind).map_or(now, |previous| previous.since);
+        Trouble { kind, text: text.into(), since }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TroubleKind {
     /// The command could not be run, or exited several times in a row.

@@ -44,10 +44,8 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         let since = before.and_then(|before| before.pods.iter().find(same)).map_or(now, |known| known.since);
         Pod { start_took: pod.start_took, ..Pod::new(pod.name, pod.address, pod.state, since) }
     });
-    let trouble = parsed.trouble.map(|(kind, text)| {
-        let known = before.and_then(|before| before.trouble.as_ref()).filter(|known| known.kind == kind);
-        Trouble { kind, text, since: known.map_or(now, |known| known.since) }
-    });
+    let known = before.and_then(|before| before.trouble.as_ref());
+    let trouble = parsed.trouble.map(|(kind, text)| Trouble::after(known, kind, text, now));
     ServiceView {
         pods: pods.collect(),
         spec: match before {

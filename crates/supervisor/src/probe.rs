@@ -7,7 +7,7 @@ use http_proxy::protocol::grpc::{self, Call};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use std::{fmt, io};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -78,6 +78,16 @@ impl Probe<'_> {
             outcome.map(|()| None)
         };
         timeout(self.attempt, attempt).await.unwrap_or(Err(Miss::Silent))
+    }
+
+    /// Also tries `::1` if `127.0.0.1` refuses, since an app may listen on either. Returns the last address tried.
+    pub(super) async fn on_either_loopback(self) -> (SocketAddr, Result<Option<TcpStream>, Miss>) {
+        let outcome = self.once().await;
+        if !matches!(outcome, Err(Miss::Refused)) || self.app.ip() != Ipv4Addr::LOCALHOST {
+            return (self.app, outcome);
+        }
+        let app = (Ipv6Addr::LOCALHOST, self.app.port()).into();
+        (app, Probe { app, ..self }.once().await)
     }
 
     async fn get(&self, mut stream: TcpStream, path: &str, headers: &[(HeaderName, HeaderValue)]) -> Result<(), Miss> {

@@ -8,7 +8,7 @@ use crate::pause::Pause;
 use crate::probe::{Miss, Probe};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -57,12 +57,7 @@ pub(super) async fn until_passed(
     let pause = Pause::new();
     let mut open_since = None;
     loop {
-        let mut app = probe.app;
-        let mut outcome = probe.once().await;
-        if matches!(outcome, Err(Miss::Refused)) && app.ip() == Ipv4Addr::LOCALHOST {
-            app.set_ip(Ipv6Addr::LOCALHOST.into());
-            outcome = Probe { app, ..probe }.once().await;
-        }
+        let (mut app, mut outcome) = probe.on_either_loopback().await;
         if matches!(outcome, Err(Miss::Refused))
             && let Some(opened) = container_port.as_mut().and_then(ContainerPort::opened)
         {

@@ -354,13 +354,14 @@ impl Revision {
             return;
         }
         let Failure { kind, text } = failure;
-        self.trouble = Some(trouble_after(self.trouble.as_ref(), kind, &text, now));
+        self.trouble = Some(Trouble::after(self.trouble.as_ref(), kind, &*text, now));
     }
 
     /// Returns the current view, and whether it changed.
     pub(super) fn refresh_view(&mut self, now: Moment) -> (&Arc<ServiceView>, bool) {
         let previous = self.view.trouble.as_ref();
-        let with_needs = self.failure_with_needs.as_ref().map(|(kind, text)| trouble_after(previous, *kind, text, now));
+        let with_needs =
+            self.failure_with_needs.as_ref().map(|(kind, text)| Trouble::after(previous, *kind, &**text, now));
         // Whatever the autoscaler orders for a revision that is replaced or paused, it will not run.
         let may_run = self.takes_orders() || !self.pods.is_empty();
         let view = ServiceView {
@@ -387,12 +388,6 @@ impl Revision {
             entry.desired.send_if_modified(|current| std::mem::replace(current, current.advanced(desired)) != *current);
         }
     }
-}
-
-/// Its `since` is kept while the kind stays the same.
-fn trouble_after(previous: Option<&Trouble>, kind: TroubleKind, text: &str, now: Moment) -> Trouble {
-    let since = previous.filter(|previous| previous.kind == kind).map_or(now, |previous| previous.since);
-    Trouble { kind, text: text.into(), since }
 }
 
 impl Entry {

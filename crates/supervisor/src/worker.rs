@@ -1,6 +1,6 @@
 //! Runs a worker's process, and reports whether it is ready.
 
-use crate::config::{Check, WorkerProbe};
+use crate::config::WorkerProbe;
 use crate::exec::Exec;
 use crate::health::UNREADY_PERIOD;
 use crate::launch::Launched;
@@ -11,7 +11,7 @@ use crate::revision::NO_ADDRESS;
 use crate::{describe, drain};
 use model::world::TroubleKind;
 use std::convert::Infallible;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::Ipv4Addr;
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -111,14 +111,9 @@ async fn once(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), Mis
         WorkerProbe::Exec(command) => {
             timeout(attempt, exec.run(command)).await.map_err(|_| Miss::Silent)?.map_err(Miss::Failed)
         }
-        WorkerProbe::Port(port, check) => on_loopback(*port, check, attempt, exec).await,
-    }
-}
-
-async fn on_loopback(port: u16, check: &Check, attempt: Duration, exec: &Exec) -> Result<(), Miss> {
-    let probe = Probe { app: (Ipv4Addr::LOCALHOST, port).into(), check, attempt, exec };
-    match probe.once().await {
-        Err(Miss::Refused) => Probe { app: (Ipv6Addr::LOCALHOST, port).into(), ..probe }.once().await.map(drop),
-        outcome => outcome.map(drop),
+        WorkerProbe::Port(port, check) => {
+            let probe = Probe { app: (Ipv4Addr::LOCALHOST, *port).into(), check, attempt, exec };
+            probe.on_either_loopback().await.1.map(drop)
+        }
     }
 }

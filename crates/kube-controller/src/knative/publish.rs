@@ -136,8 +136,7 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
             Stall::Failed(kind, text) => (kind, text),
             Stall::Unschedulable(text) => (TroubleKind::StartTimeout, text),
         };
-        let known = previous.and_then(|view| view.trouble.as_ref()).filter(|known| known.kind == kind);
-        Trouble { kind, text: text.into(), since: known.map_or(now, |known| known.since) }
+        Trouble::after(previous.and_then(|view| view.trouble.as_ref()), kind, text, now)
     });
     ServiceView {
         pods: pods.iter().map(|pod| pod_view(pod, pa.spec.protocol.sidecar_port(), previous, now)).collect(),

@@ -5,7 +5,8 @@
 //! | live settings | [`config_maps`] |
 //! | the log level | `logging` |
 //! | revisions, endpoints and KIngresses | [`activator`] |
-//! | PodAutoscalers, Metrics and buckets | [`autoscaler`] |
+//!
+//! The autoscaler's part is in `kube-controller`.
 
 pub mod activator;
 pub mod config_maps;

@@ -4,6 +4,7 @@
 //! not fit, or that the target refuses, is dropped and counted. (`tracing-appender`
 //! bounds lines instead of bytes and does not count failed writes.)
 
+use super::prometheus;
 use parking_lot::{Condvar, Mutex};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -45,7 +46,10 @@ pub fn dropped() -> u64 {
 /// [`dropped`] in the Prometheus text format.
 pub fn exposition() -> String {
     let name = "zeroscale_log_lines_dropped_total";
-    format!("# HELP {name} Log lines that could not be written.\n# TYPE {name} counter\n{name} {}\n", dropped())
+    let mut page = String::new();
+    prometheus::header(&mut page, name, "Log lines that could not be written.", "counter");
+    prometheus::sample(&mut page, name, "", dropped());
+    page
 }
 
 /// Waits up to a second for the buffered lines of all writers.
