@@ -16,6 +16,15 @@ Key = tuple[str, str]
 FORMAT_VERSION = 57
 HIDDEN = {"other": "#[doc(hidden)]"}
 NOMINAL = ("struct", "enum", "union", "trait")
+PATHLESS = re.compile(r"\w+::_::\w+")
+# The released crates whose code is now in each hidden one.
+ORIGINS = {
+    "model": ("policy",),
+    "runtime": ("plumbing", "platform"),
+    "http_proxy": ("plumbing",),
+    **dict.fromkeys(("supervisor", "snapshot_file"), ("platform",)),
+    **dict.fromkeys(("kube_api", "kube_ingress", "kube_watch", "kube_controller"), ("kubernetes",)),
+}
 # Stable Rust cannot name these traits.
 UNSTABLE = ("Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone")
 # The parts of the standard library whose items need no path to tell them apart.
@@ -80,6 +89,10 @@ class Surface:
             if item["crate_id"] == 0 and (id in crate["paths"] or "module" in item["inner"])
         }
         self.released = {path for path, fact in released if fact.startswith(NOMINAL)}
+        self.released |= {name for _, fact in released for name in PATHLESS.findall(fact)}
+        self.released_paths = {path for path, _ in released}
+        self.crates = set(crates)
+        self.with_hidden = with_hidden
         self.paths: dict[Key, list[str]] = defaultdict(list)
         self.internal: set[Key] = set()
         self.mentioned: set[Key] = set()
@@ -106,8 +119,9 @@ class Surface:
 
     def walk(self, path: str, key: Key, parents: tuple[Key, ...], internal: bool) -> None:
         item = self.items.get(key)
-        if item and item.kind == "module" and path.endswith("::internal"):
-            internal |= HIDDEN in item.json["attrs"]
+        # A hidden item is no API, unless a release had it. `drop_hidden` has removed the hidden functions.
+        if not self.with_hidden and path not in self.released_paths:
+            internal |= HIDDEN in item.json["attrs"] if item else key[0].split("::")[0] in self.crates
         if internal:
             self.internal.add(key)
         else:
@@ -123,7 +137,9 @@ class Surface:
             return name if PRELUDE.match(key[0]) else key[0]
         self.mentioned.add(key)
         names = [*sorted(self.paths.get(key, []), key=lambda path: (len(path), path)), f"{crate}::_::{name}"]
-        return next((path for path in names if path in self.released), names[0])
+        # Such a type may since have moved to another crate.
+        moved = [f"{origin}::_::{name}" for origin in ORIGINS.get(crate, ())]
+        return next((path for path in (*names, *moved) if path in self.released), names[0])
 
     def facts(self) -> set[Fact]:
         facts: set[Fact] = set()
