@@ -67,10 +67,11 @@ fn a_cycle_excludes_the_files_that_only_lead_into_it_or_out_of_it() {
 /// Run with `--nocapture` to see the largest cycle of each crate.
 #[test]
 fn no_crate_but_the_request_paths_has_a_cycle_of_more_than_15_files() {
-    // The layers of these two are checked in `modules`.
-    let exempt = ["activator", "plumbing"];
+    // In these two, a request, its body and its connection hold each other's types, and a trait between them would
+    // cost an indirect call for each request. `modules` checks their layers instead.
+    let exempt = ["activator", "http_proxy"];
     let packages: Vec<_> = WORKSPACE.files.iter().map(String::as_str).filter(|it| !it.contains([':', '/'])).collect();
-    assert!(packages.contains(&"kubernetes"), "{packages:?}");
+    assert!(packages.contains(&"kube_controller"), "{packages:?}");
     for package in packages {
         let cycle = largest_cycle(&imports(package));
         println!("{package}: {} files", cycle.len());

@@ -56,7 +56,7 @@ fn the_sidecar_has_no_pooled_client() {
 
 #[test]
 fn the_core_depends_only_on_a_hash_function() {
-    assert_eq!(&needs("policy") - &needs("md-5@0.11"), BTreeSet::from(["md-5".to_owned()]));
+    assert_eq!(&needs("policy") - &needs("md-5@0.11"), BTreeSet::from(["md-5", "model"].map(str::to_owned)));
 }
 
 #[test]
@@ -69,5 +69,25 @@ fn no_component_depends_on_another() {
         }
     }
     // A sidecar is one pod's own: it follows no platform.
-    assert!(!needs("queue-proxy").contains("platform"));
+    let needs = needs("queue-proxy");
+    assert!(!needs.contains("supervisor") && !needs.contains("snapshot-file"), "{needs:?}");
+}
+
+#[test]
+fn no_program_depends_on_a_crate_of_released_paths() {
+    for program in ["queue-proxy", "activator", "autoscaler", "zeroscale"] {
+        let needs = needs(program);
+        for released in ["plumbing", "platform", "kubernetes"] {
+            assert!(!needs.contains(released), "{program} needs {released}");
+        }
+    }
+}
+
+/// An edit of the controller then recompiles neither of the others.
+#[test]
+fn only_the_autoscaler_depends_on_the_controller() {
+    assert!(needs("autoscaler").contains("kube-controller"));
+    for program in ["activator", "zeroscale"] {
+        assert!(!needs(program).contains("kube-controller"), "{program}");
+    }
 }

@@ -38,9 +38,9 @@ fn assert_no_cycle(module: &str) {
 }
 
 #[test]
-fn the_lower_layers_of_plumbing_import_nothing_from_the_upper_ones() {
-    let lower = ["runtime", "config", "net", "telemetry", "admission", "message"];
-    assert_layered("plumbing", &lower, &["body", "protocol", "client", "server"]);
+fn the_lower_layers_of_the_proxy_import_nothing_from_the_upper_ones() {
+    let lower = ["scheduling", "config", "net", "admission", "message"];
+    assert_layered("http_proxy", &lower, &["body", "protocol", "client", "server"]);
 }
 
 #[test]
@@ -73,14 +73,19 @@ fn the_files_of_the_scaler_and_its_diagnostics_import_each_other_without_a_cycle
     }
 }
 
+/// Whether the module exists only for compatibility.
+fn is_released_code(module: &str) -> bool {
+    module.contains("released") || ["plumbing", "platform", "kubernetes"].iter().any(|name| within(module, name))
+}
+
 #[test]
 fn our_code_does_not_use_the_paths_kept_for_compatibility() {
     let is_released = |path: &str| WORKSPACE.released.iter().any(|old| within(path, old));
-    assert!(["plumbing::clock::now", "plumbing::conn::Caller", "autoscaler::ingest"].into_iter().all(is_released));
-    let ours = WORKSPACE.references.iter().filter(|it| !it.from.contains("released"));
+    assert!(["plumbing::conn::Caller", "autoscaler::ingest"].into_iter().all(is_released));
+    let ours = WORKSPACE.references.iter().filter(|it| !is_released_code(&it.from));
     // The released `Ended::Limit` and `BodyError::Limit` hold the frozen enum, so their modules convert to it.
-    let holders = ["plumbing::body", "plumbing::body::meter", "plumbing::protocol::h1::fast::relay"];
-    let is_forced = |it: &Reference| it.to == "plumbing::released::reason::Reason" && holders.contains(&&*it.from);
+    let holders = ["http_proxy::body", "http_proxy::body::meter", "http_proxy::protocol::h1::fast::relay"];
+    let is_forced = |it: &Reference| it.to == "http_proxy::released::reason::Reason" && holders.contains(&&*it.from);
     let uses: Vec<_> = ours.filter(|it| is_released(&it.to) && !is_forced(it)).collect();
     assert!(uses.is_empty(), "use the current paths: {uses:#?}");
 }
@@ -88,22 +93,16 @@ fn our_code_does_not_use_the_paths_kept_for_compatibility() {
 /// Tests and benchmarks use them on purpose, which exercises the conversions.
 #[test]
 fn the_product_does_not_use_the_released_model() {
-    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast policy::overload platform::Platform
-        policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} kubernetes::snapshots
-        platform::process::{Config,Control,Extras,Options,Service,start,start_with,start_controlled}
-        platform::file::{orders,pruned_orders,snapshots,snapshots_and_routes} autoscaler::{Links,run}
-        activator::{Config,Links,run} activator::env::{Settings,read}
-        kubernetes::api::{ScaledService,ScaledServiceSpec,ScaledServiceStatus,ScaledBy,TargetRef,ServiceRef,Scaling}
-        kubernetes::api::{Metric,Timeouts,GoDuration,PortRef,MetricSpec,MetricKind,ResourceMetric,MetricTarget}
-        kubernetes::api::{TargetKind,Condition,RequestPath,Decision,Binding,Route,ScaledPort}";
+    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast policy::overload
+        policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} autoscaler::{Links,run}
+        activator::{Config,Links,run} activator::env::{Settings,read}";
     let paths = frozen.split_whitespace().flat_map(|group| {
         let (module, names) = group.rsplit_once("::").unwrap();
         names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))
     });
     let paths: Vec<_> = paths.collect();
-    let is_product = |from: &str| !["released", "tests", "bench"].iter().any(|part| from.contains(part));
-    let is_own = |it: &Reference| it.from.starts_with("platform") && within(&it.to, "platform::file::orders");
-    let product = WORKSPACE.references.iter().filter(|it| is_product(&it.from) && !is_own(it));
+    let is_product = |from: &str| !is_released_code(from) && !from.contains("tests") && !from.contains("bench");
+    let product = WORKSPACE.references.iter().filter(|it| is_product(&it.from));
     let uses: Vec<_> = product.filter(|it| paths.iter().any(|path| within(&it.to, path))).collect();
-    assert!(uses.is_empty(), "use the types and functions of `internal`: {uses:#?}");
+    assert!(uses.is_empty(), "use the current types and functions: {uses:#?}");
 }
