@@ -13,7 +13,7 @@ fn the_charts_definition_is_current() {
     let labels = "metadata:\n  # {{ include \"zeroscale.objectLabels\" (list . \"crd\") | nindent 2 }}\n";
     let generated = format!(
         "# {{{{ if and (include \"zeroscale.enabled\" .) (dig \"crds\" \"install\" true .Values.AsMap) }}}}\n\
-         # Generated from crates/kubernetes/src/api by: UPDATE_GENERATED=1 cargo test --test crd\n{}# {{{{ end }}}}\n",
+         # Generated from crates/kube-api/src/resource by: UPDATE_GENERATED=1 cargo test --test crd\n{}# {{{{ end }}}}\n",
         yaml.replacen("metadata:\n", labels, 1)
     );
     if std::env::var_os("UPDATE_GENERATED").is_some() {

@@ -15,12 +15,14 @@ const UNITS: [(&str, u64); 9] = [
     ("d", 86_400_000_000_000),
 ];
 /// Go has no days.
+#[doc(hidden)]
 pub const GO_UNITS: &[(&str, u64)] = UNITS.split_at(8).0;
 
 /// Longest duration that is accepted: 100 years, far from any overflow.
 const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
 
 /// What is wrong with a duration.
+#[doc(hidden)]
 pub enum ParseError<'a> {
     /// A part has no number.
     Invalid,
@@ -50,6 +52,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 ///
 /// # Errors
 /// At the first part that is wrong.
+#[doc(hidden)]
 pub fn nanos<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<u64, ParseError<'a>> {
     const FARTHEST: u64 = i64::MIN.unsigned_abs();
     if text.is_empty() {

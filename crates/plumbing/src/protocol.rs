@@ -11,10 +11,9 @@ pub mod grpc {
 pub mod h1 {
     pub use crate::released::handler::{Conditions, Handler, resume, serve};
     pub use http_proxy::protocol::h1::{
-        Answered, Answering, BodyError, Break, Called, Connection, ConnectionOptions, DisconnectHint, Doubt, End,
-        FastRequest, Guess, Held, Hold, Incoming, Interim, Malformed, NotUpgraded, OnUpgrade, Options, Outgoing,
-        Received, Relay, RequestHandler, Resumed, Rules, SendError, Settings, Source, Turn, Upgraded, Withheld,
-        resume_connection, serve_connection,
+        Answered, Answering, BodyError, Break, Called, Connection, DisconnectHint, Doubt, End, FastRequest, Guess,
+        Held, Hold, Incoming, Interim, Malformed, NotUpgraded, OnUpgrade, Options, Outgoing, Received, Relay,
+        RequestHandler, Resumed, Rules, SendError, Settings, Source, Turn, Upgraded, Withheld,
     };
 
     pub mod fuzzing {

@@ -186,7 +186,7 @@ impl Default for Probing {
     }
 }
 
-/// How the reaper process is started: it must call [`crate::reaper::serve`].
+/// How the reaper process is started: it must call [`crate::reaper::serve()`].
 #[derive(Clone, Debug)]
 pub struct ReaperCommand {
     pub program: PathBuf,

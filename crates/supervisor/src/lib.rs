@@ -49,7 +49,7 @@ use readiness::Crowd;
 use reaper::Reaper;
 use std::sync::Arc;
 
-/// The most pods at a time, whatever [`Config::max_pods`] is, so that a typo cannot exhaust the
+/// The most pods at a time, whatever `max_pods` is, so that a typo cannot exhaust the
 /// machine.
 pub const HARD_MAX_PODS: u32 = 4096;
 

@@ -20,7 +20,7 @@ pub(super) fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     input::file::read(path, MIB_MAX)
 }
 
-/// [`bytes`] in any encoding of Unicode.
+/// [`bytes()`] in any encoding of Unicode.
 pub(super) fn text(path: &Path) -> Result<String, String> {
     input::file::unicode(&bytes(path)?)
 }

@@ -2,11 +2,11 @@
 //! merging with the cluster's defaults ([`resolve()`]).
 
 #[doc(hidden)]
-pub mod admit;
+mod admit;
 pub mod keys;
 mod read;
 #[doc(hidden)]
-pub mod resolve;
+mod resolve;
 
 pub use admit::{Refusal, admit};
 pub use resolve::{Reachability, Resolved, Wish, resolve};

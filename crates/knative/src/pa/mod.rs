@@ -2,7 +2,7 @@
 
 mod activity;
 #[doc(hidden)]
-pub mod reconcile;
+mod reconcile;
 #[cfg(test)]
 mod tests;
 mod write;

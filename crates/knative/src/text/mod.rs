@@ -2,12 +2,12 @@
 //! Knative accepts. Our own flags use the more lenient [`model::duration`].
 
 #[doc(hidden)]
-pub mod boolean;
+mod boolean;
 mod decimal;
 #[doc(hidden)]
-pub mod duration;
+mod duration;
 #[doc(hidden)]
-pub mod float;
+mod float;
 mod quote;
 mod show;
 

@@ -51,7 +51,7 @@ pub(super) fn summary(managed_fields: &str) -> Cow<'static, str> {
     if kept.is_empty() { "null".into() } else { json!(kept).to_string().into() }
 }
 
-/// The field manager that has applied [`REPLICAS`] or [`SELECTOR`], from a [`summary`].
+/// The field manager that has applied `REPLICAS` or [`SELECTOR`], from a `summary`.
 pub fn of<'a>(meta: &'a ObjectMeta, field: &str) -> Option<&'a str> {
     let mut entries = meta.managed_fields.iter().flatten();
     entries

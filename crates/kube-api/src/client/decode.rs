@@ -140,7 +140,7 @@ struct Admission<M> {
     old_object: Option<Object<M>>,
 }
 
-/// Reduces the `managedFields` of each object in a JSON document to their [`appliers::summary`], which is mostly null.
+/// Reduces the `managedFields` of each object in a JSON document to their `appliers::summary`, which is mostly null.
 /// Any user can put in what our types reject: late dates, deep nesting and invalid UTF-8.
 /// A write without them leaves the stored ones as they are.
 pub fn without_managed_fields(json: &[u8]) -> String {

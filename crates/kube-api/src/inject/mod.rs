@@ -119,6 +119,7 @@ pub(crate) fn is_injected(pod: &Value) -> bool {
 
 impl Injector {
     /// Returns the pod or pod template with a sidecar, which replaces an earlier one.
+    #[doc(hidden)]
     pub fn inject(&self, pod: &Value, injection: &Injection<'_>) -> Result<Value, String> {
         let Injection { service, settings, port, .. } = *injection;
         let list = |key: &str, ours: &str| -> Vec<Value> {

@@ -1,7 +1,7 @@
 //! The `ScaledService` resource.
 //!
-//! The public types are frozen as they were released. The programs use those of the modules `spec` and `status`,
-//! from which the CRD is derived. Doc comments of their fields are also the text of `kubectl explain`.
+//! The CRD is derived from the types in `spec` and `status`. Doc comments of their fields are also the text of
+//! `kubectl explain`.
 
 pub mod condition;
 pub mod metric;

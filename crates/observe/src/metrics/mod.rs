@@ -10,7 +10,7 @@ mod instruments;
 mod labels;
 mod names;
 #[doc(hidden)]
-pub mod page;
+mod page;
 mod process;
 mod reading;
 mod registry;

@@ -3,7 +3,7 @@
 //!
 //! | the container is | module |
 //! | --- | --- |
-//! | created by the pod's command, such as `docker run` | [`command`] recognises it, [`run`] finds and stops it, [`cleanup`] removes it |
+//! | created by the pod's command, such as `docker run` | `command` recognises it, `run` finds and stops it, `cleanup` removes it |
 //! | one that exists already, which the caller starts | [`existing`] |
 
 mod cgroup;

@@ -16,7 +16,7 @@ mod protocol;
 mod raw;
 mod running;
 #[doc(hidden)]
-pub mod serve;
+mod serve;
 mod spawn;
 mod supervisor;
 mod sweep;

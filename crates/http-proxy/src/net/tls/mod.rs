@@ -1,5 +1,5 @@
 //! TLS. An [`Acceptor`] terminates it, with one certificate that is reloaded
-//! from its files or with certificates chosen by SNI; [`client`] originates it.
+//! from its files or with certificates chosen by SNI; [`runtime::tls::client`] originates it.
 
 mod current;
 pub mod names;

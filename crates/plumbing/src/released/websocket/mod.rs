@@ -1,6 +1,6 @@
 //! The WebSocket codec of release 0.1. No program uses it.
 
-pub use http_proxy::protocol::websocket::*;
+pub use crate::protocol::websocket::*;
 
 #[cfg_attr(not(test), deprecated(note = "use tokio-tungstenite"))]
 #[allow(deprecated)]
