@@ -55,26 +55,35 @@ fn prepare() -> Result<PathBuf, String> {
         return Err(format!("the cgroup {} has no memory controller; {ADVICE}", own.display()));
     }
     // Under v2 only the root may have both processes and children with a controller.
-    let enable = || fs::write(own.join("cgroup.subtree_control"), "+memory");
-    if enable().is_ok() {
+    if enable_memory(&own).is_ok() {
         return Ok(own);
     }
     let members = read(own.join("cgroup.procs"));
     let ours = Tree::of(Some(std::process::id())).pids;
     if members.lines().all(|pid| pid.parse().is_ok_and(|pid| ours.contains(&pid))) {
-        let leaf = own.join("zeroscale");
-        let moved = fs::create_dir_all(&leaf).map(|()| {
-            // A process may have exited meanwhile.
-            members.lines().for_each(|pid| _ = fs::write(leaf.join("cgroup.procs"), pid));
-        });
-        let failed = |error| format!("cannot divide the cgroup {}: {error}", own.display());
-        return moved.and_then(|()| enable()).map_err(failed).map(|()| own);
+        divide(&own, &members).map_err(|error| format!("cannot divide the cgroup {}: {error}", own.display()))?;
+        return Ok(own);
     }
     // Other processes, such as the user's shell, are not ours to move. Beside their cgroup, pods must escape no limit.
     let is_limited = |file: &&str| read(own.join(file)).starts_with(|first: char| first.is_ascii_digit());
     let is_unlimited = !["memory.max", "memory.high", "cpu.max"].iter().any(is_limited);
     let beside = own.parent().filter(|above| above.join("cgroup.procs").exists() && is_writable(above) && is_unlimited);
     beside.map(Path::to_owned).ok_or_else(|| format!("other programs share the cgroup {}; {ADVICE}", own.display()))
+}
+
+fn enable_memory(cgroup: &Path) -> std::io::Result<()> {
+    fs::write(cgroup.join("cgroup.subtree_control"), "+memory")
+}
+
+/// Moves the `members` into a child, so that the cgroup's other children can have the memory controller.
+fn divide(cgroup: &Path, members: &str) -> std::io::Result<()> {
+    let leaf = cgroup.join("zeroscale");
+    fs::create_dir_all(&leaf)?;
+    for pid in members.lines() {
+        // A process may have exited meanwhile.
+        let _ = fs::write(leaf.join("cgroup.procs"), pid);
+    }
+    enable_memory(cgroup)
 }
 
 /// Removes the empty cgroups of instances that were killed.

@@ -323,7 +323,8 @@ impl PodTask {
     async fn while_ready(&self, launched: &mut Launched, sidecar: &mut Seat, watched: Watched) -> RunEnd {
         let Watched { app, start_took, .. } = watched;
         self.previous_sidecar.iter().for_each(CancellationToken::cancel);
-        launched.process.on_ready()();
+        let mark_ready = launched.process.on_ready();
+        mark_ready();
         self.ready(launched.process.pid(), launched.container.clone(), Some(app.port()), sidecar.address, start_took)
             .await;
         let mut desired = self.desired.clone();

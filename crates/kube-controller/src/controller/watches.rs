@@ -3,7 +3,7 @@
 use super::caches::Caches;
 use super::context::Context;
 use super::network::PolicyInfo;
-use super::objects::{EndpointsInfo, Manager, NodeInfo, ServiceInfo, SliceInfo};
+use super::objects::{Manager, NodeInfo, ServiceInfo, SliceInfo};
 use super::orphans;
 use super::queue::Due;
 use futures::future::join_all;
@@ -24,74 +24,100 @@ const OPTIONAL_SYNC: Duration = Duration::from_secs(20);
 
 impl Context {
     pub(super) async fn watch(self: Arc<Self>) {
+        let this = &*self;
+        let caches = &self.caches;
         let client = || self.cluster.watch_client.clone();
-        let changed =
-            |key: Key| self.cluster.scaled.find(key).iter().for_each(|scaled| self.queue.passes.add(&scaled.name));
-        // The copies of NetworkPolicies follow these changes too.
-        let notify = |key: Key| self.cluster.scaled.find(key).iter().for_each(|it| self.cluster.notify(&it.name));
-        let namespace_changed = |name: &Name, namespace: &NamespaceInfo| {
-            let is_ambient = namespace.labels.get(AMBIENT.0).is_some_and(|mode| mode == AMBIENT.1);
-            match is_ambient || *name.name == self.cluster.namespace {
-                true => self.cluster.notify_all(),
-                false => notify(Key::namespace(&name.name)),
-            }
-        };
-        let routers = self.caches.routers.iter().map(|(resource, cache)| {
-            let router_changed = |_: &Name, router: &Router| router.keys().into_iter().for_each(changed);
-            cache.follow(Watch::all(client(), resource.clone()), router_changed)
+        let routers = caches.routers.iter().map(|(resource, cache)| {
+            cache.follow(Watch::all(client(), resource.clone()), |_, router| this.router_changed(router))
         });
-        let class_changed = |_: &Name, _: &_| self.cluster.notify_all();
-        // The chart's policy owns the copies.
-        let owner = Name::new(self.cluster.namespace.as_str(), names::ACTIVATOR);
-        let policy_changed = |policy: &PolicyInfo| match policy.name == owner {
-            true => self.cluster.notify_all(),
-            false => notify(Key::namespace(&policy.name.namespace)),
-        };
-        let node_changed = |node: &NodeInfo| {
-            let pods = self.cluster.pods.find(Key::node(&node.name.name));
-            pods.iter().flat_map(|pod| self.cluster.services_of(pod)).for_each(|it| self.queue.passes.add(&it.name));
-        };
-        // Most changes of our own slices are the echo of a write, and not worth a read of the scale.
-        let slice_changed = |slice: &SliceInfo| match slice.manager {
-            Manager::Zeroscale(_) => {
-                let users = self.cluster.scaled.find(slice.service);
-                users.iter().for_each(|scaled| self.queue.scheduled.add(&(scaled.name.clone(), Due::Sweep)));
-                if !orphans::is_held(&self, slice.service) {
-                    self.queue.orphans.notify_one();
-                }
-            }
-            _ => changed(slice.service),
-        };
-        let workloads = self.caches.workloads.iter().map(|(resource, cache)| {
-            let changed = |name: &Name, _: &_| notify(Key::workload(&name.namespace, &resource.kind, &name.name));
+        let workloads = caches.workloads.iter().map(|(resource, cache)| {
+            let changed = |name: &Name, _: &_| this.notify(Key::workload(&name.namespace, &resource.kind, &name.name));
             cache.follow(Watch::all(client(), resource.clone()), changed)
         });
-        let service_changed = |service: &ServiceInfo| {
-            changed(service.key());
-            // The status of a workload names each Service that selects its pods.
-            for (resource, cache) in &self.caches.workloads {
-                let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
-                for workload in selected.filter(|workload| service.selects(&workload.labels)) {
-                    changed(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
-                }
-            }
-        };
-        let endpoints_changed = |it: &EndpointsInfo| changed(Key::service(&it.name.namespace, &it.name.name));
+        let classes = Watch::of::<IngressClass>(client());
+        let namespaces = Watch::of::<Namespace>(client());
         tokio::select! {
             _ = join_all(workloads) => {}
             _ = join_all(routers) => {}
-            () = self.caches.ingress_classes.follow(Watch::of::<IngressClass>(client()), class_changed) => {}
-            () = self.caches.endpoints.watch(client(), endpoints_changed) => {}
-            () = self.caches.limit_ranges.watch(client(), |_| {}) => {}
-            () = self.caches.quotas.watch(client(), |_| {}) => {}
-            () = self.caches.budgets.watch(client(), |budget| changed(Key::namespace(&budget.name.namespace))) => {}
-            () = self.caches.objects.watch(client(), |object| self.queue.passes.add(&name_of(object))) => {}
-            () = self.caches.services.watch(client(), service_changed) => {}
-            () = self.caches.slices.watch(client(), slice_changed) => {}
-            () = self.caches.nodes.watch(client(), node_changed) => {}
-            () = self.caches.namespaces.follow(Watch::of::<Namespace>(client()), namespace_changed) => {}
-            () = self.caches.policies.watch(client(), policy_changed) => {}
-            () = self.caches.hpas.watch(client(), |hpa| changed(hpa.target)) => {}
+            () = caches.ingress_classes.follow(classes, |_, _| this.cluster.notify_all()) => {}
+            () = caches.endpoints.watch(client(), |it| this.pass(Key::service(&it.name.namespace, &it.name.name))) => {}
+            () = caches.limit_ranges.watch(client(), |_| {}) => {}
+            () = caches.quotas.watch(client(), |_| {}) => {}
+            () = caches.budgets.watch(client(), |budget| this.pass(Key::namespace(&budget.name.namespace))) => {}
+            () = caches.objects.watch(client(), |object| this.queue.passes.add(&name_of(object))) => {}
+            () = caches.services.watch(client(), |service| this.service_changed(service)) => {}
+            () = caches.slices.watch(client(), |slice| this.slice_changed(slice)) => {}
+            () = caches.nodes.watch(client(), |node| this.node_changed(node)) => {}
+            () = caches.namespaces.follow(namespaces, |name, namespace| this.namespace_changed(name, namespace)) => {}
+            () = caches.policies.watch(client(), |policy| this.policy_changed(policy)) => {}
+            () = caches.hpas.watch(client(), |hpa| this.pass(hpa.target)) => {}
+        }
+    }
+
+    /// Queues a pass for each service with this key.
+    fn pass(&self, key: Key) {
+        for scaled in self.cluster.scaled.find(key) {
+            self.queue.passes.add(&scaled.name);
+        }
+    }
+
+    /// Like [`Context::pass`], but the copies of NetworkPolicies follow the change too.
+    fn notify(&self, key: Key) {
+        for scaled in self.cluster.scaled.find(key) {
+            self.cluster.notify(&scaled.name);
+        }
+    }
+
+    fn router_changed(&self, router: &Router) {
+        for key in router.keys() {
+            self.pass(key);
+        }
+    }
+
+    fn namespace_changed(&self, name: &Name, namespace: &NamespaceInfo) {
+        let is_ambient = namespace.labels.get(AMBIENT.0).is_some_and(|mode| mode == AMBIENT.1);
+        match is_ambient || *name.name == self.cluster.namespace {
+            true => self.cluster.notify_all(),
+            false => self.notify(Key::namespace(&name.name)),
+        }
+    }
+
+    fn policy_changed(&self, policy: &PolicyInfo) {
+        // The chart's policy owns the copies.
+        match policy.name == Name::new(self.cluster.namespace.as_str(), names::ACTIVATOR) {
+            true => self.cluster.notify_all(),
+            false => self.notify(Key::namespace(&policy.name.namespace)),
+        }
+    }
+
+    fn node_changed(&self, node: &NodeInfo) {
+        let pods = self.cluster.pods.find(Key::node(&node.name.name));
+        for scaled in pods.iter().flat_map(|pod| self.cluster.services_of(pod)) {
+            self.queue.passes.add(&scaled.name);
+        }
+    }
+
+    /// Most changes of our own slices are the echo of a write, and not worth a read of the scale.
+    fn slice_changed(&self, slice: &SliceInfo) {
+        if !matches!(slice.manager, Manager::Zeroscale(_)) {
+            return self.pass(slice.service);
+        }
+        for scaled in self.cluster.scaled.find(slice.service) {
+            self.queue.scheduled.add(&(scaled.name.clone(), Due::Sweep));
+        }
+        if !orphans::is_held(self, slice.service) {
+            self.queue.orphans.notify_one();
+        }
+    }
+
+    fn service_changed(&self, service: &ServiceInfo) {
+        self.pass(service.key());
+        // The status of a workload names each Service that selects its pods.
+        for (resource, cache) in &self.caches.workloads {
+            let selected = service.pod_key().into_iter().flat_map(|key| cache.find(key));
+            for workload in selected.filter(|workload| service.selects(&workload.labels)) {
+                self.pass(Key::workload(&workload.name.namespace, &resource.kind, &workload.name.name));
+            }
         }
     }
 
