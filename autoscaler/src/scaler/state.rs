@@ -7,12 +7,12 @@
 use super::Autoscaler;
 use model::moment::Moment;
 use model::revision::RevisionId;
+use model::world;
 use policy::active::{Active, Activity};
 use policy::decider::Status;
 use policy::saved::{Saved, SavedLoad};
 use policy::scale::SavedMemory;
 use policy::steady::Steady;
-use policy::world;
 use runtime::clock;
 use runtime::shutdown::Shutdown;
 use serde::{Deserialize, Serialize};

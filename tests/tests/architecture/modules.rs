@@ -73,9 +73,10 @@ fn the_files_of_the_scaler_and_its_diagnostics_import_each_other_without_a_cycle
     }
 }
 
-/// Whether the module exists only for compatibility.
+/// Whether the module exists only for compatibility, or tests a crate that does.
 fn is_released_code(module: &str) -> bool {
-    module.contains("released") || ["plumbing", "platform", "kubernetes"].iter().any(|name| within(module, name))
+    let package = module.split([':', '/']).next().unwrap();
+    module.contains("released") || ["plumbing", "platform", "kubernetes"].contains(&package)
 }
 
 #[test]

@@ -7,7 +7,7 @@ use activator::stats::grpc as client;
 use autoscaler::stats::grpc::{self, Limits};
 use http_proxy::protocol::grpc::CallError;
 use model::stat::StatBatch;
-use plumbing::released::grpc_stream::{Event, Opening, Stream};
+use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
 use proto::report::{Batch, REPORT};
 use runtime::clock;
 use runtime::shutdown::Shutdown;

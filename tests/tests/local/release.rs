@@ -26,7 +26,7 @@ fn the_chart_and_the_manifests_have_the_version_of_the_crates() {
         ("deploy/knative/operator.yaml", image),
         ("deploy/Containerfile", image),
         ("deploy/Containerfile", r#"image\.version="(.+)""#),
-        ("fuzz/Cargo.lock", r#"name = "(?:plumbing|policy)"\nversion = "(.+)""#),
+        ("fuzz/Cargo.lock", r#"name = "(?:http-proxy|model|policy|runtime)"\nversion = "(.+)""#),
     ] {
         for version in captured(file, pattern) {
             assert_eq!(version, VERSION, "{file}: {pattern}");

@@ -5,7 +5,7 @@
 use super::{Settings, id, pod_name};
 use crate::support::*;
 use anyhow::{Context, Result, bail};
-use plumbing::released::grpc_stream::{Event, Opening, Stream};
+use plumbing::protocol::grpc::stream::{Event, Opening, Stream};
 use proto::encode;
 use proto::report::{Batch, REPORT};
 use proto::stats::{WireStatMessage, WireStatMessages};
