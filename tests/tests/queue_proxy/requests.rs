@@ -1,5 +1,6 @@
 //! The sidecar's request path over real sockets, byte by byte.
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -45,9 +46,11 @@ async fn a_client_that_leaves_gives_its_place_back_queued_or_running() {
     for _ in 0..11 {
         clients.push(send(running.address, GET).await);
     }
-    for stream in &mut clients {
+    // Since a waiting client has just left, the newest request may go first.
+    let mut responses: FuturesUnordered<_> = clients.iter_mut().map(assert_ok).collect();
+    while !responses.is_empty() {
         app.release();
-        assert_ok(stream).await;
+        responses.next().await;
     }
 }
 
