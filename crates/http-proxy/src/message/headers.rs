@@ -173,19 +173,23 @@ fn is_te_trailers_only(fields: &HeaderMap) -> bool {
 }
 
 fn strip_all(fields: &mut HeaderMap) {
-    let upgrade = upgrade_protocol(fields);
-    let trailers = fields.get_all(header::TE).iter().any(|value| has_token(value, "trailers"));
-    if let Some(named) = named_in_connection(fields) {
-        // Without its host or its length it would be another request.
-        let removable = named.iter().filter(|name| **name != header::HOST && **name != header::CONTENT_LENGTH);
-        removable.for_each(|name| drop(fields.remove(name)));
-    }
     // Comparing the few names of a head costs less than hashing each of ours.
     let mut present = [false; HOP_BY_HOP.len()];
+    let mut has_connection = false;
+    let mut has_te = false;
     for name in fields.keys() {
         if let Some(at) = HOP_BY_HOP.iter().position(|hop| hop == name) {
             present[at] = true;
+            has_connection |= name == header::CONNECTION;
+            has_te |= name == header::TE;
         }
+    }
+    let upgrade = if has_connection { upgrade_protocol(fields) } else { None };
+    let trailers = has_te && fields.get_all(header::TE).iter().any(|value| has_token(value, "trailers"));
+    if has_connection && let Some(named) = named_in_connection(fields) {
+        // Without its host or its length it would be another request.
+        let removable = named.iter().filter(|name| **name != header::HOST && **name != header::CONTENT_LENGTH);
+        removable.for_each(|name| drop(fields.remove(name)));
     }
     for (name, _) in HOP_BY_HOP.iter().zip(present).filter(|(_, is_present)| *is_present) {
         fields.remove(name);

@@ -26,6 +26,13 @@ fn header_at(head: &[u8], start: usize) -> Option<(&[u8], &[u8], usize)> {
     Some((&head[start..colon], head.get(colon + 2..end - 2)?, end))
 }
 
+/// The value of a header's line. Knowing the name saves the search for the colon.
+fn value_if_named<'l>(line: &'l [u8], name: &str) -> Option<&'l [u8]> {
+    let (start, rest) = line.split_at_checked(name.len())?;
+    let value = rest.strip_prefix(b": ")?.strip_suffix(b"\r\n")?;
+    start.eq_ignore_ascii_case(name.as_bytes()).then_some(value)
+}
+
 fn remove(head: &mut Vec<u8>, mut start: usize, is_removed: impl Fn(&[u8]) -> bool) {
     while let Some((name, _, end)) = header_at(head, start) {
         if is_removed(name) {
@@ -131,7 +138,14 @@ impl RequestHead for FastRequest {
     }
 
     fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        self.headers().filter(move |(other, _)| other.eq_ignore_ascii_case(name.as_bytes())).map(|(_, value)| value)
+        let head = &self.rewritten.head;
+        let mut start = self.rewritten.headers_start();
+        let lines = std::iter::from_fn(move || {
+            let end = line_end(head, start);
+            let line = &head[std::mem::replace(&mut start, end)..end];
+            (!line.is_empty()).then_some(line)
+        });
+        lines.filter_map(move |line| value_if_named(line, name))
     }
 
     fn set_target(&mut self, target: &str) {
