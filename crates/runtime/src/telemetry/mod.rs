@@ -63,7 +63,8 @@ pub fn set_level(level: Level) {
 /// The kube crates log whole response bodies, which may hold Secrets, so they are silent at every
 /// level. Their errors reach our own code, which logs them.
 fn filter(level: Level) -> Targets {
-    Targets::new().with_default(level).with_target("kube_", LevelFilter::OFF)
+    let libraries = ["kube_client", "kube_core", "kube_runtime"];
+    Targets::new().with_default(level).with_targets(libraries.map(|name| (name, LevelFilter::OFF)))
 }
 
 #[cfg(test)]
@@ -76,6 +77,8 @@ mod tests {
         for target in ["kube_client::client", "kube_runtime::watcher"] {
             assert!(!filter.would_enable(target, &Level::ERROR), "{target}");
         }
-        assert!(filter.would_enable("kubernetes::cluster", &Level::TRACE));
+        for target in ["kube_api::watch", "kube_controller::lease", "kube_ingress", "kube_watch::cluster"] {
+            assert!(filter.would_enable(target, &Level::TRACE), "{target}");
+        }
     }
 }
