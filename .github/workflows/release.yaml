@@ -44,7 +44,7 @@ jobs:
       # The images take their libraries from here, with the security updates.
       - run: apt-get update && apt-get install --yes --only-upgrade libc6 libgcc-s1 ca-certificates
       - run: deploy/package target/out
-      - run: deploy/images target/out/${{ matrix.architecture }}
+      - run: deploy/images target/out/${{ matrix.architecture }} queue-proxy activator autoscaler zeroscale
         env:
           ZEROSCALE_IMAGE_SOURCE: ${{ github.server_url }}/${{ github.repository }}
           ZEROSCALE_IMAGE_REVISION: ${{ github.sha }}

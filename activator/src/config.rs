@@ -91,11 +91,14 @@ pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 pub struct Routes {
     pub config: watch::Receiver<Arc<RouteConfig>>,
     pub bind: IpAddr,
+    /// In a container whose ports only its host can reach, the addresses from which the host connects.
+    #[doc(hidden)]
+    pub host_addresses: Vec<IpAddr>,
 }
 
 impl Routes {
     pub fn new(config: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) -> Routes {
-        Routes { config, bind }
+        Routes { config, bind, host_addresses: Vec::new() }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::instance::actions::Actions;
 use crate::instance::activities::Activities;
+use crate::instance::demand::Commands;
 use crate::instance::logs::Logs;
 use crate::instance::overview::Overview;
 use crate::settings::Settings;
@@ -55,7 +56,6 @@ pub(crate) struct Components {
     pub(crate) actions: Actions,
     front: Shutdown,
     served: tokio::task::JoinHandle<()>,
-    platform_stop: CancellationToken,
     platform_ended: tokio::task::JoinHandle<()>,
     /// Stops after the last pod.
     pub(crate) control: Shutdown,
@@ -155,6 +155,8 @@ pub(crate) fn start(
         activities,
         stats: sink,
         logs,
+        commands: Commands::default(),
+        shutdown: platform_stop,
     };
     tokio::spawn(crate::instance::room::run(actions.clone()));
     tokio::spawn(crate::instance::rest::run(actions.clone()));
@@ -169,7 +171,6 @@ pub(crate) fn start(
         actions,
         front,
         served,
-        platform_stop,
         platform_ended: critical::spawn("platform", async { drop(ended.await) }),
         control,
         settings,
@@ -257,7 +258,7 @@ impl Components {
         }
         let snapshot = self.world.borrow().clone();
         let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
-        self.platform_stop.cancel();
+        self.actions.shutdown.cancel();
         // The workers stop after the servers, and each dependency that is awaited after its dependants.
         let awaiting = snapshot.revisions.values().filter(|view| view.needs.iter().any(|need| need.is_awaited));
         let stages = 2 + 2 * awaiting.filter(|view| !view.pods.is_empty()).count() as u32;

@@ -3,6 +3,7 @@
 pub(crate) mod actions;
 pub(crate) mod activities;
 pub(crate) mod busy_cpu;
+pub(crate) mod demand;
 pub(crate) mod flags;
 pub(crate) mod logs;
 pub(crate) mod overview;

@@ -8,7 +8,7 @@
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
-//! | applying an edit | [`rollout`], [`running`], [`ports`] |
+//! | applying an edit | [`rollout`], [`isolation`], [`running`], [`ports`] |
 
 mod access;
 mod annotations;
@@ -19,6 +19,7 @@ mod env_file;
 mod flat;
 mod guards;
 mod ignored;
+mod isolation;
 mod knative_service;
 mod ledger;
 mod manifest;
@@ -54,7 +55,7 @@ use activator::config::Routes;
 use defaults::Defaults;
 use input::printable;
 use ledger::Ledger;
-use manifest::Manifest;
+use manifest::{Edit, Manifest};
 use ports::Ports;
 use rollout::Rollout;
 use runtime::config::env::Env;
@@ -96,24 +97,15 @@ pub(crate) struct UpFlags {
 
 impl UpFlags {
     fn defaults(&self) -> Defaults {
-        let has_several_projects = BTreeSet::from_iter(&self.compose.projects).len() > 1;
-        Defaults::new(&self.instance, &self.load.0, has_several_projects)
-    }
-
-    /// `None` without `--compose`.
-    async fn projects(&self) -> anyhow::Result<Option<Projects>> {
-        if self.compose.projects.is_empty() {
-            return Ok(None);
-        }
-        Projects::open(&self.compose).await.map(Some).map_err(anyhow::Error::msg)
+        Defaults::new(&self.instance, &self.load.0, &self.compose)
     }
 
     #[cfg(all(test, feature = "kube"))]
     pub(crate) fn spec_of(&self, service: &str) -> model::service::ServiceSpec {
         let defaults = self.defaults();
-        let manifest = manifest::read(&self.files, &Ok(Vec::new()), &defaults)
+        let manifest = manifest::read(&self.files, &Described::default(), &defaults)
             .0
-            .manifest
+            .valid()
             .unwrap_or_else(|errors| panic!("{errors:?}"));
         (*revision::resolve(service, "", &manifest.services[service].templates[0].1, &defaults).spec).clone()
     }
@@ -125,12 +117,12 @@ impl UpFlags {
         state::place(self.instance.state_dir.as_deref(), &Vec::from_iter(files))
     }
 
-    /// Only an edit may leave no service.
-    fn not_empty(&self, manifest: Manifest) -> Result<Manifest, Vec<String>> {
+    /// Only an edit may leave nothing to do.
+    fn check_not_empty(&self, manifest: &Manifest) -> Result<(), Vec<String>> {
         let error =
             |file: &PathBuf| format!("{}: there is no Service of serving.knative.dev/v1, and no app", file.display());
-        let is_empty = manifest.services.is_empty() && manifest.listeners.is_empty();
-        if is_empty { Err(self.files.iter().map(error).collect()) } else { Ok(manifest) }
+        let is_empty = manifest.services.is_empty() && manifest.listeners.is_empty() && manifest.containers.is_empty();
+        if is_empty { Err(self.files.iter().map(error).collect()) } else { Ok(()) }
     }
 }
 
@@ -148,20 +140,25 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
         fail(&errors);
         return ExitCode::from(crate::EXIT_USAGE);
     }
-    let containers = match instance::on_runtime(flags.projects()) {
-        Ok(projects) => containers(projects.as_ref()).borrow().clone(),
-        Err(error) => return fail(&[error.to_string()]),
-    };
+    let mut containers = Described::default();
+    if !flags.compose.projects.is_empty() {
+        match instance::on_runtime(async { Projects::describe(&flags.compose).await.map_err(anyhow::Error::msg) }) {
+            Ok(described) => containers = described,
+            Err(error) => return fail(&[error.to_string()]),
+        }
+    }
     let (edit, _) = manifest::read(&flags.files, &containers, &defaults);
-    let checked = edit.manifest.and_then(|manifest| flags.not_empty(manifest)).and_then(|manifest| {
+    let checked = edit.valid().and_then(|manifest| {
+        flags.check_not_empty(&manifest)?;
         manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
         manifest.mistakes.iter().for_each(|mistake| report!("{}", printable(&mistake.text)));
         if manifest.mistakes.iter().any(|mistake| mistake.is_error) {
             return Err(Vec::new());
         }
-        Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new())
+        let named = Ledger::load(flags.state().as_deref()).with(&manifest, &BTreeSet::new());
+        Ok((named.map_err(|blame| blame.errors)?, manifest.left_alone))
     });
-    let (ledger, traffic) = match checked {
+    let ((ledger, traffic), left_alone) = match checked {
         Ok(checked) => checked,
         Err(errors) => return fail(&errors),
     };
@@ -174,13 +171,17 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
             text += &format!("{service}: {role} {}{tag}: {}\n", share.revision, printable(&template.summary()));
         }
     }
+    for (service, left) in &left_alone {
+        text += &printable(&format!("{service}: left alone: {}", left.summary));
+        text.push('\n');
+    }
     // A closed pipe does not make the files invalid.
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS
 }
 
 fn containers(projects: Option<&Projects>) -> tokio::sync::watch::Receiver<Described> {
-    projects.map_or_else(|| tokio::sync::watch::channel(Ok(Vec::new())).1, Projects::described)
+    projects.map_or_else(|| tokio::sync::watch::channel(Described::default()).1, Projects::described)
 }
 
 fn fail(errors: &[String]) -> ExitCode {
@@ -195,6 +196,17 @@ pub(crate) fn main(flags: &UpFlags) -> ExitCode {
     instance::main(&flags.instance, settings, async |settings| serve(flags, settings).await)
 }
 
+/// Why `up` does not start at all: an error that belongs to no service, or nothing to serve.
+fn fatal_errors(flags: &UpFlags, edit: &Edit, awaits_engine: bool) -> Option<Vec<String>> {
+    let errors = edit.blame.iter().flat_map(|blame| &blame.errors).chain(&edit.outages);
+    let errors = Vec::from_iter(errors.cloned());
+    match flags.check_not_empty(&edit.manifest) {
+        _ if edit.blame.as_ref().is_some_and(|blame| blame.is_general) => Some(errors),
+        Err(empty) if !awaits_engine => Some(if errors.is_empty() { empty } else { errors }),
+        _ => None,
+    }
+}
+
 async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?.without_hangup();
     let hangup = signal(SignalKind::hangup())?;
@@ -206,23 +218,31 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
 
     let mut defaults = flags.defaults();
     defaults.listen = sockets.main_address(flags.instance.listen)?;
-    let mut projects = flags.projects().await?;
-    projects.iter_mut().try_for_each(Projects::lock).map_err(anyhow::Error::msg)?;
+    let mut projects = None;
+    if !flags.compose.projects.is_empty() {
+        projects = Some(Projects::open(&flags.compose).await.map_err(anyhow::Error::msg)?);
+    }
     let mut files = watch::Files::new(flags.files.clone(), containers(projects.as_ref()), defaults.clone());
-    let manifest = match files.read().await.manifest.and_then(|manifest| flags.not_empty(manifest)) {
-        Ok(manifest) => manifest,
-        Err(errors) => return Ok(fail(&errors)),
-    };
+    let edit = files.read().await;
+    let awaits_engine = projects.as_ref().is_some_and(|projects| !projects.has_engine());
+    if let Some(errors) = fatal_errors(flags, &edit, awaits_engine) {
+        return Ok(fail(&errors));
+    }
     let address = sockets.reserve(flags.instance.listen)?;
     let state = State::open(flags.state());
     let ledger = Ledger::load(flags.state().as_deref());
     let routes = tokio::sync::watch::Sender::default();
-    let ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
+    let mut ingress = Ingress { routes: Routes::new(routes.subscribe(), address.ip()), settings: ingress };
+    if let Some(projects) = &projects {
+        ingress.routes.host_addresses = projects.host_addresses().await;
+    }
     let mut instance = Instance::start(settings, None, Some(ingress), state.clone())?;
     instance.components.address = address;
-    projects.into_iter().for_each(|projects| projects.serve(&instance.components.actions));
     let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets), routes);
-    if let Err(errors) = rollout.apply(manifest).await {
+    if let Some(projects) = projects {
+        projects.serve(&instance.components.actions, rollout.bystanders());
+    }
+    if let Err(errors) = rollout.apply(edit).await {
         instance.components.stop().await;
         return Ok(fail(&errors));
     }

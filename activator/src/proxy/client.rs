@@ -55,8 +55,9 @@ fn peer_is_on_this_machine(session: &Session) -> bool {
 /// A listener on another address than loopback sees that address as the source of this machine's connections.
 fn is_own_address(session: &Session, address: IpAddr) -> bool {
     let address = address.to_canonical();
-    let bound = session.activator.shared.config.routes.as_ref().map(|routes| routes.bind.to_canonical());
-    address.is_loopback() || bound == Some(address) && !address.is_unspecified()
+    let Some(routes) = &session.activator.shared.config.routes else { return address.is_loopback() };
+    let is_bound = routes.bind.to_canonical() == address && !address.is_unspecified();
+    address.is_loopback() || is_bound || routes.host_addresses.contains(&address)
 }
 
 fn shows_proxy(session: &Session, head: &impl RequestHead) -> bool {

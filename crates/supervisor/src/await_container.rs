@@ -1,53 +1,81 @@
-//! Waits for a pod's existing container to start and pass its health check, or for its job to complete.
+//! Waits for a pod's existing container to start and pass its health check, or for its job to complete. Then
+//! follows its pauses.
 
 use crate::container::existing::{ContainerState, Endpoint};
 use crate::drain::{self, Desired};
 use crate::launch::Launched;
-use crate::pod::{Failure, PodTask, RunEnd};
+use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
 use crate::workload::Workload;
 use model::world::TroubleKind;
-use tokio::time::sleep_until;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 /// Returns where the app serves, or `None` for a worker. A command has nothing to wait for.
 pub(super) async fn endpoint(pod: &PodTask, launched: &mut Launched) -> Result<Option<Endpoint>, RunEnd> {
     let Workload::Container(container) = &mut launched.process else {
         let is_published = launched.process.is_run_command();
-        return Ok(launched.port.as_ref().map(|port| Endpoint { address: port.address(), is_published }));
+        return Ok(launched.port.as_ref().map(|port| Endpoint { address: port.address(), is_published, owner: None }));
     };
     let is_job = pod.app.container.as_ref().is_some_and(|container| container.is_job);
-    let mut state = container.state.clone();
     let mut desired = pod.desired.clone();
-    let stopped = async {
+    loop {
+        let state = container.state.borrow_and_update().clone();
+        let (step, deadline) = match state {
+            ContainerState::Waiting => (String::new(), None),
+            ContainerState::Starting { step, deadline } => (step, Some(deadline)),
+            ContainerState::Started { endpoint, cgroup, deadline } => {
+                let _ = launched.container.set(cgroup);
+                launched.deadline = deadline;
+                return Ok(endpoint);
+            }
+            ContainerState::Completed => return Ok(None),
+            _ => return Err(RunEnd::Ended(container.ended().await)),
+        };
         // A migration that is cut short may leave its database half changed.
-        if is_job {
-            let _ = desired.wait_for(|desired| *desired == Desired::StopNow).await;
-        } else {
-            drain::stop_requested(&mut desired).await;
+        let is_migrating = is_job && deadline.is_some();
+        let stopped = async {
+            if is_migrating {
+                let _ = desired.wait_for(|desired| *desired == Desired::StopNow).await;
+            } else {
+                drain::stop_requested(&mut desired).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            changed = container.state.changed() => if changed.is_err() {
+                return Err(RunEnd::Ended(container.ended().await));
+            },
+            () = stopped => return Err(RunEnd::Stop),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() && !is_job => {
+                return Err(timed_out(pod, launched, &step));
+            }
         }
-    };
-    let has_started = async {
-        let is_past_start = |state: &ContainerState| !matches!(state, ContainerState::Starting(_));
-        state.wait_for(is_past_start).await.is_ok()
-    };
-    tokio::select! {
-        biased;
-        end = container.ended() => return Err(RunEnd::Ended(end)),
-        () = stopped => return Err(RunEnd::Stop),
-        true = has_started => {}
-        () = sleep_until(launched.since + pod.app.start_timeout), if !is_job => {}
     }
-    let current = container.state.borrow().clone();
-    match current {
-        ContainerState::Started { endpoint, cgroup } => {
-            let _ = launched.container.set(cgroup);
-            Ok(endpoint)
+}
+
+fn timed_out(pod: &PodTask, launched: &Launched, step: &str) -> RunEnd {
+    let limit = pod.app.start_timeout;
+    let text = format!("after {limit:?}, `{}` has yet to {step}{}", launched.command, launched.output_suffix());
+    RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
+}
+
+/// Makes a ready pod unready while its container is paused, so that new requests are held. `address` is the pod's.
+pub(super) async fn follow_pauses(
+    pod: &PodTask,
+    is_paused: Option<watch::Receiver<bool>>,
+    address: SocketAddr,
+    start_took: Duration,
+) -> Infallible {
+    if let Some(mut is_paused) = is_paused {
+        while is_paused.wait_for(|is_paused| *is_paused).await.is_ok() {
+            pod.report(PodEvent::Unready).await;
+            if is_paused.wait_for(|is_paused| !is_paused).await.is_ok() {
+                pod.report(PodEvent::Ready { address, start_took }).await;
+            }
         }
-        ContainerState::Completed => Ok(None),
-        ContainerState::Starting(step) => {
-            let limit = pod.app.start_timeout;
-            let text = format!("after {limit:?}, `{}` has yet to {step}{}", launched.command, launched.output_suffix());
-            Err(RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text }))
-        }
-        ContainerState::Exited(_) | ContainerState::Failed(_) => Err(RunEnd::Ended(container.ended().await)),
     }
+    std::future::pending().await
 }

@@ -4,6 +4,7 @@ use crate::config::App;
 use crate::container::existing::ContainerRequest;
 use crate::container::{ContainerCgroup, Located};
 use crate::drain::Urgency;
+use crate::history::History;
 use crate::inspect::Tree;
 use model::revision::RevisionId;
 use model::world::PodName;
@@ -83,6 +84,7 @@ pub(super) struct Registry {
     pub(super) started: BTreeMap<PodName, StartedPod>,
     /// The revisions whose app has listened on its container's port.
     pub(super) pinned: BTreeSet<RevisionId>,
+    pub(super) histories: BTreeMap<RevisionId, History>,
     pub(super) environment: Vec<(OsString, OsString)>,
     /// Starts the existing containers.
     pub(super) engine: Option<mpsc::Sender<ContainerRequest>>,
@@ -131,6 +133,18 @@ impl Control {
             container: started.container.get().cloned(),
         };
         own.map(process).collect()
+    }
+
+    /// Of the revisions that have one.
+    pub fn histories(&self) -> BTreeMap<RevisionId, History> {
+        self.registry.lock().histories.clone()
+    }
+
+    /// Sets [`History::obstacle`], and returns whether it has changed.
+    pub fn set_obstacle(&self, revision: &RevisionId, obstacle: Option<String>) -> bool {
+        let mut registry = self.registry.lock();
+        let history = registry.histories.entry(revision.clone()).or_default();
+        std::mem::replace(&mut history.obstacle, obstacle) != history.obstacle
     }
 
     /// Returns the requests of the apps that name a container. Call it before adding such an app.

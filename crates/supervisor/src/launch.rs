@@ -32,6 +32,8 @@ pub(super) struct Launched {
     /// Where the app takes its busy lease.
     pub(super) lease: Option<Arc<TcpListener>>,
     pub(super) since: Instant,
+    /// When a server must have passed its probes.
+    pub(super) deadline: Instant,
     /// The command line before its expansion, for messages.
     pub(super) command: String,
     /// Set for a process that may doze. The error says why it has none.
@@ -59,11 +61,23 @@ impl Launched {
         let command = container.service.clone();
         let engine = shared.registry.lock().engine.clone();
         let since = Instant::now();
-        let process = Workload::Container(Handle::request(engine, container, app.spec.stop_timeout, pipes).await);
+        let process = Workload::Container(Handle::request(engine, app, container, pipes).await);
         let line = CommandLine { port: None, expand: false };
         let exec = Arc::new(Exec::like(&Spawn::default(), shared.reaper.clone(), line));
         let container = Located::default();
-        Ok(Launched { process, port: None, lease: None, since, command, cgroup: None, container, exec, output })
+        let deadline = since + app.start_timeout;
+        Ok(Launched {
+            process,
+            port: None,
+            lease: None,
+            since,
+            deadline,
+            command,
+            cgroup: None,
+            container,
+            exec,
+            output,
+        })
     }
 
     /// Starts a process of `app` through the reaper.
@@ -102,7 +116,8 @@ impl Launched {
         let container = Located::default();
         let search = run.search(&process, number, exec.clone(), container.clone());
         let process = Workload::Command { process, run, search };
-        Ok(Launched { process, port, lease, since, command, cgroup, container, exec, output })
+        let deadline = since + app.start_timeout;
+        Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, output })
     }
 
     /// Waits a little for the last output of a process that is gone.

@@ -20,6 +20,7 @@ pub mod drain;
 mod exec;
 mod expand;
 mod health;
+pub mod history;
 mod inspect;
 mod launch;
 mod names;

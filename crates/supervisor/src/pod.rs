@@ -250,8 +250,8 @@ impl PodTask {
             let pid = started.await;
             let passed = self.probe(endpoint, pid, &exec, &progress).await;
             // The user vouches for a fixed port, which a daemon may open for the command.
-            let mut owner =
-                if self.app.fixed_port.is_none() { pid.map(|pid| Owner::new(self.name.clone(), pid)) } else { None };
+            let root = if self.app.fixed_port.is_none() { pid.or(endpoint.owner) } else { None };
+            let mut owner = root.map(|pid| Owner::new(self.name.clone(), pid));
             if let Some(owner) = &mut owner {
                 owner.check(passed.app).await.map_err(RunEnd::PortTaken)?;
             }
@@ -274,7 +274,7 @@ impl PodTask {
             biased;
             end = launched.process.ended() => Err(RunEnd::Ended(end)),
             () = drain::stop_requested(&mut desired) => Err(RunEnd::Stop),
-            outcome = timeout_at(since + self.app.start_timeout, both) => outcome.unwrap_or_else(|_| {
+            outcome = timeout_at(launched.deadline, both) => outcome.unwrap_or_else(|_| {
                 Err(RunEnd::Failed(self.timeout_failure(launched, app.port(), &progress.lock())))
             }),
         }
@@ -334,6 +334,7 @@ impl PodTask {
             std::future::pending::<std::convert::Infallible>().await
         };
         let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, (app, sidecar.address));
+        let pausing = await_container::follow_pauses(self, launched.process.pauses(), sidecar.address, start_took);
         tokio::select! {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),
@@ -344,6 +345,7 @@ impl PodTask {
             }),
             never = watching => match never {},
             never = dozing => match never {},
+            never = pausing => match never {},
         }
     }
 
@@ -357,7 +359,7 @@ impl PodTask {
         // Kill the descendants that outlived the main process before the next start.
         launched.process.stop(Duration::ZERO).await;
         if exit == Exit::Lost {
-            // The reaper's death is not the app's failure, so it does not add to the backoff.
+            // That is not the app's failure, so it does not add to the backoff.
             return;
         }
         launched.finish_output().await;

@@ -285,6 +285,7 @@ impl Reconciler {
             let mut registry = self.shared.registry.lock();
             registry.apps.remove(&id);
             registry.pinned.remove(&id);
+            registry.histories.remove(&id);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
 use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
-use crate::{describe, drain};
+use crate::{await_container, describe, drain};
 use model::world::TroubleKind;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -28,6 +28,7 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
     let exec = launched.exec.clone();
     let container = launched.container.clone();
     let on_ready = launched.process.on_ready();
+    let pauses = launched.process.pauses();
     let probe = pod.app.worker_probe.as_ref();
     let ready_since = probe.map_or_else(|| OnceLock::from(since), |_| OnceLock::new());
     let working = async {
@@ -46,7 +47,7 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
         match probe {
             Some(probe) => match watch(pod, probe, &exec, start_took).await {},
-            None => std::future::pending().await,
+            None => match await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await {},
         }
     };
     let run_end = tokio::select! {

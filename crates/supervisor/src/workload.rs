@@ -5,6 +5,7 @@ use crate::container::run::Run;
 use crate::reaper::{End, Process};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -53,12 +54,25 @@ impl Workload {
     }
 
     /// Returns a function to call when the pod becomes ready.
-    pub(super) fn on_ready(&self) -> impl Fn() + use<> {
-        let run = match self {
-            Workload::Command { run, .. } => Some(run.clone()),
-            Workload::Container(_) => None,
-        };
-        move || run.iter().for_each(|run| run.mark_ready())
+    pub(super) fn on_ready(&self) -> Box<dyn Fn() + Send + Sync> {
+        match self {
+            Workload::Command { run, .. } => {
+                let run = run.clone();
+                Box::new(move || run.mark_ready())
+            }
+            Workload::Container(container) => {
+                let ready = container.ready.clone();
+                Box::new(move || ready.cancel())
+            }
+        }
+    }
+
+    /// Whether a container is paused.
+    pub(super) fn pauses(&self) -> Option<watch::Receiver<bool>> {
+        match self {
+            Workload::Command { .. } => None,
+            Workload::Container(container) => Some(container.is_paused.clone()),
+        }
     }
 
     /// The token that [`Workload::ended`] cancels for a container.

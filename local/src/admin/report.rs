@@ -55,6 +55,9 @@ pub(crate) struct Revision {
     /// Why its pods' CPU and memory cannot be measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_measured: Option<String>,
+    /// What its container waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) obstacle: Option<String>,
     /// `None` from an instance of release 0.1.
     #[serde(flatten)]
     pub(crate) outcomes: Option<Outcomes>,
@@ -78,6 +81,7 @@ impl Revision {
             blocked_by: None,
             memory_bytes: None,
             not_measured: None,
+            obstacle: None,
             outcomes: traffic.map(|traffic| traffic.outcomes),
         }
     }
@@ -195,9 +199,15 @@ impl Source {
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();
         let mut limits: BTreeMap<String, String> =
             self.limits.borrow().iter().map(|(id, limit)| (id.to_string(), limit.to_string())).collect();
+        let mut histories = BTreeMap::from_iter(self.pods.histories().into_iter().map(|(id, it)| (id.to_string(), it)));
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
-            Revision { blocked_by: limits.remove(&report.status.revision), ..Revision::new(report, traffic) }
+            let history = histories.remove(&report.status.revision).unwrap_or_default();
+            Revision {
+                blocked_by: limits.remove(&report.status.revision),
+                obstacle: history.obstacle,
+                ..Revision::new(report, traffic)
+            }
         });
         Instance {
             version: env!("CARGO_PKG_VERSION").to_owned(),

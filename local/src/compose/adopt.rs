@@ -1,15 +1,16 @@
 //! Gives a pod to each container that runs without one: after a crash of `zeroscale`, after `docker compose up`,
 //! or when the engine has restarted it. The container then stops when it is idle, like any other.
 
-use super::container::Container;
-use super::listing::{Listing, Shared};
+use super::bystanders::Starter;
+use super::container::{Condition, Container};
+use super::lifecycle::Shared;
+use super::listing::{Listed, Listing};
 use crate::instance::actions::{Action, Actions};
 use model::revision::RevisionId;
 use model::settings::idle_time;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use supervisor::config::App;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tracing::info;
@@ -20,6 +21,9 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 struct Adopter {
     shared: Arc<Shared>,
     actions: Actions,
+    starter: Starter,
+    /// The IDs of the running containers that somebody else has started.
+    adopted: BTreeSet<String>,
     /// The revisions that keep a pod, and until when.
     kept: BTreeMap<RevisionId, Instant>,
     wakes: BTreeMap<RevisionId, JoinHandle<Result<(), String>>>,
@@ -27,7 +31,9 @@ struct Adopter {
 
 pub(super) async fn run(shared: Arc<Shared>, actions: Actions) {
     let mut listings = shared.listing.subscribe();
-    let mut adopter = Adopter { shared, actions, kept: BTreeMap::new(), wakes: BTreeMap::new() };
+    let starter = Starter::new(&listings.borrow());
+    let mut adopter =
+        Adopter { shared, actions, starter, adopted: BTreeSet::new(), kept: BTreeMap::new(), wakes: BTreeMap::new() };
     loop {
         if timeout(CHECK_EVERY, listings.changed()).await.is_ok() {
             let listing = listings.borrow_and_update().clone();
@@ -40,33 +46,52 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions) {
 impl Adopter {
     async fn adopt(&mut self, listing: &Listing) {
         self.wakes.retain(|_, wake| !wake.is_finished());
-        for listed in listing.all.iter().filter(|listed| listed.is_running) {
-            let Container { project, service, depends_on, is_one_off, .. } = &*listed.container;
-            if !is_one_off && !self.shared.claims.is_free_since(project, service, listing.at) {
-                continue;
-            }
-            let app = self.app(project, service);
-            let is_job = app.as_ref().and_then(|app| app.container.as_ref()).is_some_and(|it| it.is_job);
-            if *is_one_off || is_job {
-                // It ends by itself, and a pod might run it a second time. It only keeps its dependencies.
-                for dependency in depends_on.keys() {
-                    self.keep(self.app(project, dependency)).await;
+        self.adopted.retain(|id| listing.find(id).is_some_and(Listed::is_up));
+        let bystanders = self.shared.bystanders.borrow().clone();
+        let coming_up = self.projects_coming_up(listing);
+        let due = self.starter.due(listing, &bystanders);
+        for listed in listing.all.iter().filter(|it| it.is_up() || due.iter().any(|due| due.container == it.container))
+        {
+            let Container { id, project, service, is_one_off, .. } = &*listed.container;
+            let app = if *is_one_off { None } else { self.actions.container_app(project, service) };
+            // A job ends by itself, and a pod might run it a second time.
+            let Some(app) = app.filter(|app| app.container.as_ref().is_some_and(|it| !it.is_job)) else {
+                if *is_one_off || self.shared.claims.is_free_since(project, service, listing.at) {
+                    self.adopted.extend(listed.is_up().then(|| id.clone()));
+                    for dependency in listed.keeps(&bystanders) {
+                        self.keep(project, dependency, listed.is_up()).await;
+                    }
                 }
-            } else if let Some(server) = app.as_ref().filter(|app| !app.worker) {
-                self.wake(server.revision.clone());
-            } else {
-                self.keep(app).await;
+                continue;
+            };
+            let is_free = self.shared.claims.is_free_since(project, service, listing.at);
+            if is_free && !self.shared.claims.is_own_run(project, service, listed.state.started_at) {
+                self.adopted.insert(id.clone());
             }
+            if is_free && !app.worker {
+                self.wake(app.revision.clone());
+            } else if is_free || coming_up.contains(project) && self.adopted.contains(id) {
+                self.keep(project, service, true).await;
+            }
+        }
+        for listed in due.into_iter().filter(|listed| !coming_up.contains(&listed.container.project)) {
+            self.starter.start_if_ready(listed, listing, &self.shared, &self.actions);
         }
     }
 
-    /// The revision that runs a service's container.
-    fn app(&self, project: &str, service: &str) -> Option<Arc<App>> {
-        let snapshot = self.actions.world.borrow().clone();
-        let mut apps = snapshot.revisions.keys().rev().filter_map(|id| self.actions.pods.app(id));
-        apps.find(|app| {
-            !app.standby && app.container.as_ref().is_some_and(|it| it.project == project && it.service == service)
-        })
+    /// The projects in which `docker compose up` may be waiting to start a container. It fails if one that it has
+    /// started stops meanwhile.
+    fn projects_coming_up(&self, listing: &Listing) -> BTreeSet<String> {
+        let is_awaited = |started: &Listed| {
+            let waiting = listing.all.iter().filter(|it| !it.is_up() && it.state.started_at < started.state.started_at);
+            waiting.filter_map(|it| it.container.condition_on(&started.container)).any(|condition| match condition {
+                Condition::Started => false,
+                Condition::Healthy => started.awaits_check(),
+                Condition::Completed => true,
+            })
+        };
+        let adopted = listing.all.iter().filter(|listed| self.adopted.contains(&listed.container.id));
+        adopted.filter(|listed| is_awaited(listed)).map(|listed| listed.container.project.clone()).collect()
     }
 
     fn wake(&mut self, id: RevisionId) {
@@ -79,11 +104,15 @@ impl Adopter {
     }
 
     /// A worker has no load that would keep it, so it is kept for the idle time. Its dependants may be about to start.
-    async fn keep(&mut self, app: Option<Arc<App>>) {
-        let Some(app) = app.filter(|app| app.container.as_ref().is_some_and(|it| !it.is_job)) else { return };
+    /// With `spares_job`, a job is not run for a container that has started without it.
+    async fn keep(&mut self, project: &str, service: &str, spares_job: bool) {
+        let Some(app) = self.actions.container_app(project, service) else { return };
+        if spares_job && app.container.as_ref().is_some_and(|container| container.is_job) {
+            return;
+        }
         let time = idle_time(&app.spec).max(CHECK_EVERY);
         if self.kept.insert(app.revision.clone(), Instant::now() + time).is_none() {
-            info!(revision = %app.revision, "keeping a pod for {time:?}, for a container that zeroscale did not start");
+            info!(revision = %app.revision, "keeping a pod, for a container that zeroscale did not start");
         }
         let _ = self.actions.pods.keep(&app.revision, true).await;
     }

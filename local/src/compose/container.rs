@@ -1,4 +1,4 @@
-//! What a container of a Compose project says about itself. None of it changes while the container exists.
+//! What a container of a Compose project, and its Compose file, say about it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,19 +18,77 @@ pub(crate) struct Container {
     /// That of the Compose file.
     pub(crate) directory: PathBuf,
     pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) image: String,
     /// By service.
     pub(crate) depends_on: BTreeMap<String, Condition>,
+    /// Those of `depends_on` that have `required: false`.
+    pub(crate) optional: BTreeSet<String>,
+    /// Those of `depends_on` that Compose's label lacks. They are from the file, or from an earlier container.
+    pub(crate) restored: BTreeSet<String>,
+    pub(crate) declared: Declared,
     /// The TCP ports that its image or its service declares.
     pub(crate) exposed: BTreeSet<u16>,
     pub(crate) published: Vec<Published>,
+    /// The UDP ports that it publishes, inside the container.
+    pub(crate) published_udp: BTreeSet<u16>,
+    /// It has the variable by which nginx-proxy finds an app.
+    pub(crate) has_virtual_host: bool,
     pub(crate) is_on_host_network: bool,
+    /// It runs this program, or another copy of it.
+    pub(crate) is_zeroscale: bool,
     /// In seconds.
     pub(crate) stop_timeout: Option<u32>,
     pub(crate) health: Option<HealthCheck>,
-    /// Its restart policy starts it again after an exit with 0.
-    pub(crate) always_restarts: bool,
-    /// It has exited with 0 of its own accord since `zeroscale` started. Only this field changes.
-    pub(crate) has_finished: bool,
+    pub(crate) restart: Restart,
+    /// Its phase when we first saw it.
+    pub(crate) found: Phase,
+}
+
+/// What the project's Compose files say of a container's service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Declared {
+    /// The files cannot be read, or include others.
+    #[default]
+    Unknown,
+    /// A plain `docker compose up` runs it.
+    Always,
+    InProfile,
+    Orphan,
+}
+
+/// After which exits the engine starts a container again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Restart {
+    #[default]
+    Never,
+    OnFailure,
+    /// Also `unless-stopped`.
+    Always,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// It has never run.
+    #[default]
+    Created,
+    Running,
+    /// The engine is about to start it again.
+    Restarting,
+    Paused,
+    Exited,
+    /// It is being removed.
+    Gone,
+}
+
+/// A service that gets no pod, because no request would wake it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Bystander {
+    pub(crate) project: String,
+    pub(crate) service: String,
+    /// `docker compose up` would start it, so we do if it has never run.
+    pub(crate) may_start: bool,
+    /// The services of its project that stay awake while it runs.
+    pub(crate) keeps: BTreeSet<String>,
 }
 
 /// What a container waits for in a dependency.
@@ -69,6 +127,13 @@ impl Container {
     /// What it waits for in `other`, if it depends on that container's service.
     pub(crate) fn condition_on(&self, other: &Container) -> Option<Condition> {
         if self.project == other.project { self.depends_on.get(&other.service).copied() } else { None }
+    }
+}
+
+impl Phase {
+    /// Whether it has been started, and has not ended.
+    pub(crate) fn is_up(self) -> bool {
+        matches!(self, Phase::Running | Phase::Restarting | Phase::Paused)
     }
 }
 

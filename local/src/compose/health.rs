@@ -1,7 +1,10 @@
-//! Runs a starting container's health check, without waiting for its interval.
+//! Finds out when a starting container can be used: by its exposed port, and by its health check, which runs
+//! without waiting for its interval.
 
 use super::container::{Container, HealthCheck};
 use super::engine::Engine;
+use procfs::net::TcpState;
+use procfs::process::Process;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -12,6 +15,8 @@ use tracing::warn;
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const PORT_PAUSE: Duration = Duration::from_millis(20);
+/// Each look at a process's sockets walks the kernel's whole table.
+const TABLE_PAUSE: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 /// The exit codes for a command that is missing or cannot be executed.
 const CANNOT_RUN: [i64; 2] = [126, 127];
@@ -20,8 +25,6 @@ pub(super) struct Health<'a> {
     pub(super) engine: &'a Engine,
     pub(super) container: &'a Container,
     pub(super) check: &'a HealthCheck,
-    /// Its own address, if this machine can reach that.
-    pub(super) ip: Option<IpAddr>,
     /// Another container waits for it with `service_healthy`.
     pub(super) is_required: bool,
 }
@@ -29,11 +32,7 @@ pub(super) struct Health<'a> {
 impl Health<'_> {
     /// `missed` gets the reason of each failure. Compose ignores a check that nothing waits for, so such a check
     /// is waited for only until the engine would first count its failure.
-    pub(super) async fn until_passed(&self, missed: impl Fn(&str)) {
-        let began = Instant::now();
-        // Postgres and MySQL pass the usual checks while a temporary server without a port initialises their data.
-        // An exposed port need not ever open, so the wait ends when the engine's own first check would be due.
-        let _ = timeout(self.check.interval, self.until_a_port_opens()).await;
+    pub(super) async fn until_passed(&self, began: Instant, missed: impl Fn(&str)) {
         loop {
             let outcome = timeout(self.check.timeout, self.engine.exec(&self.container.id, &self.check.command)).await;
             let cannot_run = matches!(&outcome, Ok(Ok((code, _))) if CANNOT_RUN.contains(code));
@@ -53,16 +52,41 @@ impl Health<'_> {
             sleep((began.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
     }
+}
 
-    async fn until_a_port_opens(&self) {
-        let Some(ip) = self.ip else { return };
-        while !self.container.exposed.is_empty() {
-            for port in &self.container.exposed {
-                if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(SocketAddr::new(ip, *port))).await {
-                    return;
-                }
-            }
-            sleep(PORT_PAUSE).await;
+/// How we see whether a container listens.
+#[derive(Clone, Copy)]
+pub(super) enum Sight {
+    /// We can connect to its address.
+    Address(IpAddr),
+    /// We can read the sockets of its process, as with a rootless engine.
+    Process(u32),
+}
+
+/// Waits until the container accepts other containers' connections on one of its exposed ports.
+pub(super) async fn until_a_port_opens(container: &Container, sight: Sight) {
+    loop {
+        match sight {
+            Sight::Address(ip) if accepts(container, ip).await => return,
+            Sight::Address(_) => sleep(PORT_PAUSE).await,
+            Sight::Process(pid) if listens(container, pid) => return,
+            Sight::Process(_) => sleep(TABLE_PAUSE).await,
         }
     }
+}
+
+async fn accepts(container: &Container, ip: IpAddr) -> bool {
+    for port in &container.exposed {
+        if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(SocketAddr::new(ip, *port))).await {
+            return true;
+        }
+    }
+    false
+}
+
+fn listens(container: &Container, pid: u32) -> bool {
+    let Ok(process) = Process::new(pid.cast_signed()) else { return false };
+    let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
+    let mut listeners = sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.local_address);
+    listeners.any(|address| container.exposed.contains(&address.port()) && !address.ip().is_loopback())
 }

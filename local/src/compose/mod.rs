@@ -2,13 +2,18 @@
 //!
 //! | job | module |
 //! | --- | --- |
-//! | what a container says about itself | [`container`] |
-//! | calling the engine | `engine`, `socket`, `inspect` |
-//! | following a project's containers | `projects`, `listing`, `adopt` |
-//! | one pod's container, from start to stop | `lifecycle`, `claims`, `endpoint`, `health` |
+//! | what a container says about itself | [`container`], `inspect`, `files` |
+//! | calling the engine | `engine`, `api`, `socket` |
+//! | following a project's containers | `projects`, `listing`, `lingering` |
+//! | containers that run without a pod | `adopt`, `bystanders` |
+//! | one pod's container | `lifecycle`, `claims`, `start`, `endpoint`, `health`, `run`, `stop` |
 
 #[cfg(feature = "compose")]
 mod adopt;
+#[cfg(feature = "compose")]
+mod api;
+#[cfg(feature = "compose")]
+mod bystanders;
 #[cfg(feature = "compose")]
 mod claims;
 // `up` names these types in every build, but only the engine's client creates them.
@@ -19,25 +24,41 @@ mod endpoint;
 #[cfg(feature = "compose")]
 mod engine;
 #[cfg(feature = "compose")]
+mod files;
+#[cfg(feature = "compose")]
 mod health;
 #[cfg(feature = "compose")]
 mod inspect;
 #[cfg(feature = "compose")]
 mod lifecycle;
 #[cfg(feature = "compose")]
+mod lingering;
+#[cfg(feature = "compose")]
 mod listing;
 #[cfg_attr(not(feature = "compose"), path = "unavailable.rs")]
 mod projects;
 #[cfg(feature = "compose")]
+mod run;
+#[cfg(feature = "compose")]
 mod socket;
+#[cfg(feature = "compose")]
+mod start;
+#[cfg(feature = "compose")]
+mod stop;
 
 pub(crate) use projects::Projects;
 
 use container::Container;
 use std::sync::Arc;
 
-/// The newest container of each service and replica, or why the engine cannot list them.
-pub(crate) type Described = Result<Vec<Arc<Container>>, String>;
+/// What is known of the projects.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Described {
+    /// The newest of each service and replica. While the engine is away, those that it listed last.
+    pub(crate) containers: Vec<Arc<Container>>,
+    /// Why the engine or a project cannot be used.
+    pub(crate) outages: Vec<String>,
+}
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ComposeFlags {
@@ -47,4 +68,7 @@ pub(crate) struct ComposeFlags {
     /// Socket of Docker or Podman [default: $DOCKER_HOST, Docker's current context, or the usual sockets]
     #[arg(long, value_name = "SOCKET", requires = "projects", help_heading = "Containers")]
     pub(crate) engine: Option<String>,
+    /// Start and stop only the containers that have a zeroscale.dev/ label
+    #[arg(long, alias = "labeled-only", requires = "projects", help_heading = "Containers")]
+    pub(crate) labelled_only: bool,
 }

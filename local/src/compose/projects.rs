@@ -1,129 +1,196 @@
 //! Follows the containers of the projects, and starts them for the platform.
 
-use super::container::Container;
-use super::engine::Engine;
-use super::listing::{Listing, Shared};
-use super::{ComposeFlags, Described, adopt, lifecycle, socket};
+use super::api::{Api, Error};
+use super::claims::Claims;
+use super::container::Bystander;
+use super::engine::{Engine, RETRY_PAUSE};
+use super::lifecycle::{self, PATIENCE, Shared};
+use super::lingering::Lingering;
+use super::listing::{Listed, Lister, Listing};
+use super::{ComposeFlags, Described, adopt, endpoint};
 use crate::instance::actions::Actions;
 use crate::instance::state::stable_hash;
 use runtime::critical;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use supervisor::container::existing::ContainerRequest;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 /// Podman's events depend on its configuration, so the containers are listed instead.
 const LIST_EVERY: Duration = Duration::from_secs(1);
-/// Compose creates and removes containers one by one. Half a project would have databases that nothing needs,
-/// which would be started. So a change of the set of services counts once it has lasted this long.
+/// Compose creates and removes containers one by one, and half a project would be misjudged. So a change of the set
+/// of services counts once it has lasted this long.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) struct Projects {
-    names: Vec<String>,
-    shared: Arc<Shared>,
+    engine: Engine,
+    lister: Lister,
+    watcher: Watcher,
+}
+
+/// What is known of each project.
+struct Watcher {
+    /// The last listing of each, by name.
+    projects: BTreeMap<String, Vec<Listed>>,
+    lingering: Lingering,
     described: watch::Sender<Described>,
-    /// Abstract sockets, which are gone with this process.
-    locks: Vec<UnixDatagram>,
+    /// Abstract sockets, which are gone with this process; by project. `None` for `check`.
+    locks: Option<BTreeMap<String, UnixDatagram>>,
+    /// Why the engine has not listed any project.
+    outage: Option<Error>,
 }
 
 impl Projects {
-    /// Connects to the engine, and lists the containers once.
+    fn new(flags: &ComposeFlags, takes_locks: bool) -> Result<Projects, String> {
+        let watcher = Watcher {
+            projects: flags.projects.iter().map(|name| (name.clone(), Vec::new())).collect(),
+            lingering: Lingering::default(),
+            described: watch::Sender::default(),
+            locks: takes_locks.then(BTreeMap::new),
+            outage: None,
+        };
+        Ok(Projects { engine: Engine { api: Api::new(flags.engine.clone())? }, lister: Lister::default(), watcher })
+    }
+
+    /// Lists the containers once.
+    pub(crate) async fn describe(flags: &ComposeFlags) -> Result<Described, String> {
+        let Projects { engine, lister, mut watcher } = Projects::new(flags, false)?;
+        Ok(watcher.look(&engine, &lister).await.1)
+    }
+
+    /// Waits a little for an engine that is late, so that its services' first requests find their routes.
     ///
     /// # Errors
-    /// If the engine cannot be used, or a project has no container.
+    /// If the engine refuses us, or another instance has a project.
     pub(crate) async fn open(flags: &ComposeFlags) -> Result<Projects, String> {
-        let names = Vec::from_iter(BTreeSet::from_iter(flags.projects.iter().cloned()));
-        let engine = Engine::connect(socket::choose(flags.engine.as_deref())?).await?;
-        let listing = Listing::read(&engine, &names).await.map_err(|error| error.to_string())?;
-        if let Some(name) = names.iter().find(|name| !listing.newest().any(|it| it.project == **name)) {
-            return Err(no_containers(&engine, name).await);
+        let Projects { engine, lister, mut watcher } = Projects::new(flags, true)?;
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let (_, described) = watcher.look(&engine, &lister).await;
+            watcher.described.send_replace(described);
+            match &watcher.outage {
+                Some(Error::Unavailable(_)) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+                Some(Error::Unavailable(_)) | None => return Ok(Projects { engine, lister, watcher }),
+                Some(error) => return Err(error.to_string()),
+            }
         }
-        let described = watch::Sender::new(Ok(listing.newest().cloned().collect()));
-        let listing = watch::Sender::new(listing);
-        let shared = Shared { engine, claims: Default::default(), listing, finished: Default::default() };
-        Ok(Projects { names, shared: Arc::new(shared), described, locks: Vec::new() })
     }
 
     pub(crate) fn described(&self) -> watch::Receiver<Described> {
-        self.described.subscribe()
+        self.watcher.described.subscribe()
     }
 
-    /// Keeps a second instance from these projects, as each would stop what the other starts.
-    pub(crate) fn lock(&mut self) -> Result<(), String> {
-        let socket = self.shared.engine.socket();
-        let socket = socket.canonicalize().unwrap_or_else(|_| socket.to_owned());
-        for name in &self.names {
-            let hash = stable_hash(format!("{} {name}", socket.display()).as_bytes());
-            let address = SocketAddr::from_abstract_name(format!("zeroscale-compose-{hash:016x}"));
-            let lock = address.and_then(|address| UnixDatagram::bind_addr(&address));
-            self.locks.push(lock.map_err(|_| format!("--compose: another zeroscale runs the project {name}"))?);
-        }
-        Ok(())
+    pub(crate) fn has_engine(&self) -> bool {
+        self.watcher.outage.is_none()
+    }
+
+    /// See [`endpoint::host_addresses`].
+    pub(crate) async fn host_addresses(&self) -> Vec<IpAddr> {
+        endpoint::host_addresses(&self.engine).await
     }
 
     /// Call it before the platform gets an app that names a container.
-    pub(crate) fn serve(self, actions: &Actions) {
-        let mut requests = actions.pods.container_requests();
-        let shared = self.shared.clone();
-        critical::spawn("container launcher", async move {
-            while let Some(request) = requests.recv().await {
-                tokio::spawn(lifecycle::run(shared.clone(), request));
-            }
-        });
-        critical::spawn("container adoption", adopt::run(self.shared.clone(), actions.clone()));
-        critical::spawn("container watcher", self.follow());
+    pub(crate) fn serve(self, actions: &Actions, bystanders: watch::Receiver<Vec<Bystander>>) {
+        let Projects { engine, lister, watcher } = self;
+        let listing = watch::Sender::new(watcher.listing(Instant::now()));
+        let shared = Arc::new(Shared { engine, lister, claims: Claims::default(), listing, bystanders });
+        critical::spawn(
+            "container launcher",
+            launch(shared.clone(), actions.clone(), actions.pods.container_requests()),
+        );
+        critical::spawn("container adoption", adopt::run(shared.clone(), actions.clone()));
+        critical::spawn("container watcher", watcher.follow(shared));
     }
+}
 
-    async fn follow(self) {
+async fn launch(shared: Arc<Shared>, actions: Actions, mut requests: mpsc::Receiver<ContainerRequest>) {
+    while let Some(request) = requests.recv().await {
+        tokio::spawn(lifecycle::run(shared.clone(), actions.clone(), request));
+    }
+}
+
+impl Watcher {
+    async fn follow(mut self, shared: Arc<Shared>) {
         let mut latest = services(&self.described.borrow());
         let mut since = Instant::now();
         loop {
             sleep(LIST_EVERY).await;
-            let described = match Listing::read(&self.shared.engine, &self.names).await {
-                Ok(listing) => Ok(self.publish(listing)),
-                Err(error) => Err(error.to_string()),
-            };
+            let (listing, described) = self.look(&shared.engine, &shared.lister).await;
+            if self.outage.is_none() {
+                shared.listing.send_replace(listing);
+            }
             if std::mem::replace(&mut latest, services(&described)) != latest {
                 since = Instant::now();
             }
             let is_settled = latest == services(&self.described.borrow()) || since.elapsed() >= SETTLE_TIME;
             if is_settled && *self.described.borrow() != described {
-                self.described.send_modify(|current| *current = described);
+                self.described.send_replace(described);
             }
         }
     }
 
-    /// Shares the listing, and returns what the manifest needs of it.
-    fn publish(&self, listing: Listing) -> Vec<Arc<Container>> {
-        let mut finished = self.shared.finished.lock();
-        finished.retain(|id, at| {
-            let is_stopped = listing.all.iter().any(|listed| listed.container.id == *id && !listed.is_running);
-            is_stopped || listing.at < *at
-        });
-        let described = listing.newest().map(|container| match finished.contains_key(&container.id) {
-            true => Arc::new(Container { has_finished: true, ..(**container).clone() }),
-            false => container.clone(),
-        });
-        let described = described.collect();
-        self.shared.listing.send_replace(listing);
-        described
+    /// Lists each project. Returns the listing of those that responded, and what the manifest needs of all.
+    async fn look(&mut self, engine: &Engine, lister: &Lister) -> (Listing, Described) {
+        let mut fresh = Listing { at: Instant::now(), all: Vec::new() };
+        let mut errors = Vec::new();
+        for name in Vec::from_iter(self.projects.keys().cloned()) {
+            match self.list(engine, lister, &name).await {
+                Ok(all) => {
+                    fresh.all.extend_from_slice(&all);
+                    self.projects.insert(name, all);
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        let containers = self.lingering.add_to(self.listing(fresh.at).newest().cloned().collect(), fresh.at);
+        let mut outages = BTreeSet::from_iter(errors.iter().map(Error::to_string));
+        let is_total = errors.len() == self.projects.len();
+        self.outage = errors.pop().filter(|_| is_total);
+        for name in self.projects.keys().filter(|name| !is_total && !containers.iter().any(|it| it.project == **name)) {
+            outages.insert(no_containers(engine, name).await);
+        }
+        (fresh, Described { containers, outages: outages.into_iter().collect() })
+    }
+
+    async fn list(&mut self, engine: &Engine, lister: &Lister, project: &str) -> Result<Vec<Listed>, Error> {
+        let listing = lister.list(engine, project).await?;
+        if let Some(locks) = self.locks.as_mut().filter(|locks| !locks.contains_key(project)) {
+            locks.insert(project.to_owned(), lock(engine, project)?);
+        }
+        Ok(listing.all)
+    }
+
+    fn listing(&self, at: Instant) -> Listing {
+        Listing { at, all: self.projects.values().flatten().cloned().collect() }
     }
 }
 
-/// `None` while the engine is away.
-fn services(described: &Described) -> Option<BTreeSet<(String, String)>> {
-    Some(described.as_ref().ok()?.iter().map(|it| (it.project.clone(), it.service.clone())).collect())
+/// Keeps a second instance from a project, as each would stop what the other starts.
+fn lock(engine: &Engine, project: &str) -> Result<UnixDatagram, Error> {
+    let socket = engine.api.socket();
+    let socket = socket.canonicalize().unwrap_or(socket);
+    let hash = stable_hash(format!("{} {project}", socket.display()).as_bytes());
+    let address = SocketAddr::from_abstract_name(format!("zeroscale-compose-{hash:016x}"));
+    let lock = address.and_then(|address| UnixDatagram::bind_addr(&address));
+    lock.map_err(|_| Error::Refused(format!("--compose: another zeroscale runs the project {project}")))
+}
+
+fn services(described: &Described) -> BTreeSet<(String, String)> {
+    described.containers.iter().map(|it| (it.project.clone(), it.service.clone())).collect()
 }
 
 async fn no_containers(engine: &Engine, project: &str) -> String {
     let others = Vec::from_iter(engine.projects().await);
     let others = if others.is_empty() { String::new() } else { format!("; its projects are {}", others.join(", ")) };
-    let socket = engine.socket().display();
+    let socket = engine.api.socket();
     input::printable(&format!(
-        "--compose: the engine at {socket} has no container of the project {project:?}{others}. \
-         Run `docker compose create` first"
+        "--compose: the engine at {} has no container of the project {project:?}{others}. \
+         Run `docker compose create` first, also after a `prune`",
+        socket.display()
     ))
 }

@@ -1,5 +1,6 @@
 //! Chooses the engine's socket, and explains why it cannot be used.
 
+use serde_json::Value;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,6 @@ const PODMAN: &str = "/run/podman/podman.sock";
 
 /// The socket that the user has chosen for us or for the engines' clients, or else the first usual one that exists.
 pub(super) fn choose(flag: Option<&str>) -> Result<PathBuf, String> {
-    let of_docker = || bollard::context::resolve_host("").map_err(|error| format!("{error}; set --engine"));
     let mut chosen = flag.map_or_else(of_docker, |flag| Ok(flag.to_owned()))?;
     if chosen.is_empty() {
         chosen = std::env::var("CONTAINER_HOST").unwrap_or_default();
@@ -30,6 +30,33 @@ pub(super) fn choose(flag: Option<&str>) -> Result<PathBuf, String> {
     }
 }
 
+/// `DOCKER_HOST`, or the address in Docker's current context. Empty for the default context.
+fn of_docker() -> Result<String, String> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    if let Some(host) = variable("DOCKER_HOST") {
+        return Ok(host);
+    }
+    let folder = variable("DOCKER_CONFIG").map(PathBuf::from).or_else(|| Some(std::env::home_dir()?.join(".docker")));
+    folder.map_or(Ok(String::new()), |folder| of_context(&folder, variable("DOCKER_CONTEXT")))
+}
+
+/// The address in a context of the client whose settings are in `folder`.
+fn of_context(folder: &Path, chosen: Option<String>) -> Result<String, String> {
+    let current = || read_json(&folder.join("config.json"))["currentContext"].as_str().map(str::to_owned);
+    let Some(name) = chosen.or_else(current).filter(|name| !["", "default"].contains(&name.as_str())) else {
+        return Ok(String::new());
+    };
+    let entries = std::fs::read_dir(folder.join("contexts/meta")).into_iter().flatten().flatten();
+    let context = entries.map(|entry| read_json(&entry.path().join("meta.json"))).find(|it| it["Name"] == *name);
+    let host = context.and_then(|context| context["Endpoints"]["docker"]["Host"].as_str().map(str::to_owned));
+    host.ok_or_else(|| format!("Docker has no context {name:?}; set --engine"))
+}
+
+/// Null if the file cannot be read.
+fn read_json(path: &Path) -> Value {
+    input::file::read(path, 1).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+}
+
 /// A message for a failed connection.
 pub(super) fn explain(socket: &Path, error: &io::Error) -> String {
     let socket = socket.display();
@@ -43,5 +70,26 @@ pub(super) fn explain(socket: &Path, error: &io::Error) -> String {
              such as a member of the group `docker`"
         ),
         _ => format!("the container engine at {socket} does not respond: {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_current_context_names_the_socket() {
+        let folder = tempfile::tempdir().unwrap();
+        let host = |chosen: Option<&str>| of_context(folder.path(), chosen.map(str::to_owned));
+        assert_eq!(host(None), Ok(String::new()));
+        let meta = folder.path().join("contexts/meta/12b961af");
+        std::fs::create_dir_all(&meta).unwrap();
+        let context =
+            r#"{"Name":"rootless","Metadata":{},"Endpoints":{"docker":{"Host":"unix:///run/user/7/d.sock"}}}"#;
+        std::fs::write(meta.join("meta.json"), context).unwrap();
+        std::fs::write(folder.path().join("config.json"), r#"{"auths":{},"currentContext":"rootless"}"#).unwrap();
+        assert_eq!(host(None).unwrap(), "unix:///run/user/7/d.sock");
+        assert_eq!(host(Some("default")), Ok(String::new()));
+        assert!(host(Some("other")).unwrap_err().contains("no context \"other\""));
     }
 }

@@ -1,6 +1,7 @@
 //! Wakes, stops and restarts revisions on request, without losing their requests.
 
 use super::activities::Activities;
+use super::demand::Commands;
 use super::logs::Logs;
 use super::overview::Overview;
 use super::room;
@@ -19,6 +20,7 @@ use supervisor::drain::{Urgency, drain_limit};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 /// The load that a wake-up reports: enough for one pod, whatever the target and the window.
 const WAKE_LOAD: f64 = 0.005;
@@ -64,6 +66,9 @@ pub(crate) struct Actions {
     pub(crate) activities: Activities,
     pub(crate) stats: StatSink,
     pub(crate) logs: Arc<Mutex<Logs>>,
+    pub(crate) commands: Commands,
+    /// Cancelled when the platform begins to stop all pods.
+    pub(crate) shutdown: CancellationToken,
 }
 
 impl Actions {
@@ -88,6 +93,7 @@ impl Actions {
         }
         let this = self.clone();
         let performed = tokio::spawn(async move {
+            let _command = this.commands.begin((action, revisions.clone()));
             tokio::select! {
                 done = this.each(action, revisions.clone()) => done,
                 true = this.blocked(&revisions), if action == Action::Wake => {
@@ -181,7 +187,7 @@ impl Actions {
         false
     }
 
-    pub(super) fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {
+    pub(crate) fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {
         self.world.borrow().revisions.get(id).cloned().ok_or_else(|| format!("the revision {} was removed", id.name))
     }
 

@@ -14,7 +14,7 @@ pub(crate) struct Sockets {
     /// Those that were passed in, in order.
     passed: Vec<std::net::TcpListener>,
     /// See [`Sockets::reserve`].
-    reserved: Option<TcpListener>,
+    reserved: Option<std::net::TcpListener>,
 }
 
 impl Sockets {
@@ -47,14 +47,21 @@ impl Sockets {
 
     /// Opens [`Sockets::main`] for a later [`Sockets::on`], and returns its address.
     pub(crate) fn reserve(&mut self, address: SocketAddr) -> anyhow::Result<SocketAddr> {
-        let socket = self.main(address)?;
+        let socket = self.main(address)?.into_std()?;
         Ok(self.reserved.insert(socket).local_addr()?)
+    }
+
+    /// Ends [`Sockets::reserve`], so that the port closes with its last user.
+    pub(crate) fn release(&mut self) {
+        self.reserved = None;
     }
 
     /// The socket that was passed in for this port, or else one bound to the address.
     pub(crate) fn on(&mut self, address: SocketAddr) -> io::Result<TcpListener> {
-        if let Some(socket) = self.reserved.take_if(|socket| socket.local_addr().is_ok_and(|own| own == address)) {
-            return Ok(socket);
+        if let Some(socket) =
+            self.reserved.as_ref().filter(|socket| socket.local_addr().is_ok_and(|own| own == address))
+        {
+            return TcpListener::from_std(socket.try_clone()?);
         }
         match self.passed.iter().find(|socket| socket.local_addr().is_ok_and(|own| own.port() == address.port())) {
             Some(socket) => TcpListener::from_std(socket.try_clone()?),

@@ -50,6 +50,7 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     }
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
+    revision.obstacle.iter().for_each(|obstacle| rows.add("waiting", obstacle));
     add_use(&mut rows, revision);
     if let Some(doze) = revision.doze() {
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));

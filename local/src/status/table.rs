@@ -13,9 +13,20 @@ const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN
 pub(super) fn instances(all: &[Instance]) -> String {
     let of_instance = |instance| {
         let rows = summarize(std::slice::from_ref(instance));
-        format!("{}\n{}", layout::heading(instance), table(&rows, |row| row.name.clone()))
+        format!("{}\n{}{}", layout::heading(instance), table(&rows, |row| row.name.clone()), notes(instance))
     };
     with_hint(all.iter().map(of_instance).collect::<Vec<_>>().join("\n"), "zeroscale status NAME")
+}
+
+/// What the table has no column for.
+fn notes(instance: &Instance) -> String {
+    let mut text = String::new();
+    for revision in &instance.revisions {
+        if let Some(obstacle) = &revision.obstacle {
+            let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
+        }
+    }
+    text
 }
 
 pub(super) fn clusters(all: &[Status]) -> String {

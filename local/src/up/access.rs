@@ -62,6 +62,13 @@ impl Access {
         next
     }
 
+    /// With these services as `other` publishes them.
+    pub(super) fn with_services_of(mut self, other: &Access, names: &BTreeSet<String>) -> Access {
+        let chosen = other.services.iter().filter(|(name, _)| names.contains(*name));
+        self.services.extend(chosen.map(|(name, published)| (name.clone(), published.clone())));
+        self
+    }
+
     /// True if the edit takes an address from a service that it does not have, as a half-written file would.
     pub(super) fn loses_service(&self, edit: &Reading) -> bool {
         let next = self.after(edit);

@@ -1,44 +1,109 @@
 //! Turns the containers of Compose projects into services. Their settings are labels.
 
-use super::annotations::{NEEDS, OF_REQUESTS, Own, PREFIX, SLEEP_AFTER, WORKER};
-use super::service::{self, Context, Draft, Service};
+mod ports;
+mod scope;
+
+use super::annotations::{HOSTS, NEEDS, Own, PORT, PREFIX, TRIGGERS};
+use super::defaults::Defaults;
+use super::service::{Context, Draft, Service};
 use super::template::{self, Start, Template};
 use super::yaml::{self, Errors, Field};
 use super::{flat, name, needs};
-use crate::compose::container::{Condition, Container};
+use crate::compose::container::{Bystander, Condition, Container, Phase};
 use crate::settings::NAME_MAX;
 use input::yaml::{Node, Value};
-use model::settings::{self, DOZE};
-use std::collections::BTreeSet;
+use model::settings::{self, MIN_SCALE};
+use ports::CONTAINER_PORT;
+use scope::{Reason, Wishes};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const CONTAINER_PORT: &str = "container-port";
-/// The usual ports of SSH, mail, DNS, LDAP, TLS, databases, caches and brokers. They are served only if a label
-/// names them.
-const NOT_HTTP: [u16; 23] = [
-    22, 25, 53, 110, 143, 389, 443, 465, 587, 636, 993, 995, 1433, 1883, 2222, 3306, 4222, 5432, 5672, 6379, 9092,
-    11211, 27017,
-];
+const ENABLE: &str = "enable";
 
 /// The containers, with their labels as documents.
 pub(super) struct Containers<'a> {
     all: &'a [Arc<Container>],
     /// For each container, its place in errors and its labels.
     documents: Vec<(PathBuf, Node)>,
-    /// Services are then named `PROJECT-SERVICE`.
-    has_several_projects: bool,
+    defaults: &'a Defaults,
+    /// The services that get no pod, by name.
+    left_alone: BTreeMap<String, Reason>,
+    /// The names that are needed by a file's service, or by a container that may get a pod.
+    needed: BTreeSet<String>,
+}
+
+/// A container's service that gets no pod.
+pub(super) struct LeftAlone {
+    pub(super) bystander: Bystander,
+    /// What `check` and the log say of it.
+    pub(super) summary: String,
 }
 
 impl<'a> Containers<'a> {
-    pub(super) fn new(all: &'a [Arc<Container>], has_several_projects: bool) -> Containers<'a> {
+    /// `needed` are the names that the files' services need.
+    pub(super) fn new(all: &'a [Arc<Container>], needed: BTreeSet<String>, defaults: &'a Defaults) -> Containers<'a> {
         let node = |value| Node { line: 0, value };
         let document = |container: &Arc<Container>| {
             let labels = container.labels.iter().map(|(key, value)| (key.clone(), node(Value::Text(value.clone()))));
             let place = format!("{}/{}", container.project, container.service);
             (place.into(), node(Value::Map(vec![("labels".to_owned(), node(Value::Map(labels.collect())))])))
         };
-        Containers { all, documents: all.iter().map(document).collect(), has_several_projects }
+        let documents = all.iter().map(document).collect();
+        let mut containers = Containers { all, documents, defaults, left_alone: BTreeMap::new(), needed };
+        let roots = containers.needed.clone();
+        containers.left_alone = containers.excluded();
+        containers.needed.extend(containers.dependencies());
+        containers.left_alone.extend(containers.unneeded(roots));
+        containers
+    }
+
+    fn excluded(&self) -> BTreeMap<String, Reason> {
+        // Reading the services reports these errors again, as it does those of the next two functions.
+        let errors = Errors::default();
+        let mut excluded = BTreeMap::new();
+        for (container, labels) in self.each(&errors) {
+            let wishes = Wishes {
+                is_enabled: yaml::boolean(&Own::Labels(labels).get(ENABLE)),
+                is_labelled: is_labelled(container),
+                labelled_only: self.defaults.labelled_only,
+            };
+            let reason = scope::exclusion(container, wishes, self.replicas(container));
+            excluded.extend(reason.map(|reason| (self.name_of(container), reason)));
+        }
+        excluded
+    }
+
+    /// The names that the containers with a pod need.
+    pub(super) fn dependencies(&self) -> BTreeSet<String> {
+        let errors = Errors::default();
+        let managed = self.each(&errors).filter(|(container, _)| !self.is_left_alone(&self.name_of(container)));
+        managed.flat_map(|(container, labels)| self.needs(container, &labels)).map(|entry| entry.service).collect()
+    }
+
+    /// The services that neither a request nor a trigger would wake, also not through another or through `roots`.
+    fn unneeded(&self, roots: BTreeSet<String>) -> BTreeMap<String, Reason> {
+        let errors = Errors::default();
+        let mut pending = Vec::from_iter(roots);
+        let mut unneeded = BTreeMap::new();
+        for (container, labels) in self.each(&errors) {
+            let name = self.name_of(container);
+            if self.is_left_alone(&name) {
+                continue;
+            }
+            let own = Own::Labels(labels.clone());
+            let port = errors.about(&name, || self.port(container, &own));
+            // With an error, the container is meant to get requests.
+            if port.is_some() || errors.blames(&name) || own.get(TRIGGERS).exists() || own.get(MIN_SCALE.name).exists()
+            {
+                pending.push(name.clone());
+            }
+            unneeded.insert(name, self.needs(container, &labels));
+        }
+        while let Some(name) = pending.pop() {
+            pending.extend(unneeded.remove(&name).into_iter().flatten().map(|entry| entry.service));
+        }
+        unneeded.into_keys().map(|name| (name, Reason::Unneeded)).collect()
     }
 
     /// Each container with its labels, whose errors go to `errors`.
@@ -51,38 +116,63 @@ impl<'a> Containers<'a> {
     pub(super) fn text(&self) -> String {
         let mut lines = Vec::new();
         for container in self.all {
-            lines.push(self.name(&container.project, &container.service));
+            lines.push(self.name_of(container));
             lines.extend(container.labels.values().cloned());
         }
         lines.join("\n")
     }
 
+    pub(super) fn name_of(&self, container: &Container) -> String {
+        self.name(&container.project, &container.service)
+    }
+
     /// Compose allows capitals, `_` and `.`, which a host name does not.
     fn name(&self, project: &str, service: &str) -> String {
-        let mut name = if self.has_several_projects { format!("{project}-{service}") } else { service.to_owned() };
+        let mut name =
+            if self.defaults.has_several_projects { format!("{project}-{service}") } else { service.to_owned() };
         if !name.starts_with(|first: char| first.is_ascii_alphabetic()) {
             name.insert_str(0, "app-");
         }
         name.to_ascii_lowercase().replace(['_', '.'], "-").trim_end_matches('-').to_owned()
     }
 
-    fn has(&self, project: &str, service: &str) -> bool {
-        self.all.iter().any(|container| container.is_of(project, service))
+    pub(super) fn is_left_alone(&self, name: &str) -> bool {
+        self.left_alone.contains_key(name)
     }
 
-    /// Those of `depends_on`, which all start first, and those of the label.
-    pub(super) fn needs(&self, container: &Container, labels: &Field<'_>) -> Vec<needs::Entry> {
+    fn find(&self, project: &str, service: &str) -> Option<&Container> {
+        self.all.iter().map(|container| &**container).find(|container| container.is_of(project, service))
+    }
+
+    fn replicas(&self, container: &Container) -> usize {
+        self.all.iter().filter(|other| other.is_of(&container.project, &container.service)).count()
+    }
+
+    fn is_job(&self, container: &Container) -> bool {
+        self.all.iter().any(|other| other.condition_on(container) == Some(Condition::Completed))
+    }
+
+    /// The port that gets requests.
+    fn port(&self, container: &Container, own: &Own<'_>) -> Option<u16> {
+        if self.is_job(container) {
+            return None;
+        }
+        ports::http_port(container, own, self.needed.contains(&self.name_of(container)), self.defaults)
+    }
+
+    /// Those of `depends_on`, which start first unless they are optional, and those of the label.
+    fn needs(&self, container: &Container, labels: &Field<'_>) -> Vec<needs::Entry> {
         let project = &container.project;
         let place = format!("{project}/{}: depends_on", container.service);
-        let present = container.depends_on.keys().filter(|service| self.has(project, service));
+        let present = container.depends_on.keys().filter(|service| self.find(project, service).is_some());
         let entry = |service: &String| needs::Entry {
             service: self.name(project, service),
-            is_awaited: true,
+            is_awaited: !container.optional.contains(service),
             place: place.clone(),
         };
         let mut entries = Vec::from_iter(present.map(entry));
         for mut entry in needs::read(&Own::Labels(labels.clone()).get(NEEDS)) {
-            if self.has(project, &entry.service) {
+            if self.find(project, &entry.service).is_some() {
                 entry.service = self.name(project, &entry.service);
             }
             if !entries.iter().any(|earlier| earlier.service == entry.service) {
@@ -92,7 +182,7 @@ impl<'a> Containers<'a> {
         entries
     }
 
-    /// `None` if it is invalid, or has nothing left to do.
+    /// `None` if it is invalid or left alone.
     pub(super) fn read(
         &self,
         container: &Container,
@@ -100,18 +190,20 @@ impl<'a> Containers<'a> {
         context: &mut Context<'_>,
     ) -> Option<(String, Service)> {
         let Container { project, service, .. } = container;
-        let name = self.name(project, service);
-        let is_dependency = context.dependencies.contains(&name);
-        if self.all.iter().filter(|other| other.is_of(project, service)).count() > 1 {
+        let name = self.name_of(container);
+        let reason = self.left_alone.get(&name);
+        // The labels of an unneeded worker have no effect, but one of them may be a mistake for a label that has.
+        if reason.is_some_and(|reason| *reason != Reason::Unneeded || !is_labelled(container)) {
+            return None;
+        }
+        if reason.is_none() && self.replicas(container) > 1 {
             return labels.invalid("the service has several containers, and can have only one; set its replicas to 1");
         }
         check_keys(labels);
         let own = Own::Labels(labels.clone());
-        let is_job = self.all.iter().any(|other| other.condition_on(container) == Some(Condition::Completed));
-        let port = if is_job { None } else { http_port(container, &own, is_dependency, context) };
-        if container.has_finished && port.is_none() && !is_dependency {
-            return None;
-        }
+        yaml::boolean(&own.get(ENABLE));
+        let port = self.port(container, &own);
+        let is_job = self.is_job(container);
         let mut template = Template {
             container: Some(template::Container { project: project.clone(), service: service.clone(), port, is_job }),
             worker: port.is_none(),
@@ -136,35 +228,74 @@ impl<'a> Containers<'a> {
             template,
         };
         let (name, read) = draft.finish(&container.directory, context)?;
-        check_ports(container, labels, &read, context);
-        context
-            .notes
-            .extend(self.notes(container, &read).into_iter().map(|note| format!("{project}/{service}: {note}")));
+        if reason.is_some() {
+            return None;
+        }
+        ports::check(container, labels, &read, context.defaults);
+        context.notes.extend(self.notes(container).into_iter().map(|note| format!("{project}/{service}: {note}")));
         Some((name, read))
     }
 
-    fn notes(&self, container: &Container, service: &Service) -> Vec<String> {
-        let missing = container.depends_on.keys().filter(|other| !self.has(&container.project, other));
+    fn notes(&self, container: &Container) -> Vec<String> {
+        let missing = container.depends_on.keys().filter(|other| self.find(&container.project, other).is_none());
         let mut notes = Vec::from_iter(missing.map(|other| format!("it depends on {other}, which has no container")));
-        if service.worker && !service.is_dependency && service.triggers.is_none() {
+        if !container.restored.is_empty() {
+            let names = Vec::from_iter(container.restored.iter().map(String::as_str)).join(", ");
+            let command = format!("docker compose create --force-recreate {}", container.service);
             notes.push(format!(
-                "it gets no requests and nothing needs it, so it and its dependencies keep running; name it in an \
-                 app's label {NEEDS}, or set {PREFIX}{CONTAINER_PORT} if it serves HTTP"
+                "its depends_on label lacks {names}, which zeroscale wakes all the same; `{command}` mends it"
             ));
-            return notes;
         }
-        let effect = "which bypasses zeroscale: a connection there passes no guard, and neither wakes the container \
-                      nor keeps it awake";
-        // A port on loopback that the engine chooses is there for us.
-        for published in container.published.iter().filter(|it| it.host_port.is_some() || !it.is_on_loopback()) {
-            let number = published.host_port.map_or_else(|| "a port".to_owned(), |port| format!("port {port}"));
-            notes.push(format!("it publishes {number}, {effect}"));
-        }
-        if container.is_on_host_network {
-            notes.push(format!("it is on the host's network, {effect}"));
-        }
+        notes.extend(ports::bypasses(container));
         notes
     }
+
+    /// The services that get no pod, by name. `notes` gets what their owner may not expect.
+    pub(super) fn left_alone(&self, notes: &mut Vec<String>) -> BTreeMap<String, LeftAlone> {
+        let mut all = BTreeMap::new();
+        for container in self.all {
+            let Container { project, service, .. } = &**container;
+            let name = self.name_of(container);
+            let Some(&reason) = self.left_alone.get(&name).filter(|_| !all.contains_key(&name)) else { continue };
+            let may_start = reason.may_start(container, is_labelled(container));
+            let keeps = self.kept_by(container, reason);
+            let names = keeps.iter().map(|other| self.name(project, other));
+            let kept = Vec::from_iter(names.filter(|name| !self.is_left_alone(name))).join(", ");
+            if !kept.is_empty() && (may_start || container.found.is_up()) {
+                let advice = match reason {
+                    Reason::Unneeded => format!("; to let it sleep with an app, name it in the app's label {NEEDS}"),
+                    _ => String::new(),
+                };
+                notes.push(format!(
+                    "{project}/{service}: it is left alone, and keeps {kept} awake while it runs{advice}"
+                ));
+            }
+            let outlook = match container.found {
+                Phase::Created if may_start => "; it has never run, so zeroscale starts it once",
+                Phase::Created | Phase::Exited => "; zeroscale does not start it",
+                _ => "",
+            };
+            let summary = format!("container {project}/{service}, because {reason}{outlook}");
+            let bystander = Bystander { project: project.clone(), service: service.clone(), may_start, keeps };
+            all.insert(name, LeftAlone { bystander, summary });
+        }
+        all
+    }
+
+    /// The dependencies that must run beside a container that is left alone. A proxy reaches an app that we publish
+    /// through us.
+    fn kept_by(&self, container: &Container, reason: Reason) -> BTreeSet<String> {
+        let is_reached_through_us = |service: &str| {
+            let labels = self.find(&container.project, service).map(|other| &other.labels);
+            let is_published = labels.is_some_and(|labels| labels.contains_key(HOSTS) || labels.contains_key(PORT));
+            reason == Reason::Zeroscale || scope::is_front_proxy(container) && is_published
+        };
+        container.depends_on.keys().filter(|service| !is_reached_through_us(service)).cloned().collect()
+    }
+}
+
+fn is_labelled(container: &Container) -> bool {
+    container.labels.keys().any(|key| is_ours(key))
 }
 
 fn is_ours(label: &str) -> bool {
@@ -173,55 +304,10 @@ fn is_ours(label: &str) -> bool {
 }
 
 fn check_keys(labels: &Field<'_>) {
-    let ours = flat::keys().chain([CONTAINER_PORT]).map(|key| format!("{PREFIX}{key}"));
+    let ours = flat::keys().chain([CONTAINER_PORT, ENABLE]).map(|key| format!("{PREFIX}{key}"));
     let known = BTreeSet::from_iter(ours.chain(settings::ALL.iter().map(|setting| setting.annotation.to_owned())));
     for (key, field) in labels.entries().filter(|(key, _)| is_ours(key) && !known.contains(*key)) {
         field.unknown(key, known.iter().map(String::as_str));
-    }
-}
-
-/// The container's port that gets requests; `None` for a worker. Without a label that asks for it, a container is
-/// served only if it has been open to the same clients.
-fn http_port(container: &Container, own: &Own<'_>, is_dependency: bool, context: &Context<'_>) -> Option<u16> {
-    let named = own.get(CONTAINER_PORT);
-    let worker = yaml::boolean(&own.get(WORKER));
-    if worker == Some(true) {
-        return None;
-    }
-    if named.exists() {
-        return service::port(&named);
-    }
-    let is_set = |key: &str| own.get(key).exists();
-    let sleeps_by_itself = !is_dependency && !is_set("triggers") && (is_set(SLEEP_AFTER) || is_set(DOZE.name));
-    let is_asked = worker.is_some() || sleeps_by_itself || OF_REQUESTS.into_iter().any(is_set);
-    let is_local = context.defaults.listen.ip().is_loopback();
-    let open = container.published.iter().filter(|published| is_asked || is_local || !published.is_on_loopback());
-    let is_http = |port: &u16| !NOT_HTTP.contains(port);
-    let mut ports = BTreeSet::from_iter(open.map(|published| published.port).filter(is_http));
-    if ports.is_empty() && is_asked {
-        ports.extend(container.exposed.iter().copied().filter(is_http));
-    }
-    match ports.len() {
-        1 => ports.pop_first(),
-        0 if is_asked => named.invalid("is missing, and the container exposes no HTTP port"),
-        2.. if is_asked || !is_dependency => {
-            let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join(", ");
-            named.invalid(format_args!("is missing; say which of the ports {ports} serves HTTP, or set {WORKER}"))
-        }
-        _ => None,
-    }
-}
-
-/// The engine could not start a container that publishes a port of ours.
-fn check_ports(container: &Container, labels: &Field<'_>, service: &Service, context: &Context<'_>) {
-    let listen = context.defaults.listen;
-    let ours = [Some(listen.port()), service.port.as_ref().map(|(port, _)| *port)];
-    for published in &container.published {
-        let shares_address = listen.ip().is_unspecified() || published.host_ip.is_none_or(|ip| ip == listen.ip());
-        if let Some(port) = published.host_port.filter(|port| shares_address && ours.contains(&Some(*port))) {
-            let problem = format!("the container publishes port {port}, where zeroscale listens");
-            labels.error(format_args!("{problem}; replace its `ports` with `expose`"));
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The flags that apply where a template is silent.
 
 use super::template::Template;
+use crate::compose::ComposeFlags;
 use crate::instance::flags::{CompatFlag, InstanceFlags};
 use crate::instance::setting_flags;
 use knative::annotations::{Annotations, keys};
@@ -10,6 +11,7 @@ use model::settings::{
     self, ACTIVATION_SCALE, BUSY_CPU, CONCURRENCY, DOZE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, QUIET_AFTER,
     Setting, TARGET,
 };
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -23,17 +25,30 @@ pub(super) struct Defaults {
     pub(super) listen: SocketAddr,
     /// `--compose` names more than one.
     pub(super) has_several_projects: bool,
+    /// Containers without a label of ours are left alone.
+    pub(super) labelled_only: bool,
     settings: Given,
 }
 
 impl Defaults {
     /// `load` has `--metric` and `--target`.
-    pub(super) fn new(flags: &InstanceFlags, load: &Given, has_several_projects: bool) -> Defaults {
+    pub(super) fn new(flags: &InstanceFlags, load: &Given, compose: &ComposeFlags) -> Defaults {
         let InstanceFlags { max_pods, sleep_after, readiness_timeout, listen, .. } = *flags;
         let compat = if flags.compat == CompatFlag::Strict { Compat::Strict } else { Compat::Better };
         let mut settings = flags.given();
         settings.extend(load);
-        Defaults { compat, max_pods, sleep_after, readiness_timeout, listen, has_several_projects, settings }
+        let has_several_projects = BTreeSet::from_iter(&compose.projects).len() > 1;
+        let labelled_only = compose.labelled_only;
+        Defaults {
+            compat,
+            max_pods,
+            sleep_after,
+            readiness_timeout,
+            listen,
+            has_several_projects,
+            labelled_only,
+            settings,
+        }
     }
 
     /// What is wrong with the flags, whatever the files say.

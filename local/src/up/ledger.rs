@@ -3,7 +3,7 @@
 use super::manifest::Manifest;
 use super::service::Service;
 use super::template::Template;
-use super::yaml::Errors;
+use super::yaml::{Blame, Errors};
 use crate::instance::overview::Share;
 use crate::instance::state::{HISTORY, stable_hash};
 use serde::{Deserialize, Serialize};
@@ -65,17 +65,14 @@ impl Ledger {
     }
 
     /// The ledger with the manifest's templates in it. The `running` revisions cannot change.
-    pub(super) fn with(
-        &self,
-        manifest: &Manifest,
-        running: &BTreeSet<String>,
-    ) -> Result<(Ledger, Traffic), Vec<String>> {
+    pub(super) fn with(&self, manifest: &Manifest, running: &BTreeSet<String>) -> Result<(Ledger, Traffic), Blame> {
         let mut next = self.clone();
         let mut traffic = Traffic::new();
         let errors = Errors::default();
         let mut removed = 0;
         next.services.retain(|name, lineage| {
-            if manifest.services.contains_key(name) || lineage.is_running(running) {
+            if manifest.services.contains_key(name) || manifest.broken.contains_key(name) || lineage.is_running(running)
+            {
                 return true;
             }
             lineage.revisions.clear();
@@ -91,16 +88,16 @@ impl Ledger {
             });
             let generation = lineage.generation;
             let is_running = lineage.is_running(running);
-            let latest = lineage.add(name, service, running, &mut taken, &errors);
+            let latest = errors.about(name, || lineage.add(name, service, running, &mut taken, &errors));
             // Unless the service runs, the state may be older than the file, or gone.
             let unsure = (lineage.generation != generation && !is_running).then_some(latest.as_str());
-            let shares = lineage.shares(service, &latest, unsure, &errors);
+            let shares = errors.about(name, || lineage.shares(service, &latest, unsure, &errors));
             let in_use = |name: &String| running.contains(name) || shares.iter().any(|share| share.revision == *name);
             let old: Vec<_> = lineage.revisions.drain(..lineage.revisions.len().saturating_sub(KEPT)).collect();
             lineage.revisions.splice(..0, old.into_iter().filter(|(name, _)| in_use(name)));
             traffic.insert(name.clone(), shares);
         }
-        errors.or((next, traffic))
+        errors.blame().map_or(Ok((next, traffic)), Err)
     }
 }
 

@@ -3,15 +3,16 @@
 
 use super::access::{Access, Published, Reading};
 use super::annotations::{GUARDS, NEEDS, Own};
-use super::containers::Containers;
+use super::containers::{Containers, LeftAlone};
 use super::defaults::Defaults;
+use super::isolation::Broken;
 use super::mistakes::Mistake;
 use super::named_files::NamedFiles;
 use super::service::{Context, Service, Source, hosts, port};
 use super::stray_guards::{self, Strays};
 use super::template::Template;
 use super::triggers::{self, Sources};
-use super::yaml::{self, Errors, Field};
+use super::yaml::{self, Blame, Errors, Field};
 use super::{apps, guards, knative_service, needs};
 use crate::compose::Described;
 use input::yaml::Node;
@@ -35,6 +36,11 @@ pub(super) struct Manifest {
     /// Documents of other kinds, and fields that have no effect.
     pub(super) notes: Vec<String>,
     pub(super) mistakes: Vec<Mistake>,
+    /// The names that containers have, whatever has become of them.
+    pub(super) containers: BTreeSet<String>,
+    pub(super) left_alone: BTreeMap<String, LeftAlone>,
+    /// The services whose description has an error.
+    pub(super) broken: BTreeMap<String, Broken>,
 }
 
 pub(super) struct Listener {
@@ -54,10 +60,23 @@ struct Reader<'a> {
 }
 
 /// One version of the files and the containers.
+#[derive(Default)]
 pub(super) struct Edit {
-    pub(super) manifest: Result<Manifest, Vec<String>>,
-    /// It is there even if the manifest is invalid.
+    /// As far as it could be read.
+    pub(super) manifest: Manifest,
+    /// Its subjects are services. `None` if there is no error.
+    pub(super) blame: Option<Blame>,
     pub(super) reading: Reading,
+    /// Why the engine or a project cannot be used.
+    pub(super) outages: Vec<String>,
+}
+
+impl Edit {
+    /// The manifest, unless anything is wrong.
+    pub(super) fn valid(self) -> Result<Manifest, Vec<String>> {
+        let errors = [self.outages, self.blame.map(|blame| blame.errors).unwrap_or_default()].concat();
+        if errors.is_empty() { Ok(self.manifest) } else { Err(errors) }
+    }
 }
 
 /// The other files that an [`Edit`] depends on.
@@ -76,12 +95,13 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
         let found = trees.iter().flat_map(|tree| unlisted(Field::root(tree, file, &errors)));
         documents.extend(found.map(|document| (document, file)));
     }
-    let listed = described.as_deref().map_err(|error| errors.add(error)).unwrap_or_default();
-    let containers = Containers::new(listed, defaults.has_several_projects);
+    let mut dependencies = dependencies(files.iter().zip(&trees));
+    let containers = Containers::new(&described.containers, dependencies.clone(), defaults);
+    dependencies.extend(containers.dependencies());
     let context = Context {
         defaults,
         sources: Sources::new(documents.iter().map(|(document, _)| document)),
-        dependencies: dependencies(files.iter().zip(&trees), &containers),
+        dependencies,
         notes: Vec::new(),
         mistakes: Vec::new(),
         files: NamedFiles::default(),
@@ -91,9 +111,14 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
     let others: Vec<_> = documents.iter().filter(|(document, file)| !reader.document(document, file)).collect();
     reader.context.source = Source::Containers;
     for (container, labels) in containers.each(&errors) {
-        let service = containers.read(container, &labels, &mut reader.context);
-        reader.add(service);
+        let name = containers.name_of(container);
+        errors.about(&name, || {
+            let service = containers.read(container, &labels, &mut reader.context);
+            reader.add(service);
+        });
+        reader.manifest.containers.insert(name);
     }
+    reader.manifest.left_alone = containers.left_alone(&mut reader.context.notes);
     for (document, _) in others {
         reader.note_if_unused(document);
         reader.heed_metadata(document);
@@ -102,25 +127,19 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
     let mut manifest = Manifest { notes, mistakes, ..manifest };
     manifest.check_conflicts(&errors);
     manifest.check_foreign_guards(&errors);
-    // Without the containers, the needs that name them would be reported too.
-    if described.is_ok() {
-        manifest.check_needs(defaults, &errors);
-    }
+    manifest.check_needs(defaults, &errors);
     let texts = files.iter().cloned().map(Source::File).zip(texts).filter(|(_, text)| !text.is_empty());
-    let of_containers = described.is_ok().then(|| (Source::Containers, containers.text()));
+    let of_containers = [(Source::Containers, containers.text())];
     let reading = Reading { access: manifest.access(), texts: texts.chain(of_containers).collect() };
     let depends = Depends {
         passwords: named.password_paths().cloned().collect(),
         others: named.environment_paths().cloned().chain(tls_files).collect(),
     };
-    (Edit { reading, manifest: errors.or(manifest) }, depends)
+    (Edit { manifest, blame: errors.blame(), reading, outages: described.outages.clone() }, depends)
 }
 
-/// The names that any service needs. A worker is read differently if it is among them, so they are found first.
-fn dependencies<'a>(
-    files: impl Iterator<Item = (&'a PathBuf, &'a Vec<Node>)>,
-    containers: &Containers<'_>,
-) -> BTreeSet<String> {
+/// The names that the files' services need. A worker is read differently if it is among them, so they are found first.
+fn dependencies<'a>(files: impl Iterator<Item = (&'a PathBuf, &'a Vec<Node>)>) -> BTreeSet<String> {
     // Reading the services reports these errors again.
     let errors = Errors::default();
     let roots = files.flat_map(|(file, trees)| trees.iter().map(|tree| Field::root(tree, file, &errors)));
@@ -131,8 +150,7 @@ fn dependencies<'a>(
         by_service
             .extend(document.get("apps").entries().map(|(name, app)| (name, needs::read(&Own::Keys(app).get(NEEDS)))));
     }
-    let of_containers = containers.each(&errors).map(|(container, labels)| containers.needs(container, &labels));
-    by_service.into_values().chain(of_containers).flatten().map(|entry| entry.service).collect()
+    by_service.into_values().flatten().map(|entry| entry.service).collect()
 }
 
 /// The items of a list, or the document itself.
@@ -170,12 +188,20 @@ impl Reader<'_> {
         let kind = document.get("kind");
         let version = document.get("apiVersion");
         let is_ours = document.entries().any(|(key, _)| ["apps", "ingress"].contains(&key));
+        let errors = self.errors;
         match (kind.text(), version.text()) {
             (None, None) if let Some(advice) = meant_for_other(document) => document.error(advice),
             (None, None) if is_ours => self.apps_and_ingress(document, folder),
             (Some("Service"), Some(knative_service::API_VERSION)) => {
-                let service = knative_service::read(document, folder, &mut self.context);
-                self.add(service);
+                let name = document.get("metadata").get("name").text();
+                let mut read = || {
+                    let service = knative_service::read(document, folder, &mut self.context);
+                    self.add(service);
+                };
+                match name {
+                    Some(name) => errors.about(name, read),
+                    None => read(),
+                }
             }
             (Some("Service"), other) if other != Some("v1") => version.error("must be serving.knative.dev/v1"),
             (Some(other), Some(group)) if !group.starts_with("serving.knative.dev") || other == "DomainMapping" => {
@@ -214,16 +240,21 @@ impl Reader<'_> {
     }
 
     fn apps(&mut self, apps: &Field<'_>, folder: &Path) {
+        let errors = self.errors;
         let mut previous = "";
         for (name, app) in apps.entries() {
             let has_command = app.is_mapping() && app.get("command").exists();
             if !has_command && stray_guards::is_check(name, &app) {
                 // The guards of the previous app have lost their indentation.
-                self.heed(previous, &stray_guards::of_entry(name, &app));
+                let search = || stray_guards::of_entry(name, &app);
+                let strays = if previous.is_empty() { search() } else { errors.about(previous, search) };
+                self.heed(previous, &strays);
                 continue;
             }
-            let service = apps::read(name, &app, folder, &mut self.context);
-            self.add(service);
+            errors.about(name, || {
+                let service = apps::read(name, &app, folder, &mut self.context);
+                self.add(service);
+            });
             previous = name;
         }
     }
@@ -334,7 +365,10 @@ impl Manifest {
                 let place = &check.place;
                 if is_published && !(check.is_visibility && is_guarded) {
                     let advice = format!("replace it with {GUARDS}, or remove the service's hosts and port");
-                    errors.add(format_args!("{place}: has no effect here, and {name} is published; {advice}"));
+                    errors.add_about(
+                        name,
+                        format_args!("{place}: has no effect here, and {name} is published; {advice}"),
+                    );
                     service.guards = Some(Guards::closed());
                 } else if !check.is_visibility {
                     self.notes.push(format!("{place}: is ignored; set {GUARDS} before you publish {name}"));
@@ -344,6 +378,13 @@ impl Manifest {
     }
 
     fn check_needs(&mut self, defaults: &Defaults, errors: &Errors) {
+        let names = BTreeSet::from_iter(self.services.keys().cloned());
+        for service in self.services.values_mut() {
+            let is_left_alone = |name: &String| self.left_alone.contains_key(name) && !names.contains(name);
+            for entry in service.needs.extract_if(.., |entry| is_left_alone(&entry.service)) {
+                self.notes.push(format!("{}: {} is left alone, so no request wakes it", entry.place, entry.service));
+            }
+        }
         let all = self.services.iter().map(|(name, service)| (name.as_str(), &service.needs[..]));
         needs::check(&all.collect(), defaults, errors);
         for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
@@ -357,22 +398,28 @@ impl Manifest {
     }
 
     fn check_conflicts(&self, errors: &Errors) {
-        let mut ports: BTreeSet<u16> = self.listeners.keys().copied().collect();
+        let mut ports = BTreeMap::from_iter(self.listeners.keys().map(|port| (*port, None)));
         let mut owners = BTreeMap::new();
         let mut url_bytes = 0;
         for (count, (name, service)) in self.servers().enumerate() {
-            if let Some((port, place)) = service.port.as_ref().filter(|(port, _)| !ports.insert(*port)) {
-                errors.add(format_args!("{place}: another service or listener has port {port}"));
+            // Either service may be the wrong one, and would get the other's requests.
+            let conflict = |other: Option<&String>, problem: String| {
+                [name].into_iter().chain(other).for_each(|name| errors.add_about(name, &problem));
+            };
+            if let Some((port, place)) = &service.port
+                && let Some(other) = ports.insert(*port, Some(name))
+            {
+                conflict(other, format!("{place}: another service or listener has port {port}"));
             }
             let tags = service.traffic.iter().filter_map(|target| target.tag.as_deref());
             let local = tags.map(Some).chain([None]).map(|tag| local_host(name, tag));
             for host in local.chain(service.hosts.iter().cloned()) {
                 if let Some(other) = owners.insert(host.clone(), name).filter(|other| *other != name) {
-                    let (Host::Exact(text) | Host::Subdomains(text) | Host::OneLabel(text)) = host else {
-                        errors.add(format_args!("{}: {other} has the host * too", service.place));
-                        continue;
+                    let text = match &host {
+                        Host::Exact(text) | Host::Subdomains(text) | Host::OneLabel(text) => text,
+                        _ => "*",
                     };
-                    errors.add(format_args!("{}: {other} has the host {text} too", service.place));
+                    conflict(Some(other), format!("{}: {other} has the host {text} too", service.place));
                 }
             }
             url_bytes += name.len() + URL_BYTES;

@@ -47,32 +47,33 @@ pub(super) fn check(all: &BTreeMap<&str, &[Entry]>, defaults: &Defaults, errors:
     let graph = Graph::new(all.values().map(|entries| entries.iter().filter_map(edge).collect()).collect());
     let deadlocks = graph.deadlocks();
     for (from, (name, entries)) in all.iter().enumerate() {
-        for (index, entry) in entries.iter().enumerate() {
+        errors.about(name, || {
             // The hint for an unknown name compares it with all services.
-            if errors.is_full() {
-                return;
+            for (index, entry) in entries.iter().enumerate().take_while(|_| !errors.is_full()) {
+                let other = &entry.service;
+                let problem = match edge(entry) {
+                    // It exists, and could not be read.
+                    None if errors.blames(other) => continue,
+                    None => unknown(other, all.keys().copied()),
+                    Some(edge) if edge.to == from => "a service cannot need itself".to_owned(),
+                    Some(_) if entries[..index].iter().any(|earlier| earlier.service == *other) => {
+                        format!("{other} is listed twice")
+                    }
+                    Some(edge) if edge.is_awaited && deadlocks.contains(&(from, edge.to)) => {
+                        format!("{name} and {other} would wait for each other; remove a `ready` from the cycle")
+                    }
+                    Some(_) => continue,
+                };
+                errors.add(format_args!("{}: {problem}", entry.place));
             }
-            let other = &entry.service;
-            let problem = match edge(entry) {
-                None => unknown(other, all.keys().copied()),
-                Some(edge) if edge.to == from => "a service cannot need itself".to_owned(),
-                Some(_) if entries[..index].iter().any(|earlier| earlier.service == *other) => {
-                    format!("{other} is listed twice")
-                }
-                Some(edge) if edge.is_awaited && deadlocks.contains(&(from, edge.to)) => {
-                    format!("{name} and {other} would wait for each other; remove a `ready` from the cycle")
-                }
-                Some(_) => continue,
-            };
-            errors.add(format_args!("{}: {problem}", entry.place));
-        }
-        let most = defaults.max_pods;
-        if let Some(Entry { place, .. }) = entries.first()
-            && most > 0
-            && graph.reaches_more_than(from, most as usize)
-        {
-            errors.add(format_args!("{place}: {name} and all that it needs are more than --max-pods {most}"));
-        }
+            let most = defaults.max_pods;
+            if let Some(Entry { place, .. }) = entries.first()
+                && most > 0
+                && graph.reaches_more_than(from, most as usize)
+            {
+                errors.add(format_args!("{place}: {name} and all that it needs are more than --max-pods {most}"));
+            }
+        });
     }
 }
 

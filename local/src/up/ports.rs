@@ -7,7 +7,7 @@ use super::access::{Access, Published};
 use super::ledger::Traffic;
 use super::manifest::{Manifest, local_host};
 use super::revision;
-use super::yaml::Errors;
+use super::yaml::{Blame, Errors};
 use crate::instance::overview::Share;
 use crate::instance::sockets::Sockets;
 use activator::Activator;
@@ -41,25 +41,29 @@ impl Ports {
     }
 
     /// Gives the activator the sockets of all new ports, or none.
-    pub(super) fn open(&mut self, manifest: &Manifest, activator: &Activator) -> Result<(), Vec<String>> {
+    pub(super) fn open(&mut self, manifest: &Manifest, activator: &Activator) -> Result<(), Blame> {
         let errors = Errors::default();
-        let mut wanted = BTreeMap::from([(self.main.port(), (false, "--listen"))]);
+        // By port: whether it speaks TLS, where it is written, and the service that has it.
+        let mut wanted = BTreeMap::from([(self.main.port(), (false, "--listen", None))]);
         for (port, listener) in &manifest.listeners {
-            wanted.insert(*port, (listener.certificates.is_some(), &listener.place));
+            wanted.insert(*port, (listener.certificates.is_some(), &listener.place, None));
         }
-        for (port, place) in manifest.services.values().flat_map(|service| &service.port) {
-            if wanted.insert(*port, (false, place)).is_some() {
-                errors.add(format_args!("{place}: {port} is the port of --listen"));
+        for (name, service) in &manifest.services {
+            let Some((port, place)) = &service.port else { continue };
+            if wanted.insert(*port, (false, place, Some(name))).is_some() {
+                errors.add_about(name, format_args!("{place}: {port} is the port of --listen"));
             }
         }
         let mut sockets = Vec::new();
-        for (port, (_, place)) in wanted.iter().filter(|(port, (tls, _))| self.open.get(port) != Some(tls)) {
+        for (port, (_, place, service)) in wanted.iter().filter(|(port, (tls, ..))| self.open.get(port) != Some(tls)) {
             let address = SocketAddr::new(self.main.ip(), *port);
-            match self.sockets.on(address) {
-                Ok(socket) => sockets.push((socket, false)),
+            let problem = |error| format!("{place}: cannot listen on {address}: {error}");
+            match (self.sockets.on(address), service) {
+                (Ok(socket), _) => sockets.push((socket, false)),
                 // TLS was turned on or off. The activator binds it again once it has closed the old socket.
-                Err(_) if self.open.contains_key(port) => {}
-                Err(error) => errors.add(format_args!("{place}: cannot listen on {address}: {error}")),
+                (Err(_), _) if self.open.contains_key(port) => {}
+                (Err(error), Some(service)) => errors.add_about(service, problem(error)),
+                (Err(error), None) => errors.add(problem(error)),
             }
         }
         let mut internal = BTreeMap::new();
@@ -78,9 +82,12 @@ impl Ports {
                 Err(error) => errors.add(format_args!("{}: cannot open a port: {error}", service.place)),
             }
         }
-        errors.or(())?;
+        if let Some(blame) = errors.blame() {
+            return Err(blame);
+        }
+        self.sockets.release();
         sockets.into_iter().for_each(|(socket, internal)| activator.provide_socket(socket, internal));
-        self.open = wanted.into_iter().map(|(port, (tls, _))| (port, tls)).collect();
+        self.open = wanted.into_iter().map(|(port, (tls, ..))| (port, tls)).collect();
         self.internal.retain(|name, _| !internal.contains_key(name));
         internal.extend(std::mem::take(&mut self.internal).into_iter().take(REMOVED_MAX));
         self.internal = internal;
@@ -127,6 +134,10 @@ impl Ports {
                 config.services.extend(service.rules.clone().map(|rules| (revision::id(&share.revision), rules)));
             }
         }
+        let nobody = route("", &[], None, Audience::Public);
+        by_host.extend(
+            manifest.broken.values().flat_map(|broken| &broken.hosts).map(|host| (host.clone(), nobody.clone())),
+        );
         config.ports.extend(by_port.into_iter().map(|(number, routes)| (number, Arc::new(port(number, routes)))));
         for (number, listener) in &manifest.listeners {
             let is_served = access.listeners.contains_key(number) || *number == self.main.port();

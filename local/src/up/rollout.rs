@@ -10,9 +10,11 @@ use super::ledger::{self, Ledger, Traffic};
 use super::manifest::{Edit, Manifest};
 use super::named_files::NamedFiles;
 use super::ports::Ports;
-use super::revision;
 use super::running::{Desired, Running};
+use super::yaml::Blame;
+use super::{isolation, revision};
 use crate::assemble::Components;
+use crate::compose::container::Bystander;
 use crate::instance::actions::{Action, Actions};
 use crate::instance::overview::{Overview, ServiceRoute, Share};
 use crate::instance::state::State;
@@ -38,6 +40,11 @@ pub(super) struct Rollout {
     state: State,
     ports: Ports,
     manifest: Manifest,
+    /// False until the first manifest is in force.
+    has_started: bool,
+    /// See [`Edit::outages`].
+    outages: Vec<String>,
+    bystanders: watch::Sender<Vec<Bystander>>,
     /// What the latest edit publishes of the manifest's services, even if it was refused.
     latest: Access,
     /// What the routes publish.
@@ -101,6 +108,9 @@ impl Rollout {
             state,
             ports,
             manifest: Manifest::default(),
+            has_started: false,
+            outages: Vec::new(),
+            bystanders: watch::Sender::default(),
             latest: Access::default(),
             access: Access::default(),
             ledger,
@@ -118,19 +128,17 @@ impl Rollout {
         }
     }
 
+    /// The containers' services that get no pod.
+    pub(super) fn bystanders(&self) -> watch::Receiver<Vec<Bystander>> {
+        self.bystanders.subscribe()
+    }
+
     pub(super) async fn run(mut self, mut edits: mpsc::Receiver<Edit>) {
         loop {
             tokio::select! {
                 Some(edit) = edits.recv() => {
-                    let applied = match edit.manifest {
-                        Ok(manifest) => self.apply(manifest).await,
-                        Err(errors) => Err(errors),
-                    };
-                    self.rejected = applied.err().unwrap_or_default();
+                    self.rejected = self.apply(edit).await.err().unwrap_or_default();
                     self.rejected.iter().for_each(|error| error!("{error}; the running services are unchanged"));
-                    if !self.rejected.is_empty() {
-                        self.restrict(edit.reading).await;
-                    }
                     self.describe();
                 }
                 Some(ended) = self.starts.join_next_with_id() => {
@@ -152,17 +160,35 @@ impl Rollout {
         }
     }
 
-    /// Changes nothing if it fails.
-    pub(super) async fn apply(&mut self, manifest: Manifest) -> Result<(), Vec<String>> {
-        let (ledger, traffic) = self.ledger.with(&manifest, &self.running.names())?;
-        self.ports.open(&manifest, &self.actions.activator)?;
+    /// If it fails, the edit only takes access away.
+    pub(super) async fn apply(
+        &mut self,
+        Edit { mut manifest, blame, reading, outages }: Edit,
+    ) -> Result<(), Vec<String>> {
+        outages.iter().filter(|outage| !self.outages.contains(outage)).for_each(|outage| error!("{outage}"));
+        self.outages = outages;
+        let (ledger, traffic) = match self.prepare(&mut manifest, blame) {
+            Ok(prepared) => prepared,
+            Err(errors) => {
+                if self.has_started {
+                    self.restrict(reading, |_| true).await;
+                    self.publish();
+                }
+                return Err(errors);
+            }
+        };
         self.actions.pods.set_environment(self.ports.variables(&manifest));
-        let mistakes =
-            manifest.mistakes.iter().filter(|mistake| !mistake.is_about_program).map(|mistake| &mistake.text);
-        manifest.notes.iter().chain(mistakes).for_each(|note| warn!("{}", input::printable(note)));
-        self.latest = manifest.access();
-        self.access = self.latest.clone();
+        log_findings(&manifest, &self.manifest);
+        let kept =
+            BTreeSet::from_iter(manifest.broken.iter().filter(|(_, it)| it.is_kept).map(|(name, _)| name.clone()));
+        self.latest = manifest.access().with_services_of(&self.latest, &kept);
+        self.access = manifest.access().with_services_of(&self.access, &kept);
+        self.bystanders.send_replace(manifest.left_alone.values().map(|it| it.bystander.clone()).collect());
         self.manifest = manifest;
+        self.has_started = true;
+        if !kept.is_empty() {
+            self.restrict(reading, |service| kept.contains(service)).await;
+        }
         // A name is saved before anybody sees it.
         if std::mem::replace(&mut self.ledger, ledger) != self.ledger {
             self.save().await;
@@ -177,8 +203,28 @@ impl Rollout {
         Ok(())
     }
 
-    /// Serves only what both the manifest and a refused edit publish, with the password files as they are now.
-    async fn restrict(&mut self, refused: Reading) {
+    /// Names the revisions and opens the ports, without the services whose errors can be confined.
+    fn prepare(&mut self, manifest: &mut Manifest, mut blame: Option<Blame>) -> Result<(Ledger, Traffic), Vec<String>> {
+        loop {
+            if let Some(blame) = blame.take() {
+                let errors = blame.errors.clone();
+                isolation::confine(manifest, blame, self.has_started.then_some(&self.manifest))?;
+                // A missing engine may be all that is wrong.
+                if manifest.services.is_empty() && !self.has_started && self.outages.is_empty() {
+                    return Err(errors);
+                }
+            }
+            let named = self.ledger.with(manifest, &self.running.names());
+            match named.and_then(|named| self.ports.open(manifest, &self.actions.activator).map(|()| named)) {
+                Ok(named) => return Ok(named),
+                Err(further) => blame = Some(further),
+            }
+        }
+    }
+
+    /// Leaves the chosen services only what both the manifest and a refused edit publish, with the password files as
+    /// they are now.
+    async fn restrict(&mut self, refused: Reading, is_chosen: impl Fn(&String) -> bool) {
         let mut accepted = self.manifest.access();
         let latest = self.latest.clone();
         let computed = tokio::task::spawn_blocking(move || {
@@ -190,10 +236,11 @@ impl Rollout {
         });
         // This fails only during the shutdown.
         let Ok((access, latest)) = computed.await else { return };
+        let others = BTreeSet::from_iter(self.manifest.services.keys().filter(|name| !is_chosen(name)).cloned());
+        let access = access.with_services_of(&self.access, &others);
         log_restrictions(&self.access, &access);
         self.access = access;
-        self.latest = latest;
-        self.publish();
+        self.latest = latest.with_services_of(&self.latest, &others);
     }
 
     async fn save(&mut self) {
@@ -406,7 +453,9 @@ impl Rollout {
         });
         let unsaved = self.unsaved.iter().map(|(error, _)| error);
         let failed = self.failed.values().map(|failed| &failed.error);
-        let errors = self.rejected.iter().chain(failed).chain(unsaved).cloned().collect();
+        let mut errors =
+            Vec::from_iter(self.outages.iter().chain(&self.rejected).chain(failed).chain(unsaved).cloned());
+        errors.extend(self.manifest.broken.iter().map(|(name, broken)| broken.describe(name)));
         self.overview.send_replace(Overview { errors, services: services.collect() });
     }
 
@@ -424,6 +473,16 @@ impl Rollout {
         kept += awaited.filter(|need| unused.remove(&*need.revision.name)).count();
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
+    }
+}
+
+/// Logs what a new manifest has for its owner to read.
+fn log_findings(manifest: &Manifest, previous: &Manifest) {
+    let mistakes = manifest.mistakes.iter().filter(|mistake| !mistake.is_about_program).map(|mistake| &mistake.text);
+    manifest.notes.iter().chain(mistakes).for_each(|note| warn!("{}", input::printable(note)));
+    manifest.broken.iter().for_each(|(name, broken)| error!("{}", broken.describe(name)));
+    for (_, left) in manifest.left_alone.iter().filter(|(name, _)| !previous.left_alone.contains_key(*name)) {
+        info!("leaving alone the {}", input::printable(&left.summary));
     }
 }
 

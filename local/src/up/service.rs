@@ -27,6 +27,7 @@ pub(super) enum Source {
     Containers,
 }
 
+#[derive(Clone)]
 pub(super) struct Service {
     /// Where its name is written, as the start of an error.
     pub(super) place: String,

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 /// As many as a rule of the ingress has backends.
 const TARGETS_MAX: usize = 64;
 
+#[derive(Clone)]
 pub(super) struct Target {
     /// `None` for the latest revision.
     pub(super) revision: Option<Name>,

@@ -1,8 +1,9 @@
 //! Reads the files and the containers again when they change, and on SIGHUP.
 
-use super::access::{Access, Reading};
+use super::access::Access;
 use super::defaults::Defaults;
 use super::manifest::{self, Edit};
+use super::yaml::Blame;
 use crate::compose::Described;
 use crate::instance::overview::Overview;
 use snapshot_file::Watch;
@@ -41,11 +42,14 @@ impl Files {
         let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &containers, &defaults)).await;
         let (edit, depends) = match read {
             Ok(read) => read,
-            Err(error) => return Edit { manifest: Err(vec![error.to_string()]), reading: Reading::default() },
+            Err(error) => {
+                let blame = Blame { errors: vec![error.to_string()], is_general: true, ..Blame::default() };
+                return Edit { blame: Some(blame), ..Edit::default() };
+            }
         };
         self.password_files.extend(depends.passwords);
         self.watch.set(self.paths.iter().chain(&self.password_files).cloned().chain(depends.others).collect());
-        if edit.manifest.is_ok() {
+        if edit.blame.is_none() || self.published.services.is_empty() {
             self.published = edit.reading.access.clone();
         }
         edit
@@ -53,9 +57,10 @@ impl Files {
 
     /// True if the edit removes a running service, or is refused but would unpublish one that it lacks.
     fn removes(&self, edit: &Edit, overview: &watch::Receiver<Overview>) -> bool {
-        match &edit.manifest {
-            Ok(new) => overview.borrow().services.keys().any(|name| !new.services.contains_key(name)),
-            Err(_) => self.published.loses_service(&edit.reading),
+        let lacks_service = overview.borrow().services.keys().any(|name| !edit.manifest.services.contains_key(name));
+        match &edit.blame {
+            None => lacks_service,
+            Some(blame) => lacks_service && !blame.is_general || self.published.loses_service(&edit.reading),
         }
     }
 

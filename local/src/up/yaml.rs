@@ -1,6 +1,6 @@
 //! Reads the YAML files of `up`.
 
-pub(super) use input::error::Errors;
+pub(super) use input::error::{Blame, Errors};
 pub(super) use input::field::Field;
 
 use input::dialect::Dialect;

@@ -137,8 +137,8 @@ fn each_image_passes_the_smoke_test() {
     }
     let _cpu = cpu::reserve();
     link_programs(directory.path());
-    run(r#""$DEPLOY/images" images"#);
-    assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 3);
+    run(r#""$DEPLOY/images" images; "$DEPLOY/images" images zeroscale"#);
+    assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 4);
 }
 
 #[test]

@@ -25,6 +25,8 @@ fn the_chart_and_the_manifests_have_the_version_of_the_crates() {
         ("deploy/knative/kustomization.yaml", image),
         ("deploy/knative/operator.yaml", image),
         ("deploy/Containerfile", image),
+        ("deploy/examples/compose/caddy/compose.yaml", r"zeroscale/zeroscale:(.+)"),
+        ("deploy/examples/compose/traefik/compose.yaml", r"zeroscale/zeroscale:(.+)"),
         ("deploy/Containerfile", r#"image\.version="(.+)""#),
         ("fuzz/Cargo.lock", r#"name = "(?:http-proxy|model|policy|runtime)"\nversion = "(.+)""#),
     ] {

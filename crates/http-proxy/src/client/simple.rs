@@ -1,12 +1,11 @@
-//! The HTTP/1 client of commands, controllers and probes: one connection, and requests without a
-//! body. Callers set the timeouts.
+//! The HTTP/1 client of commands, controllers and probes, on one connection. Callers set the timeouts.
 
 use super::write_first::WriteFirst;
 use bytes::Bytes;
 use http::header::HOST;
 use http::request::Builder;
 use http::{Request, Response};
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Empty, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -20,7 +19,7 @@ const PROBE_FIELDS_MAX: usize = 128;
 
 /// A keep-alive connection. It closes once this and any response in flight are dropped.
 pub struct SimpleClient {
-    sender: SendRequest<Empty<Bytes>>,
+    sender: SendRequest<Full<Bytes>>,
     host: String,
 }
 
@@ -44,7 +43,13 @@ impl SimpleClient {
 
     /// Returns once the response head has arrived.
     pub async fn send(&mut self, request: Builder) -> io::Result<Response<Incoming>> {
-        let request = request.header(HOST, &self.host).body(Empty::new()).map_err(io::Error::other)?;
+        self.send_body(request, Bytes::new()).await
+    }
+
+    /// [`SimpleClient::send`] with a body.
+    #[doc(hidden)]
+    pub async fn send_body(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
+        let request = request.header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;
         self.sender.send_request(request).await.map_err(io::Error::other)
     }

@@ -62,7 +62,7 @@ pub(super) enum Event {
 pub(crate) enum Exit {
     Code(i32),
     Signal(i32),
-    /// The reaper died, and the process with it.
+    /// The reaper died, and the process with it. Or somebody else has stopped or changed a container.
     Lost,
 }
 

@@ -1,5 +1,6 @@
 use crate::cli::{Cli, Command};
-use crate::compose::container::{Condition, Container, Published};
+use crate::compose::Described;
+use crate::compose::container::{Condition, Container, Declared, Published, Restart};
 use crate::up::manifest::{self, Manifest};
 use clap::Parser;
 use std::sync::Arc;
@@ -35,8 +36,8 @@ fn depending(mut container: Container, service: &str, condition: Condition) -> C
 fn read(flags: &str, containers: Vec<Container>) -> Result<Manifest, String> {
     let line = format!("zeroscale up --compose shop {flags}");
     let Command::Up(flags) = Cli::parse_from(line.split_whitespace()).command else { unreachable!() };
-    let containers = Ok(containers.into_iter().map(Arc::new).collect());
-    manifest::read(&[], &containers, &flags.defaults()).0.manifest.map_err(|errors| errors.join("\n"))
+    let described = Described { containers: containers.into_iter().map(Arc::new).collect(), outages: Vec::new() };
+    manifest::read(&[], &described, &flags.defaults()).0.valid().map_err(|errors| errors.join("\n"))
 }
 
 #[test]
@@ -62,9 +63,10 @@ fn a_container_is_served_only_if_a_label_asks_for_it_or_it_was_open_to_the_same_
         containers
             .extend(is_needed.then(|| depending(container("web", "container-port=80"), "it", Condition::Started)));
         let manifest = read(flags, containers).unwrap();
-        let service = &manifest.services["it"];
-        let port = service.templates[0].1.container.as_ref().unwrap().port;
-        assert_eq!((port, service.worker), (served, served.is_none()), "{words}, needed: {is_needed}, {flags}");
+        let service = manifest.services.get("it");
+        let port = service.and_then(|service| service.templates[0].1.container.as_ref().unwrap().port);
+        assert_eq!(port, served, "{words}, needed: {is_needed}, {flags}");
+        assert_eq!(service.map(|service| service.worker), (is_needed || served.is_some()).then_some(served.is_none()));
     }
 }
 
@@ -90,8 +92,13 @@ fn errors_name_the_container_and_the_label() {
         let errors = read("", vec![container("web", words)]).err().unwrap_or_default();
         assert!(errors.contains(expected), "{words}: {errors}");
     }
-    let replica = Container { number: "2".into(), ..container("web", "") };
-    assert!(read("", vec![container("web", ""), replica]).err().unwrap().contains("has several containers"));
+    let replica = Container { number: "2".into(), ..container("web", "container-port=80") };
+    assert!(
+        read("", vec![container("web", "container-port=80"), replica])
+            .err()
+            .unwrap()
+            .contains("has several containers")
+    );
 }
 
 #[test]
@@ -109,4 +116,74 @@ fn dependencies_become_needs_under_names_that_fit_a_host() {
         assert!(manifest.services[job].worker);
         assert!(manifest.notes.iter().any(|note| note == "shop/Web_UI: it depends on gone, which has no container"));
     }
+}
+
+/// What becomes of the container `it` beside an app: `pod`, or what `check` says.
+fn fate(flags: &str, it: Vec<Container>, is_needed: bool) -> String {
+    let web = container("web", "container-port=80");
+    let web = if is_needed { depending(web, "it", Condition::Started) } else { web };
+    let manifest = read(flags, [vec![web], it].concat()).unwrap();
+    assert_ne!(manifest.services.contains_key("it"), manifest.left_alone.contains_key("it"));
+    assert_eq!(manifest.services["web"].needs.len(), usize::from(is_needed && manifest.services.contains_key("it")));
+    manifest.left_alone.get("it").map_or("pod".to_owned(), |left| left.summary.clone())
+}
+
+#[test]
+fn only_what_a_request_or_a_trigger_can_wake_gets_a_pod() {
+    let it = |words| container("it", words);
+    let with_label = |mut container: Container, key: &str, value: &str| {
+        container.labels.insert(key.to_owned(), value.to_owned());
+        container
+    };
+    for (container, is_needed, flags, expected) in [
+        (it(""), false, "", "no app needs it"),
+        (it("worker=true"), false, "", "no app needs it"),
+        (it("min-scale=1"), false, "", "pod"),
+        (it(":5432:5432"), true, "", "pod"),
+        (it(":5432:5432"), false, "", "no app needs it"),
+        (it(":8000:80 :8443:443"), false, "", "front proxy"),
+        (it(":8000:80 :8443:443 container-port=80"), false, "", "pod"),
+        (Container { image: "docker.io/library/traefik:v3".into(), ..it(":80:80") }, true, "", "front proxy"),
+        (it(":8000:80 :25:25"), true, "", "port 25,"),
+        (it("127.0.0.1:2525:25"), true, "", "pod"),
+        (it(":25565:25565"), false, "", "port 25565,"),
+        (Container { published_udp: [51820].into(), ..it(":51821:51821") }, false, "", "port 51820,"),
+        (Container { published_udp: [7359].into(), ..it(":8096:8096") }, false, "", "pod"),
+        (with_label(it(":8000:80"), "traefik.http.routers.a.rule", "Host(`a`)"), false, "", "Traefik connects"),
+        (with_label(it(":8000:80"), "traefik.enable", "false"), false, "", "pod"),
+        (with_label(it(""), "caddy_0", "a.example"), true, "", "Caddy connects"),
+        (it(":8000:80 enable=false"), true, "", "enable is false"),
+        (it(":8000:80"), true, "--labelled-only", "--labelled-only"),
+        (it("enable=true"), true, "--labelled-only", "pod"),
+        (Container { declared: Declared::Orphan, ..it(":8000:80") }, false, "", "no longer has it"),
+        (Container { is_zeroscale: true, ..it(":8080:8080") }, true, "", "runs zeroscale"),
+    ] {
+        let fate = fate(flags, vec![container.clone()], is_needed);
+        assert!(fate.contains(expected), "{container:?}: {fate}");
+    }
+    assert!(fate("", vec![it(""), Container { number: "2".into(), ..it("") }], true).contains("several replicas"));
+}
+
+#[test]
+fn a_container_without_a_pod_is_started_only_if_compose_would_run_it() {
+    for (declared, restart, words, starts) in [
+        (Declared::Always, Restart::Never, "", true),
+        (Declared::Always, Restart::Always, "enable=false", false),
+        (Declared::InProfile, Restart::Always, "", false),
+        (Declared::Orphan, Restart::Always, "", false),
+        (Declared::Unknown, Restart::Never, "", false),
+        (Declared::Unknown, Restart::Never, "worker=true", true),
+        (Declared::Unknown, Restart::Always, "", true),
+    ] {
+        let fate = fate("", vec![Container { declared, restart, ..container("it", words) }], false);
+        assert_eq!(fate.contains("starts it once"), starts, "{declared:?} {restart:?} {words}: {fate}");
+    }
+}
+
+#[test]
+fn a_front_proxy_keeps_only_the_apps_awake_that_it_may_reach_directly() {
+    let proxy = depending(depending(container("proxy", ":443:443"), "a", Condition::Started), "b", Condition::Started);
+    let apps = [container("a", "container-port=80 hosts=a.example"), container("b", "container-port=80")];
+    let manifest = read("", [&apps[..], &[proxy]].concat()).unwrap();
+    assert_eq!(Vec::from_iter(&manifest.left_alone["proxy"].bystander.keeps), ["b"]);
 }

@@ -103,8 +103,7 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
         "{}",
         failed.text
     );
-    until_logged(&instance, "service removed").await;
-    assert_eq!(engine.run("logs odd-once-1"), "seeded");
+    wait_for("the one-shot has run", async || engine.run("logs odd-once-1") == "seeded").await.unwrap();
 
     std::fs::remove_file(&link).unwrap();
     until_status_has(&instance, "error: there is no container engine at").await;

@@ -8,7 +8,7 @@ pub(super) async fn only_the_requests_that_the_model_allows_reach_a_container(_:
     let project = Project { name: "exposure", file: File::with("") };
     let relabel = |labels: &Value| {
         let service = script(SERVER, json!({"environment": {"TEXT": "page:box"}, "labels": labels}));
-        project.file.save(json!({"services": {"box": service}}).to_string().replace('$', "$$"));
+        project.describe(&json!({"box": service}));
         project.compose("create --force-recreate");
     };
     exposure::with_labels(&relabel).await;

@@ -1,20 +1,28 @@
 //! Containers as pods, on real Docker and Podman.
 //!
-//! `ZEROSCALE_TEST_SCENARIO` selects one scenario, and `ZEROSCALE_TEST_STEPS` sets the number of wake-ups.
+//! `ZEROSCALE_TEST_SCENARIO` selects one scenario, and `ZEROSCALE_TEST_STEPS` sets the number of wake-ups
+//! or of an owner's actions.
 
 use super::*;
+use rustix::process::Signal;
 use std::io::Write;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use tests::support::local::instance::kill;
 
 mod commands;
 mod compose;
 mod labels;
+mod owner;
+mod proxies;
 mod readings;
+mod twin;
 
 /// A test runs itself again beside an engine, once for each of its scenarios. This variable then names the scenario.
 const INNER: &str = "ZEROSCALE_TEST_INNER_SCENARIO";
 const POSTGRES_SCENARIO: &str = "stack";
+const PROXIES_SCENARIO: &str = "proxies";
 /// `tests/with-engine` exits with it where the engine cannot run.
 const UNAVAILABLE: i32 = 77;
 /// BusyBox's server, which as PID 1 ignores SIGTERM. Its one page prints `$TEXT`.
@@ -34,6 +42,31 @@ fn on_podman() {
 #[test]
 fn with_generated_labels() {
     beside(Engine("docker"), "labels", labels::only_the_requests_that_the_model_allows_reach_a_container);
+}
+
+#[test]
+fn beside_an_owner_on_docker() {
+    beside(Engine("docker"), "owner", owner::what_the_owner_does_wins);
+}
+
+#[test]
+fn beside_an_owner_on_podman() {
+    beside(Engine("podman"), "owner", owner::what_the_owner_does_wins);
+}
+
+#[test]
+fn like_a_plain_project_on_docker() {
+    beside(Engine("docker"), "twin", twin::a_managed_project_serves_whenever_a_plain_one_does);
+}
+
+#[test]
+fn like_a_plain_project_on_podman() {
+    beside(Engine("podman"), "twin", twin::a_managed_project_serves_whenever_a_plain_one_does);
+}
+
+#[test]
+fn behind_traefik_and_caddy() {
+    beside(Engine("docker"), PROXIES_SCENARIO, proxies::the_examples_work_as_written);
 }
 
 /// They run in turn, because each start of a container takes a core for a moment. As tests of their own they would
@@ -60,6 +93,7 @@ fn beside(engine: Engine, name: &str, scenario: impl AsyncFnOnce(Engine)) -> boo
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/with-engine"));
     command.arg(engine.0).arg(std::env::current_exe().unwrap()).args(["--exact", &test, "--nocapture"]);
     command.env(INNER, name).env("POSTGRES", if name == POSTGRES_SCENARIO { "1" } else { "" });
+    command.env("PROXIES", if name == PROXIES_SCENARIO { "1" } else { "" });
     let output = command.env("ZEROSCALE_BIN_DIR", binaries::zeroscale().unwrap().parent().unwrap()).output().unwrap();
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     if output.status.code() == Some(UNAVAILABLE) {
@@ -92,6 +126,16 @@ impl Engine {
         let mut names = Vec::from_iter(names.lines().map(str::to_owned));
         names.sort();
         names
+    }
+
+    /// Ends its daemon with this signal, and starts another.
+    async fn restart(self, signal: Signal) {
+        let pid = std::fs::read_to_string("/run/engine/pid").unwrap().trim().parse().unwrap();
+        kill(pid, signal).unwrap();
+        poll(6 * TIMEOUT, async || Path::new(&format!("/proc/{pid}")).exists(), |exists| !exists).await.unwrap();
+        checked(Command::new("bash").arg("/run/engine/start"));
+        let responds = async || Command::new("docker").arg("version").output().unwrap().status.success();
+        poll(6 * TIMEOUT, responds, |responds| *responds).await.unwrap();
     }
 
     async fn until_listed(self, flags: &str, expected: &[&str]) {
@@ -138,12 +182,40 @@ impl Project {
 
     /// Its services are in JSON, in which `$` is escaped for Compose.
     fn with_services(name: &'static str, services: Value) -> Project {
-        Project::create(name, &json!({"services": services}).to_string().replace('$', "$$"))
+        let project = Project { name, file: File::with("") };
+        project.describe(&services);
+        project.compose("create");
+        project
+    }
+
+    fn describe(&self, services: &Value) {
+        self.file.save(json!({"services": services}).to_string().replace('$', "$$"));
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new("docker-compose");
+        command.args(["--project-name", self.name, "--file"]).arg(&self.file.path).args(line.split(' '));
+        command
+    }
+
+    /// [`Project::compose`] beside other tasks. Returns whether it has succeeded.
+    async fn try_compose(&self, line: &str) -> bool {
+        let mut command = self.command(line);
+        tokio::task::spawn_blocking(move || command.output().unwrap().status.success()).await.unwrap()
+    }
+
+    /// The lines that [`noting`] containers have written, such as `web start`.
+    fn notes(&self) -> Vec<String> {
+        let text = std::fs::read_to_string(self.file.folder.path().join("notes")).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    fn count(&self, note: &str) -> usize {
+        self.notes().iter().filter(|line| *line == note).count()
     }
 
     fn compose(&self, line: &str) -> String {
-        let mut command = Command::new("docker-compose");
-        checked(command.args(["--project-name", self.name, "--file"]).arg(&self.file.path).args(line.split(' ')))
+        checked(&mut self.command(line))
     }
 
     async fn up(&self, flags: &str) -> Instance {
@@ -156,5 +228,14 @@ impl Project {
 fn script(script: &str, more: Value) -> Value {
     let mut service = json!({"image": "localhost/base:1", "command": ["sh", "-c", script], "stop_grace_period": "1s"});
     service.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    service
+}
+
+/// A [`script`] that first notes `NAME start` for [`Project::notes`], and ends on SIGTERM. Its page is `page:NAME`.
+fn noting(name: &str, commands: &str, more: Value) -> Value {
+    let mut service = script(&format!("echo {name} start >>/lab/notes; {commands}"), more);
+    service["volumes"] = json!([".:/lab"]);
+    service["init"] = json!(true);
+    service["environment"]["TEXT"] = format!("page:{name}").into();
     service
 }

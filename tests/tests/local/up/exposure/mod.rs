@@ -18,7 +18,8 @@ use writing::{CONTAINER, MARKER, PROCESSES};
 const PAGE: &str = "/cgi-bin/page";
 /// `ann:marker7-password`.
 const PASSWORD: &str = "authorization: Basic YW5uOm1hcmtlcjctcGFzc3dvcmQ=";
-const REFUSED: &str = "the running services are unchanged";
+/// What the log says of a file and of a container.
+const REFUSED: [&str; 2] = ["the running services are unchanged", "keeps its earlier settings"];
 /// Passes a socket on all addresses, as systemd does, and runs its arguments.
 const ACTIVATE: &str = "import os, socket, sys
 os.dup2((server := socket.create_server(('0.0.0.0', 8080))).fileno(), 3); os.set_inheritable(3, True)
@@ -205,7 +206,7 @@ impl Trial {
     }
 
     fn refusals(&self) -> usize {
-        self.instance.output().matches(REFUSED).count()
+        REFUSED.iter().map(|text| self.instance.output().matches(text).count()).sum()
     }
 
     async fn until_refused(&self, before: usize) {

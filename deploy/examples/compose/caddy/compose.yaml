@@ -1,0 +1,47 @@
+# Vaultwarden behind Caddy, which ends TLS and sends each request to Zeroscale.
+#   DOMAIN=vault.example.org docker compose up -d
+name: vault
+services:
+  caddy:
+    image: caddy:2
+    command: caddy reverse-proxy --from ${DOMAIN:-vault.localhost} --to zeroscale:8080
+    ports: ["80:80", "443:443"]
+    volumes: [certificates:/data]
+    networks: [front]
+    restart: unless-stopped
+
+  zeroscale:
+    image: localhost/zeroscale/zeroscale:0.3.0
+    command: [up, --compose, vault, --listen, ":8080", --trusted-proxies, 172.30.7.0/24]
+    environment: {ZEROSCALE_STATE_DIR: /state}
+    # The engine's socket belongs to root.
+    user: root
+    volumes:
+    - /var/run/docker.sock:/var/run/docker.sock
+    - state:/state
+    networks: [front, default]
+    restart: unless-stopped
+    stop_grace_period: 1m
+
+  vault:
+    image: vaultwarden/server:latest
+    environment:
+      DOMAIN: https://${DOMAIN:-vault.localhost}
+    volumes: [vault:/data]
+    restart: unless-stopped
+    labels:
+      zeroscale.dev/container-port: 80
+      zeroscale.dev/hosts: ${DOMAIN:-vault.localhost}
+      zeroscale.dev/sleep-after: 10m
+
+networks:
+  # Only the proxy and Zeroscale are in it, so no app can pose as the proxy.
+  front:
+    name: vault-front
+    ipam:
+      config: [{subnet: 172.30.7.0/24}]
+
+volumes:
+  certificates:
+  state:
+  vault:

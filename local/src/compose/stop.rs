@@ -1,0 +1,73 @@
+//! Stops a pod's container, unless somebody else is using it. One that keeps running is adopted again.
+
+use super::container::{Container, Phase};
+use super::engine::RETRY_PAUSE;
+use super::lifecycle::{Lifecycle, Origin, PATIENCE, Run, UPGRADE_TIME};
+use super::listing::Listed;
+use std::time::Duration;
+use supervisor::container::existing::ContainerState;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+/// How long a dependency stays after somebody else has stopped its dependant, who may be replacing that.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
+
+impl Lifecycle {
+    /// Returns whether the container has stopped.
+    pub(super) async fn stop(&self, run: &Run, grace: Duration) -> bool {
+        let service = &run.container.service;
+        // Whoever has started a completed container again waits for it.
+        if matches!(*self.state.borrow(), ContainerState::Completed) {
+            return true;
+        }
+        if !self.actions.is_told_to_stop(&self.revision)
+            && let Some(reason) = self.reason_to_stay(run).await
+        {
+            info!(service, "its container keeps running, because {reason}");
+            return false;
+        }
+        let deadline = Instant::now() + PATIENCE;
+        while let Err(error) = self.engine().stop(&run.container.id, grace).await {
+            if Instant::now() >= deadline {
+                warn!(service, "cannot stop its container: {error}; it is adopted and stopped later if it still runs");
+                return false;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        true
+    }
+
+    async fn reason_to_stay(&self, run: &Run) -> Option<String> {
+        let container = &*run.container;
+        let state = self.engine().state(&container.id).await.ok()?;
+        let check = container.health.as_ref().map(|check| &check.command[..]).unwrap_or_default();
+        let has_failed = matches!(*self.state.borrow(), ContainerState::Failed(_));
+        let may_be_upgrading = run.origin != Origin::Woken && !self.ready.is_cancelled() && state.age() < UPGRADE_TIME;
+        let reason = match state.phase {
+            Phase::Paused => "it is paused",
+            Phase::Running if state.started_at != run.state.started_at => "somebody else has restarted it",
+            Phase::Running if self.actions.is_superseded(&self.revision) => "this revision no longer wakes it",
+            Phase::Running if may_be_upgrading && !has_failed => "it has not been ready yet, and may be upgrading",
+            Phase::Running if self.engine().runs_command(&state.execs, check).await => "a command runs in it",
+            Phase::Running => return self.dependant_in_use(container).await,
+            _ => return None,
+        };
+        Some(reason.to_owned())
+    }
+
+    async fn dependant_in_use(&self, container: &Container) -> Option<String> {
+        // A pod that stops although it is needed has failed its probe, and is replaced.
+        if self.actions.autoscaler.needed_by(&self.revision).is_some() && !self.actions.shutdown.is_cancelled() {
+            return None;
+        }
+        let listing = self.shared.lister.list(self.engine(), &container.project).await.ok()?;
+        let dependants = listing.dependants(container, &self.shared.bystanders.borrow());
+        let user = dependants.into_iter().find(|dependant| dependant.is_up() || self.is_being_replaced(dependant))?;
+        Some(format!("{} depends on it", user.container.service))
+    }
+
+    fn is_being_replaced(&self, Listed { container, .. }: &Listed) -> bool {
+        let ending = self.shared.claims.ending(&container.project, &container.service);
+        ending.is_some_and(|ending| ending.at.elapsed() < REPLACEMENT_TIME) && !self.actions.shutdown.is_cancelled()
+    }
+}

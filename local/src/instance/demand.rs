@@ -1,0 +1,72 @@
+//! Tells what a request or a command has asked for from what the instance does of its own accord.
+
+use super::actions::{Action, Actions};
+use model::revision::RevisionId;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use supervisor::config::App;
+
+/// An action of a user, and its revisions.
+pub(super) type Command = (Action, Vec<RevisionId>);
+
+/// The commands in progress.
+#[derive(Clone, Default)]
+pub(crate) struct Commands(Arc<Mutex<Vec<Weak<Command>>>>);
+
+impl Commands {
+    /// The command counts until the result is dropped.
+    pub(super) fn begin(&self, command: Command) -> Arc<Command> {
+        let command = Arc::new(command);
+        let mut all = self.0.lock();
+        all.retain(|earlier| earlier.strong_count() > 0);
+        all.push(Arc::downgrade(&command));
+        command
+    }
+
+    fn revisions(&self, actions: &[Action]) -> Vec<RevisionId> {
+        let all = Vec::from_iter(self.0.lock().iter().filter_map(Weak::upgrade));
+        all.iter().filter(|command| actions.contains(&command.0)).flat_map(|command| command.1.clone()).collect()
+    }
+}
+
+#[cfg_attr(not(feature = "compose"), expect(dead_code, reason = "only containers have another owner"))]
+impl Actions {
+    /// Whether a held request or a command waits for this revision, or for one that needs it.
+    pub(crate) fn is_asked_for(&self, id: &RevisionId) -> bool {
+        let snapshot = self.world.borrow().clone();
+        let mut pending = self.commands.revisions(&[Action::Wake, Action::Restart]);
+        pending.extend(self.activator.load().into_iter().filter(|load| load.held > 0).map(|load| load.revision));
+        let mut asked = BTreeSet::new();
+        while let Some(next) = pending.pop() {
+            if let Some(view) = snapshot.revisions.get(&next)
+                && asked.insert(next)
+            {
+                pending.extend(view.needs.iter().map(|need| need.revision.clone()));
+            }
+        }
+        asked.contains(id)
+    }
+
+    /// Whether a command stops this revision's pods.
+    pub(crate) fn is_told_to_stop(&self, id: &RevisionId) -> bool {
+        self.commands.revisions(&[Action::Sleep, Action::ForceSleep, Action::Restart]).contains(id)
+    }
+
+    /// Whether an edit has replaced or removed this revision.
+    pub(crate) fn is_superseded(&self, id: &RevisionId) -> bool {
+        self.pods
+            .app(id)
+            .is_none_or(|app| app.standby || !self.overview.borrow().services.contains_key(&*app.spec.service))
+    }
+
+    /// The revision that runs a Compose service's container.
+    pub(crate) fn container_app(&self, project: &str, service: &str) -> Option<Arc<App>> {
+        let snapshot = self.world.borrow().clone();
+        let mut apps = snapshot.revisions.keys().rev().filter_map(|id| self.pods.app(id));
+        apps.find(|app| {
+            let is_its = app.container.as_ref().is_some_and(|it| it.project == project && it.service == service);
+            is_its && !self.is_superseded(&app.revision)
+        })
+    }
+}

@@ -1,0 +1,36 @@
+//! The shipped examples, with Zeroscale's image behind a real Traefik and a real Caddy.
+
+use super::*;
+
+/// Stands in for the examples' app. Its page prints the scheme and the port that it is told.
+const APP: &str = r#"mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho\necho $HTTP_X_FORWARDED_PROTO $HTTP_X_FORWARDED_PORT\n' \
+    >/tmp/cgi-bin/page; chmod +x /tmp/cgi-bin/page; httpd -p 80 -h /tmp; trap exit TERM; sleep 1000 & wait"#;
+
+pub(super) async fn the_examples_work_as_written(engine: Engine) {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = folder.path().join("zeroscale.tar");
+    let mut pack = Command::new(repository().join("deploy/pack-image"));
+    pack.arg(&archive).arg(format!("localhost/zeroscale/zeroscale:{}", env!("CARGO_PKG_VERSION")));
+    checked(pack.arg(binaries::zeroscale().unwrap()).env("ZEROSCALE_GZIP_LEVEL", "1"));
+    engine.run(&format!("load --input {}", archive.display()));
+    checked(Command::new(engine.0).args(["create", "--name", "model", "localhost/base:1", "sh", "-c", APP]));
+    engine.run("commit model vaultwarden/server:latest");
+
+    for proxy in ["traefik", "caddy"] {
+        let example = repository().join(format!("deploy/examples/compose/{proxy}/compose.yaml"));
+        let project = Project { name: "vault", file: File::with(std::fs::read(example).unwrap()) };
+        project.compose("up -d");
+        let get = async || {
+            let mut curl = Command::new("curl");
+            curl.args(["-sk", "--max-time", "30", "--resolve", "vault.localhost:443:127.0.0.1"]);
+            String::from_utf8(curl.arg("https://vault.localhost/cgi-bin/page").output().unwrap().stdout).unwrap()
+        };
+        poll(6 * TIMEOUT, get, |page| page == "https 443\n").await.unwrap();
+        project.compose("exec -T zeroscale zeroscale sleep vault");
+        assert_eq!(engine.names(""), [format!("vault-{proxy}-1"), "vault-zeroscale-1".to_owned()]);
+        assert_eq!(get().await, "https 443\n", "{proxy}");
+        let log = project.compose("logs zeroscale");
+        assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
+        project.compose("down --volumes");
+    }
+}
