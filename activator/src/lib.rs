@@ -157,7 +157,7 @@ struct Shared {
     successors: ArcSwap<BTreeMap<RevisionId, RevisionId>>,
     sockets: keeper::Client,
     /// See [`Activator::provide_socket`]; by port.
-    provided: parking_lot::Mutex<BTreeMap<u16, (tokio::net::TcpListener, bool)>>,
+    provided: parking_lot::Mutex<BTreeMap<u16, Vec<(tokio::net::TcpListener, bool)>>>,
     observer: Observer,
     /// Takes the place of `observer` for new requests.
     replaced_observer: OnceLock<ArcSwap<Observer>>,
@@ -225,10 +225,13 @@ impl Activator {
         Activator { shared: Arc::new(Scope { all: shared, config: Arc::new(config), listener: Listener::Shared }) }
     }
 
-    /// Makes the next ingress port with this socket's number use it instead of binding its own.
+    /// Makes the next ingress port with this socket's number use it instead of binding its own. A port may get
+    /// several, on different addresses.
     /// In a drain, an `internal` port stays open until the others' requests, which may need it, have ended.
     pub fn provide_socket(&self, socket: tokio::net::TcpListener, internal: bool) {
-        self.shared.provided.lock().extend(socket.local_addr().map(|address| (address.port(), (socket, internal))));
+        if let Ok(address) = socket.local_addr() {
+            self.shared.provided.lock().entry(address.port()).or_default().push((socket, internal));
+        }
     }
 
     /// The version of the routes that new requests are served by.

@@ -104,17 +104,29 @@ impl Ports {
         let open = std::mem::take(&mut self.ingress);
         self.ingress = reconcile(open, ports, |(port, tls), (), removed| {
             let provided = self.activator.shared.provided.lock().remove(&port);
-            let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
-            let serving = self.serve((bind, port).into(), Listener::Ingress { port, tls }, removed, provided);
-            let process = self.process.clone();
-            let served = async move { finish(&serving.await, &process).await };
-            if internal {
-                self.process.spawn(served);
-            } else {
-                self.process.spawn(self.public.track(served));
-                tracing::info!(port, tls, "opening an ingress port");
-            }
+            let sockets = provided.map_or_else(|| vec![None], |sockets| sockets.into_iter().map(Some).collect());
+            sockets.into_iter().for_each(|socket| self.open_ingress((bind, port).into(), tls, removed.clone(), socket));
         });
+    }
+
+    fn open_ingress(
+        &self,
+        address: SocketAddr,
+        tls: bool,
+        removed: CancellationToken,
+        provided: Option<(TcpListener, bool)>,
+    ) {
+        let port = address.port();
+        let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
+        let serving = self.serve(address, Listener::Ingress { port, tls }, removed, provided);
+        let process = self.process.clone();
+        let served = async move { finish(&serving.await, &process).await };
+        if internal {
+            self.process.spawn(served);
+        } else {
+            self.process.spawn(self.public.track(served));
+            tracing::info!(port, tls, "opening an ingress port");
+        }
     }
 
     /// Accepts until the port is `removed` or the process drains, and returns its draining connections.

@@ -151,7 +151,8 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
         let is_long = &is_long;
         async move {
             let uri = request.uri();
-            is_long.store(request.method() == Method::POST || uri.path() == recording::PATH, Ordering::Relaxed);
+            let is_recording = request.method() == Method::GET && uri.path() == recording::PATH;
+            is_long.store(is_recording || request.method() == Method::POST, Ordering::Relaxed);
             if let Some(actions) = actions
                 && let Some(answer) = services::answer(actions, request.method(), uri).await
             {

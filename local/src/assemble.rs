@@ -3,6 +3,7 @@
 use crate::instance::actions::Actions;
 use crate::instance::activities::Activities;
 use crate::instance::demand::Commands;
+use crate::instance::holds::Holds;
 use crate::instance::logs::Logs;
 use crate::instance::overview::Overview;
 use crate::settings::Settings;
@@ -85,13 +86,12 @@ pub(crate) struct Part {
 /// When a thread, the reaper or the platform cannot be started.
 pub(crate) fn start(
     settings: Settings,
-    listener: impl Into<Option<TcpListener>>,
+    listeners: Vec<TcpListener>,
     ingress: Option<Ingress>,
     reaper: ReaperCommand,
     fds: Budget,
 ) -> anyhow::Result<Components> {
-    let listener = listener.into();
-    let address = listener.as_ref().map_or(Ok((Ipv4Addr::LOCALHOST, 0).into()), TcpListener::local_addr)?;
+    let address = listeners.first().map_or(Ok((Ipv4Addr::LOCALHOST, 0).into()), TcpListener::local_addr)?;
     // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install().map_err(anyhow::Error::msg)?;
     let control = Shutdown::new();
@@ -142,7 +142,7 @@ pub(crate) fn start(
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
     let links = activator::serve::Links { world: world.clone(), workers };
-    let sockets = activator::Sockets { serving: listener.into_iter().map(Into::into).collect() };
+    let sockets = activator::Sockets { serving: listeners.into_iter().map(Into::into).collect() };
     let served = critical::spawn("activator", activator::serve::run(activator.clone(), sockets, links, front.clone()));
 
     let overview = watch::Sender::default();
@@ -156,10 +156,15 @@ pub(crate) fn start(
         stats: sink,
         logs,
         commands: Commands::default(),
+        holds: Holds::default(),
         shutdown: platform_stop,
     };
     tokio::spawn(crate::instance::room::run(actions.clone()));
     tokio::spawn(crate::instance::rest::run(actions.clone()));
+    tokio::spawn(crate::instance::holds::run(actions.clone()));
+    if settings.compat == Compat::Better {
+        tokio::spawn(crate::instance::give_up::run(actions.clone()));
+    }
     tokio::spawn(crate::instance::busy_cpu::run(actions.clone()));
     Ok(Components {
         address,

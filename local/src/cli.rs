@@ -1,5 +1,6 @@
 //! The command line. The doc comments here become `--help`, the man pages and the completions.
 
+use crate::up;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,11 +19,11 @@ pub(crate) enum Command {
     #[command(after_help = crate::run::flags::NOTES)]
     Run(Box<crate::run::flags::RunFlags>),
     /// Run the services in YAML files and Compose projects, and follow their edits.
-    #[command(after_help = crate::up::NOTES)]
-    Up(Box<crate::up::UpFlags>),
+    #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
+    Up(Box<up::UpFlags>),
     /// Validate files for `up` with the same flags, or Kubernetes Ingresses, without running anything.
-    #[command(after_help = crate::up::CHECK_NOTES)]
-    Check(Box<crate::up::UpFlags>),
+    #[command(after_help = up::CHECK_NOTES, mut_args = up::in_short_help)]
+    Check(Box<up::UpFlags>),
     /// Print the recent output of local services.
     Logs(crate::daily::LogsFlags),
     /// Start a service, and wait until it is ready.
@@ -68,7 +69,7 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    model::duration::parse(text)
+    model::duration::parse_typed(text)
 }
 
 #[derive(Debug, Args)]

@@ -1,5 +1,6 @@
 //! An HTTP client for admin endpoints, with a timeout and a response size limit.
 
+use crate::admin::folder;
 use anyhow::Context;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
@@ -37,7 +38,7 @@ impl Port {
         }
     }
 
-    /// Has no timeout. Returns `None` for a missing or stale socket, and removes a stale one.
+    /// Has no timeout. Returns `None` for a missing or stale socket, and removes a stale one of ours.
     pub(crate) async fn connect(&self) -> anyhow::Result<Option<SimpleClient>> {
         let client = match self {
             Port::Address(address) => SimpleClient::connect(address).await.context("cannot connect")?,
@@ -47,8 +48,8 @@ impl Port {
             }
             Port::Socket(socket) => match UnixStream::connect(socket).await {
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                    // A regular file also refuses connections, and `--admin` may name one by mistake.
-                    if socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
+                    // `--admin` may name another program's socket by mistake.
+                    if folder::has(socket) && socket.metadata().is_ok_and(|file| file.file_type().is_socket()) {
                         let _ = std::fs::remove_file(socket);
                     }
                     return Ok(None);
@@ -125,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_socket_is_removed_without_a_word() {
+    fn a_stale_socket_outside_our_folder_is_gone_and_stays() {
         let here = tempfile::tempdir().unwrap();
         let socket = here.path().join("1.sock");
         drop(UnixListener::bind(&socket).unwrap());
         assert!(socket.exists());
         assert!(matches!(ask_one(&socket), Reply::Gone));
-        assert!(!socket.exists());
+        std::fs::remove_file(&socket).unwrap();
         assert!(matches!(ask_one(&socket), Reply::Gone));
     }
 

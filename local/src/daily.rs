@@ -3,7 +3,7 @@
 use crate::admin::folder;
 use crate::client::{self, Port, Reply};
 use crate::cluster;
-use crate::instance::actions::Action;
+use crate::instance::actions::{AWAKE_FOR, Action};
 use crate::instance::logs::{Entry, Page};
 use anyhow::{anyhow, bail, ensure};
 use http::{Method, StatusCode};
@@ -17,8 +17,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const FOLLOW_EVERY: Duration = Duration::from_millis(100);
 /// How often an action that has not ended is asked what it waits for.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// The default of `wake --for`.
-const AWAKE_FOR: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ActionFlags {
@@ -44,8 +42,8 @@ pub(crate) struct WakeFlags {
     /// Its namespace [default: that of the context]
     #[arg(short, long, requires = "kube")]
     namespace: Option<String>,
-    /// Keep it and its dependencies awake for this long; 0s ends that [default: 15m]
-    #[arg(long = "for", value_name = "DURATION", requires = "kube", value_parser = crate::cli::duration)]
+    /// Keep it and its dependencies awake for this long; 0s ends that [default: 15m for a worker and with --kube, else the idle time]
+    #[arg(long = "for", value_name = "DURATION", value_parser = crate::cli::duration)]
     duration: Option<Duration>,
 }
 
@@ -122,7 +120,8 @@ impl WakeFlags {
 pub(crate) async fn wake(flags: &WakeFlags) -> anyhow::Result<()> {
     if !flags.kube {
         let name = name(&flags.name).map_err(|error| anyhow!(error))?;
-        return act(Action::Wake, &ActionFlags { name, admin: flags.admin.clone() }).await;
+        let query = flags.duration.map(|time| format!("?for_ms={}", time.as_millis())).unwrap_or_default();
+        return act(Action::Wake, &ActionFlags { name, admin: flags.admin.clone() }, &query).await;
     }
     let (namespace, name) = match flags.name.split_once('/') {
         Some((namespace, name)) => (Some(namespace), name),
@@ -137,15 +136,18 @@ pub(crate) async fn wake(flags: &WakeFlags) -> anyhow::Result<()> {
 }
 
 pub(crate) async fn sleep(SleepFlags { service, force }: &SleepFlags) -> anyhow::Result<()> {
-    act(if *force { Action::ForceSleep } else { Action::Sleep }, service).await
+    if *force { act(Action::ForceSleep, service, "?force").await } else { act(Action::Sleep, service, "").await }
 }
 
-pub(crate) async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags) -> anyhow::Result<()> {
+pub(crate) async fn restart(flags: &ActionFlags) -> anyhow::Result<()> {
+    act(Action::Restart, flags, "").await
+}
+
+async fn act(action: Action, ActionFlags { name, admin }: &ActionFlags, query: &str) -> anyhow::Result<()> {
     let found = find(admin.as_deref(), &format!("/services/{name}"), Some(name)).await?;
     let ports: Vec<String> = found.iter().map(|(port, _)| port.to_string()).collect();
     ensure!(ports.len() == 1, "several instances have {name}; choose one with --admin: {}", ports.join(", "));
     let port = &found[0].0;
-    let query = if action == Action::ForceSleep { "?force" } else { "" };
     let path = format!("/services/{name}/{}{query}", action.name());
     let response = tokio::select! {
         response = client::request(port, Method::POST, &path) => response?,

@@ -5,6 +5,8 @@ pub(crate) mod activities;
 pub(crate) mod busy_cpu;
 pub(crate) mod demand;
 pub(crate) mod flags;
+pub(crate) mod give_up;
+pub(crate) mod holds;
 pub(crate) mod logs;
 pub(crate) mod overview;
 pub(crate) mod rest;
@@ -74,7 +76,7 @@ impl Instance {
     /// Those of [`assemble::start`].
     pub(crate) fn start(
         settings: Settings,
-        listener: Option<TcpListener>,
+        listeners: Vec<TcpListener>,
         ingress: Option<Ingress>,
         state: State,
     ) -> anyhow::Result<Instance> {
@@ -82,7 +84,7 @@ impl Instance {
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
         });
-        let components = assemble::start(settings, listener, ingress, reaper, budget)?;
+        let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
         state.restore_history(&components.autoscaler);
         let revisions = components.world.borrow().revisions.keys().cloned().collect();
         Ok(Instance { components, socket: socket.ok(), state, revisions })

@@ -58,7 +58,6 @@ mod why;
 
 use clap::Parser;
 use cli::{Cli, Command};
-use instance::actions::Action;
 use instance::on_runtime;
 use std::process::ExitCode;
 
@@ -93,7 +92,7 @@ fn main() -> ExitCode {
         }
         Command::Wake(flags) => exit_code(on_runtime(daily::wake(&flags))),
         Command::Sleep(flags) => exit_code(on_runtime(daily::sleep(&flags))),
-        Command::Restart(flags) => exit_code(on_runtime(daily::act(Action::Restart, &flags))),
+        Command::Restart(flags) => exit_code(on_runtime(daily::restart(&flags))),
         Command::Demo(flags) => demo::main(&flags),
         Command::Status(flags) => status::main(&flags),
         Command::Why(flags) => why::main(&flags),

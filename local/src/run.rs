@@ -28,11 +28,11 @@ async fn serve(
     scaling: Option<crate::signals::Signals>,
 ) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?;
-    let mut sockets = Sockets::inherit()?;
-    let listener = if flags.worker { None } else { Some(sockets.main(flags.instance.listen)?) };
+    let sockets = Sockets::inherit()?;
+    let listeners = if flags.worker { Vec::new() } else { sockets.all(flags.instance.listen)? };
     let state = State::of_run(&flags.instance, &settings);
     let revision = settings.services[0].revision.clone();
-    let instance = Instance::start(settings, listener, None, state)?;
+    let instance = Instance::start(settings, listeners, None, state)?;
     let _running = scaling.map(|scaling| scaling.start(revision, Links::new(&instance.components)));
     if flags.worker {
         tracing::info!("the worker is set up; it opens no port");

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | reading the files and containers | [`watch`], [`yaml`], [`manifest`], [`named_files`] |
 //! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
-//! | the short form, and a container's labels | [`apps`], [`env_file`], [`containers`](mod@containers), [`flat`] |
+//! | the short form, and a container's labels | [`apps`], [`script`], [`salvage`], [`env_file`], [`containers`](mod@containers), [`flat`] |
 //! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
@@ -34,6 +34,8 @@ mod rollout;
 mod running;
 #[cfg(test)]
 mod schema;
+mod salvage;
+mod script;
 mod service;
 mod stray_guards;
 mod template;
@@ -67,6 +69,21 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
+
+pub(crate) const SAMPLE: &str = "\
+A file such as this serves http://site.localhost:8080:
+  apps:
+    site:
+      command: python3 -m http.server --bind 127.0.0.1 $PORT
+      sleep-after: 10m";
+
+/// The arguments that `-h` shows.
+const USUAL: [&str; 4] = ["files", "listen", "sleep_after", "projects"];
+
+/// Leaves the rare flags to `--help`.
+pub(crate) fn in_short_help(flag: clap::Arg) -> clap::Arg {
+    if USUAL.contains(&flag.get_id().as_str()) { flag.help_heading(None) } else { flag.hide_short_help(true) }
+}
 
 pub(crate) const NOTES: &str = "\
 Each service answers this machine at http://NAME.localhost:PORT, and other machines at its `hosts` and its `port`.
@@ -103,7 +120,7 @@ impl UpFlags {
     #[cfg(all(test, feature = "kube"))]
     pub(crate) fn spec_of(&self, service: &str) -> model::service::ServiceSpec {
         let defaults = self.defaults();
-        let manifest = manifest::read(&self.files, &Described::default(), &defaults)
+        let manifest = manifest::read(&self.files, &Described::default(), &defaults, false)
             .0
             .valid()
             .unwrap_or_else(|errors| panic!("{errors:?}"));
@@ -147,7 +164,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
             Err(error) => return fail(&[error.to_string()]),
         }
     }
-    let (edit, _) = manifest::read(&flags.files, &containers, &defaults);
+    let (edit, _) = manifest::read(&flags.files, &containers, &defaults, false);
     let checked = edit.valid().and_then(|manifest| {
         flags.check_not_empty(&manifest)?;
         manifest.notes.iter().for_each(|note| report!("{}", printable(note)));
@@ -236,7 +253,7 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     if let Some(projects) = &projects {
         ingress.routes.host_addresses = projects.host_addresses().await;
     }
-    let mut instance = Instance::start(settings, None, Some(ingress), state.clone())?;
+    let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone())?;
     instance.components.address = address;
     let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets), routes);
     if let Some(projects) = projects {

@@ -45,8 +45,11 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
         }
         Err(error) => (Vec::new(), vec![format!("{error:#}")]),
     };
+    let is_socket = |admin: &String| matches!(Port::parse(admin), Port::Socket(_));
+    let is_local = !flags.cluster.kube && flags.admin.as_ref().is_none_or(is_socket);
     let text = match flags.json {
         true => serde_json::to_string_pretty(&answers).map(|text| text + "\n").unwrap_or_default(),
+        false if is_local => words::explain_local(&answers, &zone),
         false => words::explain(&answers, &zone),
     };
     // Ignore a closed pipe, as in `why | head`.

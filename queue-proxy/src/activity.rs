@@ -23,7 +23,17 @@ struct State {
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
     second: u32,
-    is_endless: bool,
+    pub(crate) span: Span,
+}
+
+/// Whether a request is expected to end.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Span {
+    Finite,
+    /// It is a GET, and so endless if its response is an event stream. Other methods stream a result, which ends.
+    ByResponse,
+    /// It is an upgrade, or asks for an event stream.
+    Endless,
 }
 
 impl Activity {
@@ -61,20 +71,20 @@ impl Activity {
         self.0.lock().lease_until = until;
     }
 
-    pub(crate) fn enter(&self, at: Moment, is_endless: bool) -> Entry {
+    pub(crate) fn enter(&self, at: Moment, span: Span) -> Entry {
         let second = u32::try_from(at.unix_seconds()).unwrap_or_default();
         let mut state = self.0.lock();
-        if is_endless {
+        if span == Span::Endless {
             state.endless += 1;
         } else {
             *state.requests.entry(second).or_default() += 1;
         }
-        Entry { second, is_endless }
+        Entry { second, span }
     }
 
-    pub(crate) fn leave(&self, Entry { second, is_endless }: Entry) {
+    pub(crate) fn leave(&self, Entry { second, span }: Entry) {
         let mut state = self.0.lock();
-        if is_endless {
+        if span == Span::Endless {
             state.endless -= 1;
         } else if let Some(count @ 2..) = state.requests.get_mut(&second) {
             *count -= 1;
@@ -104,8 +114,8 @@ mod tests {
     fn the_oldest_request_is_known_whichever_ends_first() {
         let activity = Activity::default();
         let at = Moment::from_unix_millis;
-        let socket = activity.enter(at(1000), true);
-        let [first, second, third] = [2100, 2900, 5000].map(|millis| activity.enter(at(millis), false));
+        let socket = activity.enter(at(1000), Span::Endless);
+        let [first, second, third] = [2100, 2900, 5000].map(|millis| activity.enter(at(millis), Span::Finite));
         assert_eq!((activity.requests(), activity.endless()), (3, 1));
         for (ended, oldest) in [(first, Some(at(2000))), (second, Some(at(5000))), (third, None), (socket, None)] {
             activity.leave(ended);

@@ -1,6 +1,6 @@
 //! The state of one sidecar.
 
-use crate::activity::Entry;
+use crate::activity::{Entry, Span};
 use crate::app_address::AppAddress;
 use crate::config::Config;
 use crate::options::Options;
@@ -71,7 +71,7 @@ impl Sidecar {
             limiter
         });
         let timeline = Mutex::new(Timeline::new(clock::now()));
-        let prober = Prober::new(&config.readiness, config.compat, config.in_pod);
+        let prober = Prober::new(&config.readiness, config.compat, config.in_pod).embedded(options.embedded);
         let drain = Drain::new(config.drain);
         Sidecar {
             settings: ProxySettings::new(config.compat, &options, &observer),
@@ -103,12 +103,12 @@ impl Sidecar {
     pub(crate) fn enter(
         self: &Arc<Self>,
         proxied: bool,
-        is_endless: impl FnOnce() -> bool,
+        span: impl FnOnce() -> Span,
         at: Moment,
     ) -> InFlightGuard {
         let kind = if proxied { Kind::Proxied } else { Kind::Direct };
         self.timeline.lock().enter(at, kind);
-        let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, is_endless()));
+        let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, span()));
         InFlightGuard { sidecar: self.clone(), entry, kind, left: false }
     }
 
@@ -159,6 +159,17 @@ impl InFlightGuard {
     pub(crate) fn take_over(&mut self) {
         if std::mem::replace(&mut self.kind, Kind::Direct) == Kind::Proxied {
             self.sidecar.timeline.lock().take_over(clock::now());
+        }
+    }
+
+    /// Counts a GET as endless once its response shows that.
+    #[inline]
+    pub(crate) fn responded(&mut self, is_event_stream: impl FnOnce() -> bool) {
+        if let Some(entry) = self.entry.as_mut().filter(|entry| entry.span == Span::ByResponse)
+            && let Some(activity) = &self.sidecar.options.activity
+            && is_event_stream()
+        {
+            activity.leave(std::mem::replace(entry, activity.enter(clock::now(), Span::Endless)));
         }
     }
 

@@ -51,8 +51,7 @@ pub(super) struct Session {
     pub(super) matched: Option<Matched>,
     pub(super) log: Option<Box<AccessLog>>,
     pub(super) guarded: Option<Box<Guarded>>,
-    /// The path to show, if the request may get the waiting page.
-    pub(super) waiting_page: Option<Box<str>>,
+    pub(super) may_get_waiting_page: bool,
 }
 
 impl Session {
@@ -82,7 +81,7 @@ impl Session {
             matched: None,
             log: None,
             guarded: None,
-            waiting_page: None,
+            may_get_waiting_page: false,
         }
     }
 

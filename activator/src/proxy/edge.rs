@@ -57,11 +57,16 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16
     });
     let is_offloaded = !downstream.tls && (downstream.had_tls_at_balancer() || trusted && is_forwarded_https(head));
     let host = head.host_bytes().to_vec();
+    let port = match is_offloaded {
+        true => 443,
+        false if trusted => port_at_proxy(head).unwrap_or(port),
+        false => port,
+    };
     let id = [random_hex(), random_hex()];
     for (name, value) in [
         (PROTO, if downstream.tls || is_offloaded { "https" } else { "http" }.as_bytes()),
         ("x-forwarded-host", &host),
-        ("x-forwarded-port", itoa::Buffer::new().format(if is_offloaded { 443 } else { port }).as_bytes()),
+        ("x-forwarded-port", itoa::Buffer::new().format(port).as_bytes()),
         (REQUEST_ID, id.as_flattened()),
     ] {
         if !(value.is_empty() || trusted && head.header(name).is_some()) {
@@ -80,6 +85,15 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16
         AccessLog::begin(head, id, downstream.tls, session.arrived)
     });
     Identified { log, forwarded: had_claims.get() }
+}
+
+/// The port that the client has used, for a proxy that names the scheme and no port.
+#[inline(never)]
+fn port_at_proxy(head: &impl RequestHead) -> Option<u16> {
+    head.header(PROTO)?;
+    let host = head.header("x-forwarded-host").and_then(|host| str::from_utf8(host).ok()).unwrap_or(head.host());
+    let named = host.split(',').next().and_then(|host| host.trim().rsplit_once(':')?.1.parse().ok());
+    Some(named.unwrap_or(if variables::is_https(head) { 443 } else { 80 }))
 }
 
 /// Sets the headers in which ingress-nginx names the scheme.

@@ -34,6 +34,7 @@ pub(crate) mod service;
 mod small_body;
 mod successor;
 mod upstream;
+mod waiting_page;
 pub(crate) mod wake_limit;
 mod wake_rules;
 

@@ -3,7 +3,7 @@
 use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
 use super::hold::{Holding, Place};
 use super::parked::Parked;
-use super::{client, memory, reject, respond, successor, wake_rules};
+use super::{waiting_page, client, memory, reject, respond, successor, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
@@ -87,11 +87,9 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);
     }
-    let still_starting = matches!(refusal.reason, ReasonCode::WaitTimeout | ReasonCode::NoRoom);
-    if let Some(path) = ctx.session.waiting_page.take()
-        && still_starting
+    if ctx.session.may_get_waiting_page
+        && let Some(page) = waiting_page::instead_of(&ctx.session, &ctx.revision, refusal.reason)
     {
-        let page = wake_rules::waiting_page(&ctx.session, &ctx.revision, &path);
         return respond::finish(&mut ctx.session, page);
     }
     reject::reject(ctx, refusal)
@@ -161,9 +159,9 @@ fn poll_memory(
 /// The wait limit, or an earlier timeout that queueing counts towards.
 fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Instant, ReasonCode) {
     let shared = &session.activator.shared;
-    let wait_max = match (revision.plain, &session.waiting_page) {
+    let wait_max = match (revision.plain, session.may_get_waiting_page) {
         (Some(_), _) => plain::WAIT_MAX,
-        (_, Some(_)) => wake_rules::PAGE_AFTER,
+        (_, true) => waiting_page::PAGE_AFTER,
         _ => revision.wait_limit().unwrap_or(shared.config.wait_max),
     };
     let mut deadline = (session.arrived + wait_max, ReasonCode::WaitTimeout);

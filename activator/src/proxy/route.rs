@@ -80,7 +80,7 @@ pub(super) fn for_auth(
         Some(Err(response)) => Err(response),
         _ => resume(session, &found, head),
     };
-    session.waiting_page = None;
+    session.may_get_waiting_page = false;
     Ok(outcome)
 }
 

@@ -32,7 +32,7 @@ use http_proxy::body::quiet::{OpenStream, Streams};
 use http_proxy::net::tls::upstream::UpstreamTls;
 use http_proxy::server::refusal::Refusal;
 use model::revision::{RevisionId, Timeouts};
-use model::service::{AdditionalPort, OwnPort, ServiceSpec, ServiceView};
+use model::service::{AdditionalPort, Dependency, OwnPort, ServiceSpec, ServiceView};
 use model::world::{Path, PodName, Protocol};
 use observe::Identity;
 use observe::metrics::Series;
@@ -98,6 +98,8 @@ pub(crate) struct Revision {
 struct Wakes {
     /// Set from the first request at zero until a pod is there.
     now: Option<Arc<Wake>>,
+    /// Its pods have failed to start since then.
+    has_failed: bool,
     past: WakeHistory,
 }
 
@@ -114,6 +116,7 @@ struct State {
     /// Derived from `spec`.
     identity: Arc<Identity>,
     additional_ports: Vec<AdditionalPort>,
+    needs: Arc<[Dependency]>,
 }
 
 /// The result of counting a request.
@@ -156,6 +159,7 @@ impl Revision {
             spec,
             identity,
             additional_ports: Vec::new(),
+            needs: Arc::default(),
         };
         Revision {
             id,
@@ -205,6 +209,7 @@ impl Revision {
             state.capacity = Capacity::new(made, ready, &view.spec);
             state.some_ready = ready > 0;
             state.additional_ports.clone_from(&view.additional_ports);
+            state.needs.clone_from(&view.needs);
         }
         self.watches_streams.store(view.spec.quiet_after.is_some(), Ordering::Relaxed);
         if !self.paused.swap(view.paused, Ordering::Relaxed) && view.paused {
@@ -274,12 +279,33 @@ impl Revision {
             if view.pods.iter().any(|pod| pod.is_starting()) {
                 wake.ordered();
             }
+            wakes.has_failed |= view.trouble.is_some();
+            // The platform has given up, so the next request begins another wake-up.
+            if wakes.has_failed && view.trouble.is_none() && view.pods.iter().all(|pod| pod.is_leaving()) {
+                wakes.has_failed = false;
+                wakes.now = None;
+            }
             return None;
         }
         wake.ready(view.ready_pods().next().and_then(|first| first.start_took));
         let wake = wakes.now.take()?;
+        wakes.has_failed = false;
         wakes.past.note(wake.took());
         Some(wake)
+    }
+
+    /// How long the current wake-up has lasted.
+    pub(crate) fn waking_for(&self) -> Option<Duration> {
+        self.wakes.lock().now.as_ref().map(|wake| wake.elapsed())
+    }
+
+    pub(crate) fn needs(&self) -> Arc<[Dependency]> {
+        self.state.read().needs.clone()
+    }
+
+    /// Why its pods cannot be started.
+    pub(crate) fn start_failure_text(&self) -> Option<String> {
+        self.start_failures.text()
     }
 
     pub(crate) fn wait_limit(&self) -> Option<Duration> {
@@ -432,7 +458,7 @@ impl Revision {
     }
 
     /// No pod is usable, and none is merely waiting for our probe.
-    fn is_without_pods(&self) -> bool {
+    pub(crate) fn is_without_pods(&self) -> bool {
         self.pods.is_empty() && !self.state.read().some_ready
     }
 

@@ -47,6 +47,10 @@ impl StartFailures {
         Some(if with_cause() { Refusal::because(reason, failure.text.to_string()) } else { Refusal::new(reason) })
     }
 
+    pub(crate) fn text(&self) -> Option<String> {
+        self.0.lock().failure.as_ref().map(|failure| failure.text.to_string())
+    }
+
     /// See [`crate::revision::Revision::trial`].
     pub(crate) fn trial(self: &Arc<Self>) -> Option<Trial> {
         let mut state = self.0.lock();

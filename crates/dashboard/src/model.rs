@@ -127,6 +127,7 @@ impl Model {
                 let service = services.entry(id).or_insert_with(|| Service {
                     place: status.listen.as_deref().unwrap_or(revision.namespace()).to_owned(),
                     url: status.url(&revision.service),
+                    hosts: status.hosts(&revision.service),
                     failed_edit: status.failed_edit(&revision.service),
                     is_local: status.listen.is_some(),
                     is_lost,

@@ -1,7 +1,7 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, Percentiles, Revision, Signal, Traffic, Woken};
+use crate::status::{ColdStart, Decision, LastExit, Percentiles, Revision, Signal, Traffic, Woken};
 use crate::summary::{State, Summary, Usage};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -19,6 +19,8 @@ pub(crate) struct Service {
     pub(crate) place: String,
     /// Where a local service takes requests.
     pub(crate) url: Option<String>,
+    /// Where other machines reach it.
+    pub(crate) hosts: Vec<String>,
     /// Why its last edit has not taken effect.
     pub(crate) failed_edit: Option<String>,
     pub(crate) is_local: bool,
@@ -49,6 +51,10 @@ pub(crate) struct Row<'a> {
     rate: Option<f64>,
     decision: Option<&'a Decision>,
     trouble: Option<&'a str>,
+    /// Its last exit, while it keeps crashing.
+    crash: Option<&'a str>,
+    /// What its container waits for.
+    obstacle: Option<&'a str>,
     /// The name and the error of each trigger that fails.
     failing_triggers: Vec<(&'a str, &'a str)>,
     /// The memory of a dozing pod, and any problems.
@@ -69,6 +75,9 @@ pub(crate) struct Details<'a> {
     row: Row<'a>,
     /// The revision whose metric, windows and target label the load chart.
     lead: &'a str,
+    hosts: &'a [String],
+    restarts: Option<u32>,
+    last_exit: Option<&'a LastExit>,
     /// Its dependencies.
     needs: &'a [String],
     revisions: &'a [Arc<Revision>],
@@ -102,6 +111,8 @@ impl Service {
             rate: None,
             decision: None,
             trouble: None,
+            crash: None,
+            obstacle: None,
             failing_triggers: Vec::new(),
             doze: None,
             waiting_for: &[],
@@ -122,6 +133,8 @@ impl Service {
             rate: self.sum(|revision| revision.request_rate),
             decision: self.last_decision(),
             trouble: self.trouble(),
+            crash: self.crash(),
+            obstacle: self.revisions.iter().find_map(|revision| revision.obstacle.as_deref()),
             failing_triggers: self.failing_triggers().collect(),
             doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
             waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
@@ -136,6 +149,7 @@ impl Service {
         let lead = self.lead();
         let of_trigger =
             self.failing_triggers().next().map(|(name, error)| format!("the trigger {name} fails: {error}"));
+        let of_crash = self.crash().map(|exit| format!("it keeps crashing: {exit}"));
         Summary {
             namespace: lead.namespace().to_owned(),
             name: lead.service_name().to_owned(),
@@ -143,14 +157,15 @@ impl Service {
             ready: self.ready(),
             wanted: self.wanted(),
             usage: self.usage(),
-            error: self.trouble().map(str::to_owned).or(of_trigger),
+            error: self.trouble().map(str::to_owned).or(of_crash).or(of_trigger),
         }
     }
 
     fn usage(&self) -> Usage {
         let all = || self.revisions.iter().filter_map(|revision| revision.sleep.as_ref());
         let kept_by = all().find_map(|sleep| sleep.kept_by.clone());
-        let sleeps_in = all().filter_map(|sleep| sleep.sleeps_in_seconds).reduce(f64::max);
+        let holds = self.revisions.iter().filter_map(|revision| revision.awake_for_seconds);
+        let sleeps_in = all().filter_map(|sleep| sleep.sleeps_in_seconds).chain(holds).reduce(f64::max);
         Usage {
             last_used_seconds: all().filter_map(|sleep| sleep.last_used_seconds).reduce(f64::min),
             sleeps_in_seconds: if kept_by.is_none() { sleeps_in } else { None },
@@ -175,9 +190,13 @@ impl Service {
         cold_starts.truncate(COLD_STARTS_MAX);
         let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.as_ref()?.woken.as_ref());
         let requests = || self.traffic.iter().filter_map(|traffic| traffic.request_latency);
+        let exits = self.revisions.iter().filter_map(|revision| revision.last_exit.as_ref());
         Details {
             row: self.row(id),
             lead: &self.lead().revision,
+            hosts: &self.hosts,
+            restarts: self.revisions.iter().filter_map(|revision| revision.restarts).reduce(u32::saturating_add),
+            last_exit: exits.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
             needs: self.lead().needs.as_ref().map_or(&[], |needs| &needs.services),
             revisions: &self.revisions,
             rejections,
@@ -226,7 +245,7 @@ impl Service {
         let is_held = self.traffic.iter().any(|traffic| traffic.held > 0);
         match ready {
             _ if self.is_lost => State::Unknown,
-            _ if self.trouble().is_some() => State::Failing,
+            _ if self.trouble().or(self.crash()).is_some() => State::Failing,
             _ if self.failing_triggers().next().is_some() => State::TriggerFailing,
             _ if self.failed_edit.is_some() => State::EditFailed,
             _ if any(|revision| revision.no_room > 0) => State::Blocked,
@@ -242,6 +261,11 @@ impl Service {
 
     fn trouble(&self) -> Option<&str> {
         self.revisions.iter().rev().find_map(|revision| revision.trouble.as_deref())
+    }
+
+    fn crash(&self) -> Option<&str> {
+        let running = self.revisions.iter().filter(|revision| !revision.pods.is_empty());
+        running.filter_map(|revision| revision.last_exit.as_ref()).find(|exit| exit.is_crashing).map(|exit| &*exit.text)
     }
 
     /// The service's revisions have the same triggers. Usage cannot be read while a pod starts, which is no failure.

@@ -29,6 +29,8 @@ pub(crate) struct Status {
 struct Route {
     /// Empty for a worker.
     url: String,
+    #[serde(default)]
+    hosts: Vec<String>,
     /// Why its last edit has not taken effect.
     failed_edit: Option<String>,
 }
@@ -66,9 +68,25 @@ pub(crate) struct Revision {
     /// Only a local instance measures it.
     #[serde(skip_serializing)]
     pub(crate) memory_bytes: Option<u64>,
+    /// Only a local instance has these four.
+    #[serde(skip_serializing)]
+    pub(crate) restarts: Option<u32>,
+    #[serde(skip_serializing)]
+    pub(crate) last_exit: Option<LastExit>,
+    #[serde(skip_serializing)]
+    pub(crate) obstacle: Option<String>,
+    #[serde(skip_serializing)]
+    pub(crate) awake_for_seconds: Option<f64>,
     /// Only a local instance has it.
     #[serde(flatten, skip_serializing)]
     pub(crate) traffic: Option<Traffic>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct LastExit {
+    pub(crate) since_seconds: f64,
+    pub(crate) text: String,
+    pub(crate) is_crashing: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -195,6 +213,10 @@ pub(crate) fn parse(body: &[u8]) -> Result<Status, String> {
 impl Status {
     pub(crate) fn failed_edit(&self, service: &str) -> Option<String> {
         self.services.get(service)?.failed_edit.clone()
+    }
+
+    pub(crate) fn hosts(&self, service: &str) -> Vec<String> {
+        self.services.get(service).map(|route| route.hosts.clone()).unwrap_or_default()
     }
 
     /// Whether one of its errors belongs to no service, as when a file is invalid.

@@ -48,6 +48,39 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Like [`parse`], and also takes spaces and spelt-out units, as in `10 min` and `1h 30m`.
+///
+/// # Errors
+/// A message that quotes the invalid text.
+#[doc(hidden)]
+pub fn parse_typed(text: &str) -> Result<Duration, String> {
+    parse(text).or_else(|error| respelt(text).and_then(|short| parse(&short).ok()).ok_or(error))
+}
+
+/// `None` unless each number has one unit that we know.
+fn respelt(text: &str) -> Option<String> {
+    let mut short = String::new();
+    let mut rest = text.trim();
+    while !rest.is_empty() {
+        let (number, after) = rest.split_at(rest.find(|c: char| c != '.' && !c.is_ascii_digit())?);
+        let after = after.trim_start();
+        let (unit, after) = after.split_at(after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len()));
+        // A capital M may mean months.
+        let unit = match &*unit.to_lowercase() {
+            _ if number.is_empty() || unit == "M" => return None,
+            "ms" | "msec" | "millisecond" | "milliseconds" => "ms",
+            "s" | "sec" | "secs" | "second" | "seconds" => "s",
+            "m" | "min" | "mins" | "minute" | "minutes" => "m",
+            "h" | "hr" | "hrs" | "hour" | "hours" => "h",
+            "d" | "day" | "days" => "d",
+            _ => return None,
+        };
+        short.extend([number, unit]);
+        rest = after.trim_start();
+    }
+    Some(short)
+}
+
 /// Adds up the parts of a duration without a sign, as Go does.
 ///
 /// # Errors
@@ -157,6 +190,16 @@ mod tests {
             ("1d12h", 129_600_000),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+    }
+
+    #[test]
+    fn durations_are_parsed_as_people_type_them() {
+        for (text, seconds) in [("10min", 600), ("10 min", 600), ("1h 30m", 5400), (" 1.5 Hours ", 5400), ("2 days 1 s", 172_801)] {
+            assert_eq!(parse_typed(text), Ok(Duration::from_secs(seconds)), "{text}");
+        }
+        for text in ["", "10", "1 0m", "1h 30", "min", "1M", "1 month", "1,5 h", "-5 min", "1h m"] {
+            assert!(parse_typed(text).unwrap_err().contains(text), "{text}");
         }
     }
 

@@ -28,6 +28,7 @@ pub struct StaticResponse {
     /// Default: 200.
     pub status: Option<u16>,
     /// Default: plain text.
+    #[serde(alias = "content-type")]
     pub content_type: Option<String>,
     /// At most 16 KiB.
     pub body: Option<String>,

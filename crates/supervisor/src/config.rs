@@ -1,7 +1,8 @@
 //! The process platform's configuration, defaults and channels.
 
+use crate::StopSignal;
 use crate::backoff::Backoff;
-use crate::container::command::RunCommand;
+use crate::container::is_run_command;
 use crate::container::existing::Container;
 use crate::output::Output;
 use http::{HeaderName, HeaderValue};
@@ -101,6 +102,35 @@ pub struct App {
     pub start_timeout: Duration,
     /// Pods to start before the autoscaler first sets a pod count.
     pub initial: u32,
+    pub stop_signal: StopSignal,
+    pub form: Form,
+}
+
+/// How a user has described an app, which decides the settings that a message advises.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Form {
+    #[default]
+    Flags,
+    /// The short form.
+    Keys,
+    Labels,
+    Knative,
+}
+
+impl Form {
+    /// The name in this form of a setting that has a flag.
+    pub fn name(self, setting: &str) -> String {
+        match (self, setting) {
+            (Form::Flags, _) => format!("--{setting}"),
+            (Form::Keys, _) => setting.to_owned(),
+            (Form::Labels, "stop-timeout") => "stop_grace_period".to_owned(),
+            (Form::Labels, "stop-signal") => "stop_signal".to_owned(),
+            (Form::Knative, "stop-timeout") => "terminationGracePeriodSeconds".to_owned(),
+            (Form::Knative, "app-port") => "containerPort".to_owned(),
+            (Form::Knative, "start-timeout") => model::settings::START_TIMEOUT.annotation.to_owned(),
+            (Form::Labels | Form::Knative, _) => format!("zeroscale.dev/{setting}"),
+        }
+    }
 }
 
 impl App {
@@ -124,13 +154,15 @@ impl App {
             probing: Probing::default(),
             start_timeout: spec.bounds.progress_deadline,
             initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
+            stop_signal: StopSignal::default(),
+            form: Form::default(),
             spec: Arc::new(spec),
         }
     }
 
     /// Whether its pods are containers, as far as its settings show.
     pub fn is_in_container(&self) -> bool {
-        self.container.is_some() || RunCommand::parse(&self.command).is_some()
+        self.container.is_some() || is_run_command(&self.command)
     }
 
     /// Whether its settings say that no other revision of its service may run beside it.

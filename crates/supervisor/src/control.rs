@@ -21,6 +21,7 @@ pub struct Control {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) registry: Arc<Mutex<Registry>>,
     pub(super) limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
+    pub(super) called_for: watch::Sender<BTreeSet<RevisionId>>,
 }
 
 /// What keeps a desired pod from starting.
@@ -163,6 +164,11 @@ impl Control {
     /// The revisions that lack a desired pod, each with the limit that binds.
     pub fn limits(&self) -> watch::Receiver<BTreeMap<RevisionId, Limit>> {
         self.limits.subscribe()
+    }
+
+    /// The revisions for which a pod is ordered, also those that are on standby.
+    pub fn called_for(&self) -> watch::Receiver<BTreeSet<RevisionId>> {
+        self.called_for.subscribe()
     }
 
     /// Sets variables for every pod that starts from now on. A service's own take precedence.

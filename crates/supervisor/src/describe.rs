@@ -1,6 +1,6 @@
 //! Parts of the error messages about an app: its command, exit status and ports.
 
-use crate::config::{App, Check};
+use crate::config::{App, Check, Form};
 use crate::reaper::Exit;
 use input::message::is_unprintable;
 use std::collections::BTreeSet;
@@ -9,6 +9,10 @@ use std::net::SocketAddr;
 
 /// The longest command line in a message, in bytes.
 const COMMAND_LIMIT: usize = 120;
+
+/// The hint for a command that has exited with 0 and left processes behind.
+pub(super) const BACKGROUND: &str =
+    "; it has gone into the background, where it was killed, so give it the option that keeps it in the foreground";
 
 /// The program and its arguments, joined by spaces and truncated. They must be as the user wrote them, because a
 /// variable that has been expanded may be a secret.
@@ -39,6 +43,14 @@ pub(super) fn exit(exit: Exit) -> String {
         },
         Exit::Lost => "was killed because its reaper process was lost".to_owned(),
     }
+}
+
+/// What to say of an app that has not ended within its stop timeout.
+pub(super) fn kill(app: &App, command: &str) -> String {
+    let signal = if app.is_in_container() { "its stop signal".to_owned() } else { app.stop_signal.to_string() };
+    let [timeout, other_signal] = ["stop-timeout", "stop-signal"].map(|setting| app.form.name(setting));
+    let limit = app.spec.stop_timeout;
+    format!("`{command}` was killed, because it still ran {limit:?} after {signal}; raise {timeout}, or set {other_signal}")
 }
 
 fn signal_name(signal: i32) -> Option<&'static str> {
@@ -81,18 +93,21 @@ pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) 
     if app.container.is_some() {
         return "; make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port".to_owned();
     }
+    let start_timeout = app.form.name("start-timeout");
     if app.is_in_container() {
-        return "; raise --start-timeout, or publish the container's port, as in -p 127.0.0.1:{port}:8000".to_owned();
+        return format!("; raise {start_timeout}, or publish the container's port, as in -p 127.0.0.1:{{port}}:8000");
     }
-    let advice = match listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) {
-        true => "make it listen on 127.0.0.1 or ::1",
-        // Only the apps of a file have their variables expanded.
-        false if app.expand => "make it use $PORT, or declare its port as containerPort",
-        false => "make it use $PORT or {port}, or set --app-port",
+    let advice = match app.form {
+        _ if listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) => {
+            "make it listen on 127.0.0.1 or ::1"
+        }
+        Form::Knative => "make it use $PORT, or declare its port as containerPort",
+        Form::Keys | Form::Labels => "make it use $PORT, or set app-port",
+        Form::Flags => "make it use $PORT or {port}, or set --app-port",
     };
     let shown: Vec<String> = listeners.iter().take(SHOWN_MAX).map(SocketAddr::to_string).collect();
     match shown.is_empty() {
-        true => format!("; raise --start-timeout, {advice}"),
+        true => format!("; raise {start_timeout}, {advice}"),
         false => format!("; it listens on {}: {advice}", shown.join(", ")),
     }
 }

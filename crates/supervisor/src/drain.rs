@@ -1,4 +1,4 @@
-//! Stops a pod: waits for its requests to finish, closes its sidecar, then sends SIGTERM and
+//! Stops a pod: waits for its requests to finish, closes its sidecar, then sends the stop signal and
 //! SIGKILL.
 
 use crate::config::Seat;
@@ -87,7 +87,7 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
             },
         }
     }
-    launched.process.stop(pod.app.spec.stop_timeout).await;
+    pod.stop_process(launched).await;
     // The app's last lines are logged before "pod stopped".
     launched.finish_output().await;
 }

@@ -1,7 +1,7 @@
 //! Launches a pod's process or container with its port, arguments, environment and output pipes.
 
 use crate::cgroups::PodCgroup;
-use crate::config::App;
+use crate::config::{App, WorkerProbe};
 use crate::container::Located;
 use crate::container::existing::Handle;
 use crate::container::run::Run;
@@ -82,9 +82,13 @@ impl Launched {
 
     /// Starts a process of `app` through the reaper.
     async fn start_command(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
+        if let Some(WorkerProbe::Port(number, _)) = app.worker_probe {
+            // The owner of a socket is not always visible later, as for a database of the system.
+            Port::until_unused(number, &app.form.name("app-port")).await?;
+        }
         let port = match app.fixed_port {
             _ if app.worker => None,
-            Some(number) => Some(Port::fixed(number).await?),
+            Some(number) => Some(Port::fixed(number, &app.form.name("app-port")).await?),
             None => Some(Port::take()?),
         };
         let number = port.as_ref().map(Port::number);
@@ -105,6 +109,7 @@ impl Launched {
             cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
             soft_nofile: shared.config.reaper.soft_nofile,
             keep_stdin_open: shared.config.keep_stdin_open,
+            stop_signal: app.stop_signal,
         };
         let exec = Exec::like(&spawn, shared.reaper.clone(), line);
         let run = Arc::new(Run::prepare(&mut spawn, &exec)?);

@@ -37,11 +37,13 @@ pub mod reaper;
 mod reconcile;
 mod revision;
 pub mod setup;
+mod signal;
 mod worker;
 mod workload;
 
 pub use backoff::Backoff;
 pub use control::PodProcess;
+pub use signal::StopSignal;
 pub use output::{Line, Output, Sink, Stream};
 
 use control::Registry;

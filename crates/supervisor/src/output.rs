@@ -5,7 +5,7 @@
 
 mod lines;
 
-use lines::{Lines, TokenBucket};
+use lines::{Lines, TokenBucket, without_styling};
 use model::revision::RevisionId;
 use model::world::PodName;
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 /// Receives the apps' output lines.
 pub type Sink = Arc<dyn Fn(Line<'_>) + Send + Sync>;
@@ -33,7 +33,8 @@ pub struct Line<'a> {
     pub pod: &'a PodName,
     pub revision: &'a RevisionId,
     pub stream: Stream,
-    /// The text without its line ending. Invalid UTF-8 is replaced, and control characters are escaped.
+    /// The text without its line ending. Invalid UTF-8 is replaced, colour codes are removed, and other control
+    /// characters are escaped.
     pub text: &'a str,
 }
 
@@ -114,6 +115,8 @@ const READ: usize = 64 << 10;
 const SLOWED: Duration = Duration::from_millis(5);
 /// Dropped lines are reported at most this often.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// A progress bar's state becomes a line at most this often.
+const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 impl Pump {
     /// Reads until the last writer has closed the stream.
@@ -122,11 +125,19 @@ impl Pump {
         let mut lines = Lines::new(self.output.line_limit);
         let mut bucket = TokenBucket::new(self.output.rate, self.output.burst, Instant::now());
         let mut reported = Instant::now();
+        let mut progress_due = Instant::now();
         loop {
             buffer.clear();
-            match from.read_buf(&mut buffer).await {
-                Ok(0) | Err(_) => break,
-                Ok(_) => {}
+            tokio::select! {
+                biased;
+                () = sleep_until(progress_due), if lines.has_progress() => {
+                    lines.flush(|line| self.pass(line, &mut bucket));
+                    progress_due = Instant::now() + PROGRESS_EVERY;
+                    continue;
+                }
+                read = from.read_buf(&mut buffer) => if !read.is_ok_and(|count| count > 0) {
+                    break;
+                },
             }
             let now = Instant::now();
             bucket.refill(now);
@@ -139,7 +150,7 @@ impl Pump {
                 tokio::time::sleep(SLOWED).await;
             }
         }
-        lines.finish(|line| self.pass(line, &mut bucket));
+        lines.flush(|line| self.pass(line, &mut bucket));
         self.report(&mut bucket);
     }
 
@@ -147,7 +158,7 @@ impl Pump {
         if !bucket.allows(line.len()) {
             return;
         }
-        let text = input::printable(&String::from_utf8_lossy(line));
+        let text = input::printable(&without_styling(&String::from_utf8_lossy(line)));
         self.last_line.set(&text);
         self.emit(self.stream, &text);
     }

@@ -1,13 +1,14 @@
 //! The task that starts a pod, restarts it after a crash, and stops it. It reports each change
 //! to the reconciler.
 
-use crate::config::{App, Check, Probing, Seat, SidecarRequest, Startup};
+use crate::config::{App, Check, Form, Probing, Seat, SidecarRequest, Startup};
 use crate::container::Located;
 use crate::container::existing::Endpoint;
 use crate::control::StartedPod;
 use crate::drain::{self, Desired};
 use crate::exec::Exec;
 use crate::health::Watched;
+use crate::history::History;
 use crate::inspect::Tree;
 use crate::launch::Launched;
 use crate::owner::{ContainerPort, Owner};
@@ -184,15 +185,16 @@ impl PodTask {
                 self.crashed(launched, end, was_ready).await;
             }
             RunEnd::PortTaken(text) => {
-                launched.process.stop(self.app.spec.stop_timeout).await;
-                let advice = if self.app.expand { "" } else { "; if the command has it started, set --app-port" };
+                self.stop_process(&mut launched).await;
+                let is_run = self.app.form == Form::Flags;
+                let advice = if is_run { "; if the command has it started, set --app-port" } else { "" };
                 self.count_failure(format!("`{}` cannot serve: {text}{advice}", launched.command), false).await;
             }
             RunEnd::Failed(failure) => {
                 self.report(PodEvent::Lost).await;
                 drop(sidecar);
                 self.failed(failure).await;
-                launched.process.stop(self.app.spec.stop_timeout).await;
+                self.stop_process(&mut launched).await;
                 launched.finish_output().await;
             }
         }
@@ -366,6 +368,7 @@ impl PodTask {
         let command = &launched.command;
         let output_suffix = launched.output_suffix();
         let may_be_detached = exit == Exit::Code(0) && launched.process.is_run_command();
+        let is_daemon = exit == Exit::Code(0) && launched.process.was_outlived();
         let exit = describe::exit(exit);
         let busy = self
             .app
@@ -373,13 +376,21 @@ impl PodTask {
             .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
         let hint = busy.map(|port| format!("; in case it ignores $PORT: its containerPort {port} is in use"));
         let hint = hint.or(may_be_detached.then(|| "; if it has -d or --detach, leave that out".to_owned()));
+        let hint = if is_daemon { Some(describe::BACKGROUND.to_owned()) } else { hint };
         let text = format!("`{command}` {exit} after {ran:.1?}{}{output_suffix}", hint.unwrap_or_default());
+        if is_daemon {
+            // Each attempt kills the daemon, which may then have to recover its data.
+            self.failures = u32::MAX;
+            self.failed_starts = self.failed_starts.saturating_add(1);
+            return self.failed(Failure { kind, text }).await;
+        }
         self.count_failure(text, was_ready).await;
     }
 
     /// Logs a failure that the next process may not have, and reports it once it has repeated.
     async fn count_failure(&mut self, text: String, was_ready: bool) {
         warn!(pod = %self.name, "{text}");
+        self.note(|history| history.crashed(&text, Instant::now()));
         self.failures = self.failures.saturating_add(1);
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
         if self.failed_starts >= CRASHES_MAX {
@@ -390,8 +401,22 @@ impl PodTask {
 
     async fn failed(&mut self, failure: Failure) {
         warn!(pod = %self.name, "{}", failure.text);
+        self.note(|history| history.crashed(&failure.text, Instant::now()));
         self.failures = self.failures.saturating_add(1);
         self.report(PodEvent::Failed(failure)).await;
+    }
+
+    /// Stops the process, and tells the user if it had to be killed.
+    pub(super) async fn stop_process(&self, launched: &mut Launched) {
+        if launched.process.stop(self.app.spec.stop_timeout).await {
+            let text = describe::kill(&self.app, &launched.command);
+            warn!(pod = %self.name, "{text}");
+            self.note(|history| history.last_exit = Some((Instant::now(), text)));
+        }
+    }
+
+    fn note(&self, change: impl FnOnce(&mut History)) {
+        change(self.shared.registry.lock().histories.entry(self.app.revision.clone()).or_default());
     }
 
     fn sidecar_failure(&self, error: &io::Error) -> RunEnd {

@@ -1,6 +1,7 @@
 //! Picks free ports for apps below the kernel's ephemeral range, so that no outgoing connection
 //! takes a port before the app binds it, or connects to itself.
 
+use runtime::net::peer::listener;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -38,8 +39,8 @@ impl Port {
     }
 
     /// Takes this port. If another program listens on it, that program would get
-    /// the app's requests, so this is an error.
-    pub(super) async fn fixed(number: u16) -> io::Result<Port> {
+    /// the app's requests, so this is an error, which names the `setting`.
+    pub(super) async fn fixed(number: u16, setting: &str) -> io::Result<Port> {
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         while Instant::now() < deadline {
             if let Some(taken) = Port::claim(number) {
@@ -47,7 +48,20 @@ impl Port {
             }
             sleep(RELEASE_TIMEOUT / 100).await;
         }
-        Err(io::Error::new(io::ErrorKind::AddrInUse, format!("port {number} (--app-port) is already in use")))
+        Err(in_use(number, setting))
+    }
+
+    /// Like [`Port::fixed`] for the port that a worker is probed on, which only loopback must have free.
+    pub(super) async fn until_unused(number: u16, setting: &str) -> io::Result<()> {
+        let deadline = Instant::now() + RELEASE_TIMEOUT;
+        let addresses = [(Ipv4Addr::LOCALHOST, number).into(), (Ipv6Addr::LOCALHOST, number).into()];
+        while addresses.into_iter().any(|address| listener(address).is_some()) {
+            if Instant::now() >= deadline {
+                return Err(in_use(number, setting));
+            }
+            sleep(RELEASE_TIMEOUT / 100).await;
+        }
+        Ok(())
     }
 
     fn claim(number: u16) -> Option<Port> {
@@ -63,6 +77,10 @@ impl Port {
     pub(super) fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.number))
     }
+}
+
+fn in_use(number: u16, setting: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::AddrInUse, format!("port {number} ({setting}) is already in use"))
 }
 
 /// True when an app could listen on the port, at any address of this machine.

@@ -2,7 +2,9 @@
 
 use crate::config::Check;
 use crate::exec::Exec;
-use http::header::{HeaderName, HeaderValue};
+use http::Request;
+use http::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue, USER_AGENT};
+use http_proxy::client::simple::{escaped, read_body, send_probe};
 use http_proxy::protocol::grpc::{self, Call};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use rustix::io::Errno;
@@ -10,13 +12,14 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use std::{fmt, io};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const AGENT: &str = "zeroscale-probe";
 /// A valid gRPC health response has two bytes.
 const HEALTH_BYTES_MAX: usize = 4096;
+/// The most bytes of a response that are drained after its head.
+const REST_LIMIT: usize = 64 << 10;
 
 /// A probe and its target.
 #[derive(Clone, Copy)]
@@ -90,31 +93,22 @@ impl Probe<'_> {
         (app, Probe { app, ..self }.once().await)
     }
 
-    async fn get(&self, mut stream: TcpStream, path: &str, headers: &[(HeaderName, HeaderValue)]) -> Result<(), Miss> {
-        let mut request = format!("GET {path} HTTP/1.1\r\n");
-        for (name, value) in [("Host", &*self.app.to_string()), ("User-Agent", AGENT), ("Accept", "*/*")] {
+    async fn get(&self, stream: TcpStream, path: &str, headers: &[(HeaderName, HeaderValue)]) -> Result<(), Miss> {
+        let mut request = Request::get(escaped(path));
+        for (name, value) in [(HOST, &*self.app.to_string()), (USER_AGENT, AGENT), (ACCEPT, "*/*")] {
             if !headers.iter().any(|(own, _)| *own == name) {
-                request += &format!("{name}: {value}\r\n");
+                request = request.header(name, value);
             }
         }
         for (name, value) in headers {
-            request += &format!("{name}: {}\r\n", String::from_utf8_lossy(value.as_bytes()));
+            request = request.header(name, value);
         }
-        request += "Connection: close\r\n\r\n";
-        stream.write_all(request.as_bytes()).await.map_err(|_| Miss::NotHttp)?;
-        let mut head = [0; STATUS_LINE];
-        stream.read_exact(&mut head).await.map_err(|_| Miss::NotHttp)?;
+        let request = request.header(CONNECTION, "close").body(()).map_err(|error| Miss::Failed(error.to_string()))?;
+        let response = send_probe(stream, request).await.map_err(|_| Miss::NotHttp)?;
+        let status = response.status().as_u16();
         // Drain the response in the background: closing now would reset the app's connection.
-        let rest = async move {
-            let mut rest = stream.take(REST_LIMIT);
-            tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
-        };
-        tokio::spawn(timeout(self.attempt, rest));
-        match status(&head) {
-            Some(200..400) => Ok(()),
-            Some(status) => Err(Miss::Status(status)),
-            None => Err(Miss::NotHttp),
-        }
+        tokio::spawn(timeout(self.attempt, read_body(response, REST_LIMIT)));
+        if policy::probe::passes(status) { Ok(()) } else { Err(Miss::Status(status)) }
     }
 
     async fn health(&self, stream: TcpStream, service: &str) -> Result<(), String> {
@@ -156,17 +150,6 @@ async fn connect(app: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
-/// `HTTP/1.1 200`, in bytes.
-const STATUS_LINE: usize = 12;
-/// The most bytes of a response that are drained after its status.
-const REST_LIMIT: u64 = 64 << 10;
-
-fn status(line: &[u8; STATUS_LINE]) -> Option<u16> {
-    let text = str::from_utf8(line).ok()?;
-    let code = text.strip_prefix("HTTP/1.1 ").or_else(|| text.strip_prefix("HTTP/1.0 "))?;
-    code.bytes().all(|byte| byte.is_ascii_digit()).then(|| code.parse().ok())?
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -196,15 +179,6 @@ mod tests {
             assert_eq!(ask(app).await, Err(Miss::Silent), "{host}: its queue is full");
             drop(listener);
             assert_eq!(ask(app).await, Err(Miss::Refused), "{host}: nobody listens any more");
-        }
-    }
-
-    #[test]
-    fn a_status_is_read_from_the_first_twelve_bytes() {
-        assert_eq!(status(b"HTTP/1.1 200"), Some(200));
-        assert_eq!(status(b"HTTP/1.0 503"), Some(503));
-        for not in [b"HTTP/2.0 200", b"HTTP/1.1 +20", b"SSH-2.0-Open", b"HTTP/1.\xc3\xa9200"] {
-            assert_eq!(status(not), None, "{not:?}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! publishes snapshots.
 
 use crate::config::App;
-use crate::control::{Command, Limit, Reply};
+use crate::control::{Command, Control, Limit, Reply};
 use crate::drain::{Desired, Urgency};
 use crate::names::Names;
 use crate::pod::{PodEvent, PodTask, Report};
@@ -11,7 +11,7 @@ use crate::{HARD_MAX_PODS, Shared, doze, needs, program};
 use model::revision::RevisionId;
 use model::service::{Order, Snapshot};
 use model::world::PodName;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{Id, JoinError, JoinHandle, JoinSet};
@@ -32,6 +32,7 @@ pub(super) struct Reconciler {
     reports: mpsc::Receiver<Report>,
     world: watch::Sender<Arc<Snapshot>>,
     limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
+    called_for: watch::Sender<BTreeSet<RevisionId>>,
     /// Sent after the next snapshot.
     replies: Vec<Reply>,
     version: u64,
@@ -43,7 +44,7 @@ impl Reconciler {
     pub(super) fn new(
         apps: Vec<App>,
         shared: Arc<Shared>,
-        limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
+        control: &Control,
     ) -> Reconciler {
         let config = &shared.config;
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
@@ -58,7 +59,8 @@ impl Reconciler {
             report_sender,
             reports,
             world: watch::channel(Arc::default()).0,
-            limits,
+            limits: control.limits.clone(),
+            called_for: control.called_for.clone(),
             replies: Vec::new(),
             version: 0,
             stopping: false,
@@ -130,6 +132,7 @@ impl Reconciler {
             return false;
         };
         // No pod is started only to doze.
+        let was_called_for = revision.is_called_for();
         revision.last_order = if doze && revision.ordered == 0 { 0 } else { wanted };
         let wanted = revision.desired_pods();
         revision.doze.send_if_modified(|dozes| std::mem::replace(dozes, doze) != doze);
@@ -144,7 +147,7 @@ impl Reconciler {
         if switched {
             info!(revision = %id, ?path, %reason, "path switched");
         }
-        scaled || switched || (is_first && revision.is_waiting)
+        scaled || switched || (is_first && revision.is_waiting) || revision.is_called_for() != was_called_for
     }
 
     fn apply_command(&mut self, command: Command) {
@@ -381,6 +384,9 @@ impl Reconciler {
 
     fn publish(&mut self) {
         self.publish_limits();
+        let called_for = self.revisions.iter().filter(|(_, revision)| revision.is_called_for());
+        let called_for = BTreeSet::from_iter(called_for.map(|(id, _)| id.clone()));
+        self.called_for.send_if_modified(|current| std::mem::replace(current, called_for) != *current);
         let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         let now = self.now();

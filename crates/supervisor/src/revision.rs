@@ -101,6 +101,10 @@ impl Revision {
         if self.takes_orders() { self.last_order.max(u32::from(self.is_kept)) } else { 0 }
     }
 
+    pub(super) fn is_called_for(&self) -> bool {
+        self.last_order > 0 || self.is_kept
+    }
+
     fn is_exclusive(&self) -> bool {
         self.pinned.is_some() || self.app.is_exclusive()
     }

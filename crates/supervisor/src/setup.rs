@@ -26,11 +26,11 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
     check(&config)?;
     let (commands, queued_commands) = mpsc::channel(COMMANDS_MAX);
     let (orders, queued_orders) = mpsc::channel(ORDERS_MAX);
-    let control = Control { commands, registry: Arc::default(), limits: watch::Sender::default() };
+    let control = Control { commands, registry: Arc::default(), limits: watch::Sender::default(), called_for: watch::Sender::default() };
     let (reaper, reaper_task) = reaper::start(config.reaper.clone())?;
     let apps = std::mem::take(&mut config.apps);
     let shared = Shared { reaper, links, config, crowd: Default::default(), registry: control.registry.clone() };
-    let reconciler = Reconciler::new(apps, Arc::new(shared), control.limits.clone());
+    let reconciler = Reconciler::new(apps, Arc::new(shared), &control);
     let world = reconciler.world();
     let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, reaper_task));
     Ok((Platform { world, orders, ended }, control))

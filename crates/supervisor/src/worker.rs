@@ -3,7 +3,9 @@
 use crate::config::WorkerProbe;
 use crate::exec::Exec;
 use crate::health::UNREADY_PERIOD;
+use crate::inspect::Tree;
 use crate::launch::Launched;
+use crate::owner::Owner;
 use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
 use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
@@ -11,7 +13,7 @@ use crate::revision::NO_ADDRESS;
 use crate::{await_container, describe, drain};
 use model::world::TroubleKind;
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -19,6 +21,8 @@ use tracing::{info, warn};
 
 /// The pause between two probes of a starting worker's port.
 const PORT_INTERVAL: Duration = Duration::from_millis(10);
+/// How long a worker may take to find out that its port is taken.
+const BIND_TIME: Duration = Duration::from_secs(3);
 
 /// Returns what ended the process, and for how long it had been ready.
 pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Option<Duration>) {
@@ -34,8 +38,8 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
     let working = async {
         let pid = started.await;
         if let Some(probe) = probe {
-            if let Err(timed_out) = until_passed(pod, probe, &exec).await {
-                return timed_out;
+            if let Err(failure) = until_passed(pod, probe, &exec, pid).await {
+                return failure;
             }
             ready_since.get_or_init(Instant::now);
         } else if pod.failed_starts > 0 {
@@ -54,29 +58,57 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         biased;
         end = launched.process.ended() => RunEnd::Ended(end),
         () = drain::stop_requested(&mut desired) => RunEnd::Stop,
-        timed_out = working => {
-            let text = format!("`{}` {timed_out}{}", launched.command, launched.output_suffix());
-            RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
+        Failure { kind, text } = working => {
+            RunEnd::Failed(Failure { kind, text: format!("`{}` {text}{}", launched.command, launched.output_suffix()) })
         }
     };
     (run_end, ready_since.get().map(Instant::elapsed))
 }
 
-/// The error says what the worker did not do within the start timeout.
-async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), String> {
+/// Waits until the probe passes because of the process `pid`. The failure's text has no subject.
+async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Option<u32>) -> Result<(), Failure> {
     let began = Instant::now();
     let limit = pod.app.start_timeout;
     let (least, expected) = match probe {
         WorkerProbe::Exec(command) => (EXEC_INTERVAL, describe::exec_probe(command)),
         WorkerProbe::Port(port, check) => (PORT_INTERVAL, describe::check(check, *port)),
     };
+    let mut has_missed = false;
     while let Err(miss) = once(pod, probe, exec).await {
+        has_missed = true;
         if began.elapsed() >= limit {
-            return Err(format!("did not {expected} within {limit:?}: {miss}"));
+            let text = format!("did not {expected} within {limit:?}: {miss}");
+            return Err(Failure { kind: TroubleKind::StartTimeout, text });
         }
         sleep((began.elapsed() / 50).clamp(least, Duration::from_secs(1))).await;
     }
+    match (probe, pid) {
+        (WorkerProbe::Port(port, _), Some(pid)) => check_owner(pod, *port, pid).await,
+        (WorkerProbe::Exec(_), Some(pid)) if !has_missed => {
+            until_it_listens(pid).await;
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Dependants would use another program that has the worker's port, such as the system's database.
+async fn check_owner(pod: &PodTask, port: u16, pid: u32) -> Result<(), Failure> {
+    for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+        if let Err(cause) = Owner::new(pod.name.clone(), pid).check((ip, port).into()).await {
+            return Err(Failure { kind: TroubleKind::StartFailed, text: format!("cannot serve: {cause}") });
+        }
+    }
     Ok(())
+}
+
+/// A command that passes at once may have reached another program. The worker then fails to open its own socket, and
+/// exits. One that listens on no TCP port gets time for that.
+async fn until_it_listens(pid: u32) {
+    let began = Instant::now();
+    while began.elapsed() < BIND_TIME && Tree::of(Some(pid)).listeners().is_empty() {
+        sleep(EXEC_INTERVAL).await;
+    }
 }
 
 /// Reports changes of readiness. An unready worker is not replaced, because a database may be busy or recovering.

@@ -6,7 +6,7 @@ use crate::reaper::{End, Process};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -91,8 +91,14 @@ impl Workload {
         }
     }
 
+    /// Whether a command has ended by itself and left processes behind. Call it after [`Workload::stop`].
+    pub(super) fn was_outlived(&self) -> bool {
+        matches!(self, Workload::Command { process, .. } if process.was_outlived())
+    }
+
     /// Waits until the app is gone. A command is killed after `grace`, and a container after its stop timeout.
-    pub(super) async fn stop(&mut self, grace: Duration) {
+    /// Returns whether it came to that.
+    pub(super) async fn stop(&mut self, grace: Duration) -> bool {
         match self {
             Workload::Command { process, run, search } => {
                 // A pod may stop so soon after its start that its container has not been found yet.
@@ -100,7 +106,10 @@ impl Workload {
                     let _ = timeout(SEARCH_TIMEOUT, &mut *search).await;
                 }
                 search.abort();
+                let was_running = !process.has_ended();
+                let began = Instant::now();
                 run.stop(process, grace).await;
+                was_running && !grace.is_zero() && began.elapsed() >= grace
             }
             Workload::Container(container) => container.stop().await,
         }

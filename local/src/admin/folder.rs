@@ -47,6 +47,11 @@ pub(crate) fn sockets() -> anyhow::Result<Vec<PathBuf>> {
     Ok(found.into_iter().map(|(_, path)| path).collect())
 }
 
+/// Whether this is where an instance would have its socket.
+pub(crate) fn has(socket: &Path) -> bool {
+    socket.parent() == Some(&place()) && socket.file_name().and_then(pid_of).is_some()
+}
+
 /// The file of a process.
 pub(crate) fn file_name(pid: u32) -> String {
     format!("{pid}.sock")

@@ -2,6 +2,7 @@
 
 use super::memory::Memory;
 use crate::assemble::{Components, Part};
+use crate::instance::holds::Holds;
 use crate::instance::overview::Overview;
 use activator::Activator;
 use activator::traffic::{Outcomes, Traffic};
@@ -17,7 +18,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use supervisor::control::{Control, Limit};
+use supervisor::history::History;
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Instance {
@@ -58,9 +61,33 @@ pub(crate) struct Revision {
     /// What its container waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) obstacle: Option<String>,
+    /// How often a process has crashed or has failed to start.
+    #[serde(default)]
+    pub(crate) restarts: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_exit: Option<LastExit>,
+    /// How long `zeroscale wake` still keeps it awake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) awake_for_seconds: Option<f64>,
     /// `None` from an instance of release 0.1.
     #[serde(flatten)]
     pub(crate) outcomes: Option<Outcomes>,
+}
+
+/// A crash, a failed start, or a kill after the stop timeout.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LastExit {
+    pub(crate) since_seconds: f64,
+    pub(crate) text: String,
+    /// It is one of several crashes in a row.
+    pub(crate) is_crashing: bool,
+}
+
+impl LastExit {
+    fn of(history: &History) -> Option<LastExit> {
+        let (at, text) = history.last_exit.clone()?;
+        Some(LastExit { since_seconds: at.elapsed().as_secs_f64(), text, is_crashing: history.is_crashing(Instant::now()) })
+    }
 }
 
 impl std::ops::Deref for Revision {
@@ -82,6 +109,9 @@ impl Revision {
             memory_bytes: None,
             not_measured: None,
             obstacle: None,
+            restarts: 0,
+            last_exit: None,
+            awake_for_seconds: None,
             outcomes: traffic.map(|traffic| traffic.outcomes),
         }
     }
@@ -148,6 +178,7 @@ pub(crate) struct Source {
     overview: watch::Receiver<Overview>,
     limits: watch::Receiver<BTreeMap<RevisionId, Limit>>,
     pods: Control,
+    holds: Holds,
     world: watch::Receiver<Arc<Snapshot>>,
     memory: Arc<Mutex<Memory>>,
 }
@@ -164,6 +195,7 @@ impl Source {
             overview: components.overview.subscribe(),
             limits: components.pods.limits(),
             pods: components.pods.clone(),
+            holds: components.actions.holds.clone(),
             world: components.world.clone(),
             memory: Arc::default(),
         }
@@ -205,7 +237,10 @@ impl Source {
             let history = histories.remove(&report.status.revision).unwrap_or_default();
             Revision {
                 blocked_by: limits.remove(&report.status.revision),
+                restarts: history.restarts,
+                last_exit: LastExit::of(&history),
                 obstacle: history.obstacle,
+                awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
             }
         });

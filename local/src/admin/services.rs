@@ -3,6 +3,10 @@
 use crate::instance::actions::{Action, Actions};
 use autoscaler::diagnostics::admin::{Page, json, plain};
 use http::{Method, StatusCode, Uri};
+use model::duration;
+use std::time::Duration;
+
+const HOLD_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// `None` for any other request.
 pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Option<Page> {
@@ -33,11 +37,21 @@ pub(super) async fn answer(actions: &Actions, method: &Method, uri: &Uri) -> Opt
                 Action::Sleep if uri.query() == Some("force") => Action::ForceSleep,
                 action => action,
             };
+            let time = number("for_ms=").map(Duration::from_millis).map(|time| time.min(HOLD_MAX));
+            let held = match action {
+                Action::Wake => actions.hold(name, time),
+                Action::Sleep | Action::ForceSleep => actions.hold(name, Some(Duration::ZERO)),
+                Action::Restart => None,
+            };
+            if action == Action::Wake && held == Some(Duration::ZERO) {
+                return Some(plain(StatusCode::OK, format!("{name} may sleep again\n")));
+            }
             let had_pods = {
                 let world = actions.world.borrow().clone();
                 actions.named(name).iter().any(|id| world.revisions.get(id).is_some_and(|view| !view.pods.is_empty()))
             };
             let state = match action {
+                Action::Wake if let Some(time) = held => &format!("is awake for {}", duration::text(time)),
                 Action::Wake => "is awake",
                 Action::Restart if had_pods => "has restarted",
                 Action::Sleep | Action::ForceSleep | Action::Restart => "is asleep",

@@ -6,17 +6,17 @@ use super::container::{Condition, Container};
 use super::lifecycle::Shared;
 use super::listing::{Listed, Listing};
 use crate::instance::actions::{Action, Actions};
+use crate::instance::holds::Holder;
 use model::revision::RevisionId;
 use model::settings::idle_time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
 use tracing::info;
 
-/// How often the kept pods are checked while the engine is away.
-const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// Longer than the time between two listings, each of which renews a hold.
+const HOLD_MIN: Duration = Duration::from_secs(3);
 
 struct Adopter {
     shared: Arc<Shared>,
@@ -24,27 +24,21 @@ struct Adopter {
     starter: Starter,
     /// The IDs of the running containers that somebody else has started.
     adopted: BTreeSet<String>,
-    /// The revisions that keep a pod, and until when.
-    kept: BTreeMap<RevisionId, Instant>,
     wakes: BTreeMap<RevisionId, JoinHandle<Result<(), String>>>,
 }
 
 pub(super) async fn run(shared: Arc<Shared>, actions: Actions) {
     let mut listings = shared.listing.subscribe();
     let starter = Starter::new(&listings.borrow());
-    let mut adopter =
-        Adopter { shared, actions, starter, adopted: BTreeSet::new(), kept: BTreeMap::new(), wakes: BTreeMap::new() };
-    loop {
-        if timeout(CHECK_EVERY, listings.changed()).await.is_ok() {
-            let listing = listings.borrow_and_update().clone();
-            adopter.adopt(&listing).await;
-        }
-        adopter.release().await;
+    let mut adopter = Adopter { shared, actions, starter, adopted: BTreeSet::new(), wakes: BTreeMap::new() };
+    while listings.changed().await.is_ok() {
+        let listing = listings.borrow_and_update().clone();
+        adopter.adopt(&listing);
     }
 }
 
 impl Adopter {
-    async fn adopt(&mut self, listing: &Listing) {
+    fn adopt(&mut self, listing: &Listing) {
         self.wakes.retain(|_, wake| !wake.is_finished());
         self.adopted.retain(|id| listing.find(id).is_some_and(Listed::is_up));
         let bystanders = self.shared.bystanders.borrow().clone();
@@ -59,7 +53,7 @@ impl Adopter {
                 if *is_one_off || self.shared.claims.is_free_since(project, service, listing.at) {
                     self.adopted.extend(listed.is_up().then(|| id.clone()));
                     for dependency in listed.keeps(&bystanders) {
-                        self.keep(project, dependency, listed.is_up()).await;
+                        self.keep(project, dependency, listed.is_up());
                     }
                 }
                 continue;
@@ -71,7 +65,7 @@ impl Adopter {
             if is_free && !app.worker {
                 self.wake(app.revision.clone());
             } else if is_free || coming_up.contains(project) && self.adopted.contains(id) {
-                self.keep(project, service, true).await;
+                self.keep(project, service, true);
             }
         }
         for listed in due.into_iter().filter(|listed| !coming_up.contains(&listed.container.project)) {
@@ -105,23 +99,13 @@ impl Adopter {
 
     /// A worker has no load that would keep it, so it is kept for the idle time. Its dependants may be about to start.
     /// With `spares_job`, a job is not run for a container that has started without it.
-    async fn keep(&mut self, project: &str, service: &str, spares_job: bool) {
+    fn keep(&self, project: &str, service: &str, spares_job: bool) {
         let Some(app) = self.actions.container_app(project, service) else { return };
         if spares_job && app.container.as_ref().is_some_and(|container| container.is_job) {
             return;
         }
-        let time = idle_time(&app.spec).max(CHECK_EVERY);
-        if self.kept.insert(app.revision.clone(), Instant::now() + time).is_none() {
+        if self.actions.holds.set(&app.spec.service, Holder::Container, idle_time(&app.spec).max(HOLD_MIN)) {
             info!(revision = %app.revision, "keeping a pod, for a container that zeroscale did not start");
-        }
-        let _ = self.actions.pods.keep(&app.revision, true).await;
-    }
-
-    async fn release(&mut self) {
-        let now = Instant::now();
-        let due = Vec::from_iter(self.kept.extract_if(.., |_, until| *until <= now));
-        for (id, _) in due {
-            let _ = self.actions.pods.keep(&id, false).await;
         }
     }
 }

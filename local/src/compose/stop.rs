@@ -12,6 +12,9 @@ use tracing::{info, warn};
 /// How long a dependency stays after somebody else has stopped its dependant, who may be replacing that.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
 
+/// The exit code after SIGKILL.
+const KILLED: i32 = 137;
+
 impl Lifecycle {
     /// Returns whether the container has stopped.
     pub(super) async fn stop(&self, run: &Run, grace: Duration) -> bool {
@@ -26,13 +29,17 @@ impl Lifecycle {
             info!(service, "its container keeps running, because {reason}");
             return false;
         }
-        let deadline = Instant::now() + PATIENCE;
+        let began = Instant::now();
+        let deadline = began + PATIENCE;
         while let Err(error) = self.engine().stop(&run.container.id, grace).await {
             if Instant::now() >= deadline {
                 warn!(service, "cannot stop its container: {error}; it is adopted and stopped later if it still runs");
                 return false;
             }
             sleep(RETRY_PAUSE).await;
+        }
+        if began.elapsed() >= grace && self.engine().state(&run.container.id).await.is_ok_and(|it| it.exit_code == KILLED) {
+            self.report(ContainerState::Killed);
         }
         true
     }

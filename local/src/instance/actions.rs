@@ -2,6 +2,7 @@
 
 use super::activities::Activities;
 use super::demand::Commands;
+use super::holds::{Holder, Holds};
 use super::logs::Logs;
 use super::overview::Overview;
 use super::room;
@@ -32,6 +33,8 @@ const LAST_REPORT: Duration = Duration::from_millis(1200);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 /// The time that a forced sleep gives WebSockets for their closing handshake.
 const FORCE_AFTER: Duration = Duration::from_secs(1);
+/// The default of `wake --for`, for a worker and in a cluster.
+pub(crate) const AWAKE_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// What a user can do to a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +70,7 @@ pub(crate) struct Actions {
     pub(crate) stats: StatSink,
     pub(crate) logs: Arc<Mutex<Logs>>,
     pub(crate) commands: Commands,
+    pub(crate) holds: Holds,
     /// Cancelled when the platform begins to stop all pods.
     pub(crate) shutdown: CancellationToken,
 }
@@ -80,14 +84,29 @@ impl Actions {
         own.iter().map(|(id, _)| *id).chain(single).cloned().collect()
     }
 
+    /// Those of [`Actions::named`] that get requests, or will as soon as they are ready.
+    pub(super) fn serving(&self, name: &str) -> Vec<RevisionId> {
+        let mut revisions = self.named(name);
+        if let Some(route) = self.overview.borrow().services.get(name) {
+            let has_traffic = |id: &RevisionId| route.traffic.iter().any(|it| it.percent > 0 && it.revision == *id.name);
+            revisions.retain(|id| has_traffic(id) || route.waiting_for.iter().any(|awaited| *awaited == *id.name));
+        }
+        revisions.retain(|id| self.pods.app(id).is_some_and(|app| !app.standby));
+        revisions
+    }
+
+    /// Keeps the service of [`Actions::named`] awake for that time. Without one, only a worker is held, which has no
+    /// idle time. Returns the time.
+    pub(crate) fn hold(&self, name: &str, time: Option<Duration>) -> Option<Duration> {
+        let app = self.pods.app(self.named(name).first()?)?;
+        let time = time.or(app.worker.then_some(AWAKE_FOR))?;
+        self.holds.set(&app.spec.service, Holder::Command, time);
+        Some(time)
+    }
+
     /// Applies an action to [`Actions::named`] and waits for its effect. It continues if the caller leaves.
     pub(crate) async fn perform(&self, action: Action, name: &str) -> Result<(), String> {
-        let mut revisions = self.named(name);
-        if action == Action::Wake
-            && let Some(route) = self.overview.borrow().services.get(name)
-        {
-            revisions.retain(|id| route.traffic.iter().any(|share| share.percent > 0 && share.revision == *id.name));
-        }
+        let revisions = if action == Action::Wake { self.serving(name) } else { self.named(name) };
         if action == Action::Wake {
             revisions.iter().for_each(|id| self.autoscaler.name_waker(id, "`zeroscale wake`".to_owned()));
         }
@@ -112,10 +131,10 @@ impl Actions {
             tasks.spawn(async move {
                 let done = match action {
                     Action::Restart => this.pods.restart(&id).await,
-                    _ if this.pods.app(&id).is_some_and(|app| app.worker) => {
-                        Err("it is a worker, which only its triggers and its dependants scale".into())
-                    }
                     Action::Wake => this.wake(&id).await,
+                    _ if this.is_worker(&id) => {
+                        Err("it is a worker, which its triggers and its dependants scale; `wake --for 0s` ends a hold".into())
+                    }
                     Action::Sleep => this.sleep(&id, false).await,
                     Action::ForceSleep => this.sleep(&id, true).await,
                 };
@@ -187,6 +206,10 @@ impl Actions {
         false
     }
 
+    fn is_worker(&self, id: &RevisionId) -> bool {
+        self.pods.app(id).is_some_and(|app| app.worker)
+    }
+
     pub(crate) fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {
         self.world.borrow().revisions.get(id).cloned().ok_or_else(|| format!("the revision {} was removed", id.name))
     }
@@ -197,7 +220,10 @@ impl Actions {
         let is_settled = |view: &Arc<ServiceView>| view.trouble.is_some() || view.ready_pods().next().is_some();
         self.pods.resume(id).await?;
         loop {
-            self.poke(id);
+            // A worker has no load, and gets its pod from a hold.
+            if !self.is_worker(id) {
+                self.poke(id);
+            }
             match timeout(POKE_EVERY, world.wait_for(|world| world.revisions.get(id).is_none_or(is_settled))).await {
                 Ok(Ok(_)) => break,
                 Ok(Err(_)) => return Err("zeroscale is shutting down".into()),

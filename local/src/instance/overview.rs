@@ -20,6 +20,9 @@ pub(crate) struct Overview {
 pub(crate) struct ServiceRoute {
     /// Empty for a worker.
     pub(crate) url: String,
+    /// The names and the port under which other machines reach it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hosts: Vec<String>,
     pub(crate) traffic: Vec<Share>,
     /// Revisions that must become ready before the traffic moves.
     pub(crate) waiting_for: Vec<String>,

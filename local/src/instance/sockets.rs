@@ -5,6 +5,7 @@
 use anyhow::Context;
 use listenfd::ListenFd;
 use runtime::net::listen::listen;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
@@ -35,20 +36,25 @@ impl Sockets {
         Ok(Sockets { passed: sockets, reserved: None })
     }
 
-    /// The first socket that was passed in, or else one bound to `--listen`.
-    pub(crate) fn main(&mut self, address: SocketAddr) -> anyhow::Result<TcpListener> {
-        self.on(self.main_address(address)?).with_context(|| format!("cannot listen on {address} (--listen)"))
+    /// All that were passed in, or else one bound to `--listen`.
+    pub(crate) fn all(&self, address: SocketAddr) -> anyhow::Result<Vec<TcpListener>> {
+        if self.passed.is_empty() {
+            return Ok(vec![bind_main(address)?]);
+        }
+        Ok(self.passed.iter().map(duplicate).collect::<io::Result<_>>()?)
     }
 
-    /// Where [`Sockets::main`] listens.
+    /// The address of the first socket that was passed in, or else that of `--listen`.
     pub(crate) fn main_address(&self, address: SocketAddr) -> io::Result<SocketAddr> {
         self.passed.first().map_or(Ok(address), std::net::TcpListener::local_addr)
     }
 
-    /// Opens [`Sockets::main`] for a later [`Sockets::on`], and returns its address.
+    /// Opens the main socket for a later [`Sockets::on`], and returns its address.
     pub(crate) fn reserve(&mut self, address: SocketAddr) -> anyhow::Result<SocketAddr> {
-        let socket = self.main(address)?.into_std()?;
-        Ok(self.reserved.insert(socket).local_addr()?)
+        if !self.passed.is_empty() {
+            return Ok(self.main_address(address)?);
+        }
+        Ok(self.reserved.insert(bind_main(address)?.into_std()?).local_addr()?)
     }
 
     /// Ends [`Sockets::reserve`], so that the port closes with its last user.
@@ -56,16 +62,23 @@ impl Sockets {
         self.reserved = None;
     }
 
-    /// The socket that was passed in for this port, or else one bound to the address.
-    pub(crate) fn on(&mut self, address: SocketAddr) -> io::Result<TcpListener> {
-        if let Some(socket) =
-            self.reserved.as_ref().filter(|socket| socket.local_addr().is_ok_and(|own| own == address))
-        {
-            return TcpListener::from_std(socket.try_clone()?);
-        }
-        match self.passed.iter().find(|socket| socket.local_addr().is_ok_and(|own| own.port() == address.port())) {
-            Some(socket) => TcpListener::from_std(socket.try_clone()?),
-            None => listen(address),
-        }
+    pub(crate) fn passed_ports(&self) -> BTreeSet<u16> {
+        self.passed.iter().flat_map(|socket| socket.local_addr()).map(|address| address.port()).collect()
     }
+
+    /// The sockets that were passed in for this port, or else one bound to the address.
+    pub(crate) fn on(&self, address: SocketAddr) -> io::Result<Vec<TcpListener>> {
+        let has_port = |socket: &&std::net::TcpListener| socket.local_addr().is_ok_and(|own| own.port() == address.port());
+        let open = self.passed.iter().chain(&self.reserved).filter(has_port);
+        let sockets: Vec<_> = open.map(duplicate).collect::<io::Result<_>>()?;
+        Ok(if sockets.is_empty() { vec![listen(address)?] } else { sockets })
+    }
+}
+
+fn bind_main(address: SocketAddr) -> anyhow::Result<TcpListener> {
+    listen(address).with_context(|| format!("cannot listen on {address} (--listen)"))
+}
+
+fn duplicate(socket: &std::net::TcpListener) -> io::Result<TcpListener> {
+    TcpListener::from_std(socket.try_clone()?)
 }

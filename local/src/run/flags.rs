@@ -4,6 +4,7 @@ use crate::instance::flags::InstanceFlags;
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
 use std::path::PathBuf;
+use supervisor::StopSignal;
 
 pub(crate) const NOTES: &str = "\
 Durations are written as 300ms, 60s, 1m30s, 1.5h or 7d.
@@ -50,6 +51,9 @@ pub(crate) struct RunFlags {
     /// A pod is ready when a GET of this path returns 200 to 399 [default: when its port accepts connections]
     #[arg(long, value_name = "PATH", help_heading = "Pods")]
     pub(crate) readiness_path: Option<String>,
+    /// Signal that asks the app to stop, such as INT or QUIT [default: TERM]
+    #[arg(long, value_name = "SIGNAL", help_heading = "Pods")]
+    pub(crate) stop_signal: Option<StopSignal>,
 
     #[command(flatten)]
     pub(crate) instance: InstanceFlags,

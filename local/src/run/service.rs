@@ -12,6 +12,7 @@ use model::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Pla
 use policy::scaling::doze;
 use std::path::Path;
 use supervisor::config::{App, Check, Probing};
+use supervisor::container::is_run_command;
 
 /// Resolves the flags of a service that scales on requests alone.
 ///
@@ -45,6 +46,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     settings.services.push(App {
         worker: flags.worker,
         fixed_port: flags.app_port,
+        stop_signal: flags.stop_signal.unwrap_or_default(),
         readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),
         probing: Probing { attempt: flags.instance.readiness_timeout, ..Probing::default() },
         ..App::new(revision, spec, flags.command.clone())
@@ -79,6 +81,9 @@ fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
     }
     if flags.app_port == Some(flags.instance.listen.port()) {
         errors.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.instance.listen));
+    }
+    if flags.stop_signal.is_some() && is_run_command(&flags.command) {
+        errors.push("--stop-signal: the engine stops a container; pass --stop-signal to its `run`".to_owned());
     }
     errors.extend(setting_flags::above_max_pods(spec, flags.instance.max_pods));
     if flags.readiness_path.as_deref().is_some_and(|path| !path.starts_with('/')) {

@@ -46,11 +46,18 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     let mut rows = Rows::new(2, 15);
     if let Some(route) = route.filter(|route| !route.url.is_empty()) {
         rows.add("url", &route.url);
+        rows.add("hosts", &route.hosts.join(", "));
         rows.add("traffic", &traffic(route, &status.revision));
     }
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
     revision.obstacle.iter().for_each(|obstacle| rows.add("waiting", obstacle));
+    if revision.restarts > 0 {
+        rows.add("restarts", &revision.restarts.to_string());
+    }
+    if let Some(exit) = &revision.last_exit {
+        rows.add("last exit", &format!("{} ago: {}", span(exit.since_seconds), exit.text));
+    }
     add_use(&mut rows, revision);
     if let Some(doze) = revision.doze() {
         rows.add("dozing", &format!("for {}: {}", span(doze.for_seconds), doze.summary));
@@ -102,7 +109,9 @@ fn add_use(rows: &mut Rows, revision: &Revision) {
         if let Some(seconds) = sleep.last_used_seconds {
             rows.add("last used", &ago(seconds));
         }
-        if let Some(seconds) = sleep.sleeps_in_seconds {
+        if let Some(seconds) = revision.awake_for_seconds {
+            rows.add("kept", &format!("by `zeroscale wake`, for another {}", rough_span(seconds)));
+        } else if let Some(seconds) = sleep.sleeps_in_seconds {
             rows.add("sleeps in", &format!("about {}, if nothing uses it", rough_span(seconds)));
         }
     }

@@ -2,12 +2,14 @@
 
 use super::layout;
 use super::units::{ago, rough_span, size};
-use crate::admin::report::Instance;
+use crate::admin::report::{Instance, LastExit};
 use autoscaler::diagnostics::admin::Status;
 use dashboard::summaries;
 use dashboard::summary::{State, Summary};
 use std::fmt::Write;
 
+/// How long the table mentions an exit. The details keep it.
+const NOTE_SECONDS: f64 = 3600.0;
 const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN", "MEMORY"];
 
 pub(super) fn instances(all: &[Instance]) -> String {
@@ -24,6 +26,11 @@ fn notes(instance: &Instance) -> String {
     for revision in &instance.revisions {
         if let Some(obstacle) = &revision.obstacle {
             let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
+        }
+        // A service that fails now has its error above.
+        let is_failing = |exit: &LastExit| revision.status.trouble.is_some() || exit.is_crashing && !revision.status.pods.is_empty();
+        if let Some(exit) = revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS && !is_failing(exit)) {
+            let _ = writeln!(text, "note: {}: {}: {}", revision.status.service, ago(exit.since_seconds), input::printable(&exit.text));
         }
     }
     text

@@ -132,6 +132,11 @@ impl Published {
         kept
     }
 
+    /// Its hosts and its port, in words.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.addresses_without(&Published { hosts: Vec::new(), port: None, ..self.clone() })
+    }
+
     /// Its hosts and its port that `other` lacks, in words.
     pub(super) fn addresses_without(&self, other: &Published) -> Vec<String> {
         let kept = BTreeSet::from_iter(&other.hosts);

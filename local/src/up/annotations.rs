@@ -1,9 +1,10 @@
 //! A service's own settings: the annotations of a Knative Service, and the keys and labels that stand for them.
 
-use super::yaml::Field;
+use super::yaml::{self, Field};
 use knative::annotations::{Annotations, keys};
 use model::settings::{self, Setting};
-use routes::ServiceRules;
+use routes::{ServiceRules, WaitingPage};
+use supervisor::config::Form;
 
 pub(super) const PREFIX: &str = "zeroscale.dev/";
 pub(super) const LOCAL_COMMAND: &str = "zeroscale.dev/local-command";
@@ -18,7 +19,8 @@ pub(super) const DOZE_WARM: &str = "zeroscale.dev/doze-warm";
 pub(super) const WORKER: &str = "zeroscale.dev/worker";
 pub(super) const TRIGGERS: &str = "zeroscale.dev/triggers";
 pub(super) const NEEDS: &str = "zeroscale.dev/needs";
-const OURS: [&str; 12] = [
+pub(super) const STOP_SIGNAL: &str = "zeroscale.dev/stop-signal";
+const OURS: [&str; 13] = [
     LOCAL_COMMAND,
     SLEEP_AFTER,
     DOZE_WARM,
@@ -31,6 +33,7 @@ const OURS: [&str; 12] = [
     WORKER,
     TRIGGERS,
     NEEDS,
+    STOP_SIGNAL,
 ];
 /// Those that mean nothing without requests.
 pub(super) const OF_REQUESTS: [&str; 6] = [PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
@@ -85,8 +88,26 @@ impl<'a> Own<'a> {
         Own::Annotations { service, template }
     }
 
-    pub(super) fn is_knative(&self) -> bool {
-        matches!(self, Own::Annotations { .. })
+    pub(super) fn form(&self) -> Form {
+        match self {
+            Own::Annotations { .. } => Form::Knative,
+            Own::Keys(_) => Form::Keys,
+            Own::Labels(_) => Form::Labels,
+        }
+    }
+
+    /// Respells the settings that a message names as in a Knative Service.
+    pub(super) fn in_own_words(&self, message: String) -> String {
+        let form = self.form();
+        if form == Form::Knative {
+            return message;
+        }
+        let annotated = settings::ALL.iter().filter(|setting| !setting.annotation.is_empty());
+        let mut names = Vec::from_iter(annotated.map(|setting| (setting.annotation, setting.name)));
+        names.push(("containerConcurrency", settings::CONCURRENCY.name));
+        // One annotation may be the start of another.
+        names.sort_by_key(|(annotation, _)| std::cmp::Reverse(annotation.len()));
+        names.into_iter().fold(message, |message, (annotation, name)| message.replace(annotation, &form.name(name)))
     }
 
     /// `key` is an annotation. Outside a Knative Service it may also be a key of `apps`.
@@ -130,7 +151,10 @@ impl<'a> Own<'a> {
             |key: &str, text: &str| if key == "status" { text.parse::<u16>().ok().map(Into::into) } else { None };
         let rules = ServiceRules {
             static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed(number)).unwrap_or_default(),
-            waiting_page: self.get(WAITING_PAGE).embedded(|field| field.typed(number)),
+            waiting_page: self.get(WAITING_PAGE).embedded(|field| match field.is_mapping() || field.is_list() {
+                true => field.typed(number),
+                false => yaml::boolean(field)?.then(WaitingPage::default),
+            }),
             affinity: self.get(AFFINITY).embedded(|field| field.typed(number)),
         };
         if let Err(error) = rules.validate() {

@@ -1,11 +1,12 @@
 //! Reads the short form: an entry of the `apps` mapping.
 
-use super::annotations::{NEEDS, Own};
+use super::annotations::{NEEDS, Own, PORT};
 use super::flat;
 use super::mistakes::{self, Places};
 use super::name;
 use super::needs;
 use super::probe::Probe;
+use super::script;
 use super::service::{self, Context, Draft, Service};
 use super::template::{self, Template};
 use super::yaml::{self, Field};
@@ -16,7 +17,8 @@ use std::path::{Path, PathBuf};
 pub(super) const KEYS: [&str; 6] =
     ["command", "directory", "environment", "environment-file", "app-port", "readiness-command"];
 /// The names that other tools have for them.
-const SYNONYMS: [(&str, &str); 10] = [
+const SYNONYMS: [(&str, &str); 11] = [
+    ("containerPort", "app-port"),
     ("cmd", "command"),
     ("args", "command"),
     ("cwd", "directory"),
@@ -41,7 +43,9 @@ pub(super) fn read(name: &str, app: &Field<'_>, folder: &Path, context: &mut Con
     let places =
         Places { command: app.get("command"), directory: app.get("directory"), environment: app.get("environment") };
     let mut env = variables_in_files(&app.get("environment-file"), folder, context);
-    env.extend(variables(&places.environment));
+    let written = variables(&places.environment);
+    context.mistakes.extend(mistakes::of_dollars(&written, &places.environment));
+    env.extend(written);
     let mut template = Template {
         command: command(&places.command),
         directory: places.directory.text().map_or_else(|| folder.to_owned(), |text| path(text, folder)),
@@ -54,6 +58,7 @@ pub(super) fn read(name: &str, app: &Field<'_>, folder: &Path, context: &mut Con
         app.error("its command and environment are larger than 32 KiB");
     }
     context.mistakes.extend(mistakes::find(&template, &places, true));
+    context.mistakes.extend(mistakes::of_own_port(&template, &own.get(PORT)));
     let draft = Draft {
         name: name::checked(name, app, NAME_MAX),
         needs: needs::read(&own.get(NEEDS)),
@@ -93,7 +98,7 @@ fn command(field: &Field<'_>) -> Vec<String> {
 
 /// A line that needs no shell runs without one, so that the pod's process is the app itself.
 fn words(line: &str) -> Vec<String> {
-    let line = line.trim();
+    let line = &*script::with_flags_joined(line.trim());
     let with_port = Vec::from_iter(line.split(' ').filter(|word| !word.is_empty()).map(with_port));
     let is_plain = |word: &String| {
         let rest = word.replace("$(PORT)", "").replace("{port}", "");
@@ -116,10 +121,11 @@ fn with_port(word: &str) -> String {
 }
 
 fn path(text: &str, folder: &Path) -> PathBuf {
-    let below_home = if text == "~" { Some("") } else { text.strip_prefix("~/") };
-    match below_home.zip(std::env::home_dir()) {
-        Some((rest, home)) => home.join(rest),
-        None => folder.join(text),
+    let (first, rest) = text.split_once('/').unwrap_or((text, ""));
+    let is_home = first == "~" || ["$HOME", "${HOME}", "$(HOME)"].contains(&first) && !folder.join(first).exists();
+    match std::env::home_dir() {
+        Some(home) if is_home => home.join(rest),
+        _ => folder.join(text),
     }
 }
 
@@ -152,7 +158,7 @@ fn variables_in_files(field: &Field<'_>, folder: &Path, context: &mut Context<'_
         let Some(path) = field.text().map(|text| path(text, folder)) else { continue };
         let Ok(file) = context.files.environment(&path).map_err(|error| field.error(error)) else { continue };
         let place = field.place();
-        context.notes.extend(file.ignored.iter().map(|problem| format!("{place}: {problem}; that line is ignored")));
+        context.notes.extend(file.notes.iter().map(|note| format!("{place}: {note}")));
         all.extend_from_slice(&file.variables);
         if template::is_too_large(&[], &all) {
             break;

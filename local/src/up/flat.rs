@@ -8,6 +8,7 @@ use super::template::{self, Start, Template};
 use super::yaml::{self, Field};
 use knative::annotations::metric;
 use model::settings::{self, CONCURRENCY, Given, MAX_SCALE, METRIC, Platform, Setting, TARGET};
+use triggers::quantity;
 
 const READINESS_PATH: &str = "readiness-path";
 const APP_PROTOCOL: &str = "app-protocol";
@@ -53,11 +54,13 @@ pub(super) fn template(own: &Own<'_>, defaults: &Defaults, one_pod: Option<&str>
 /// The values that are valid by themselves.
 fn given(own: &Own<'_>, template: &mut Template) -> Given {
     let mut given = Given::default();
+    let metric = own.get(METRIC.name).text().map(|text| text.trim().to_ascii_lowercase());
     for setting in settings::ALL {
-        own.get(setting.name).text().into_iter().for_each(|text| given.read(setting, text.trim()));
+        let Some(text) = own.get(setting.name).text().map(str::trim) else { continue };
+        let amount = if **setting == TARGET { amount(own, text, metric.as_deref(), template) } else { None };
+        given.read(setting, amount.as_deref().unwrap_or(text));
     }
     // The table has only the metrics of requests. The target of a resource is no number of requests.
-    let metric = own.get(METRIC.name).text().map(|text| text.trim().to_ascii_lowercase());
     if let Some(resource) = metric.filter(|metric| [metric::CPU, metric::MEMORY].contains(&metric.as_str())) {
         store(template, &METRIC, resource);
         given.remove(&METRIC);
@@ -67,6 +70,24 @@ fn given(own: &Own<'_>, template: &mut Template) -> Given {
         given.remove(problem.setting);
     }
     given
+}
+
+/// A resource's target with a unit, as the plain number of a Knative Service: a percentage of the CPU request, or MiB.
+fn amount(own: &Own<'_>, text: &str, metric: Option<&str>, template: &Template) -> Option<String> {
+    const MIB: f64 = 1_048_576.0;
+    if text.parse::<f64>().is_ok() {
+        return None;
+    }
+    let percent = text.ends_with('%').then(|| model::percent::parse(text).ok()).flatten();
+    let number = match (metric?, percent) {
+        (metric::CPU, Some(percent)) => percent,
+        (metric::CPU, None) => quantity::parse(text)? * 100_000.0 / template.millicores.unwrap_or(1000) as f64,
+        (metric::MEMORY, Some(percent)) => quantity::parse(own.get(MEMORY_REQUEST).text()?)? * percent / 100.0 / MIB,
+        // Docker's `512m` would be half a byte.
+        (metric::MEMORY, None) => quantity::parse(text).filter(|bytes| *bytes >= 1e6)? / MIB,
+        _ => return None,
+    };
+    Some(number.to_string())
 }
 
 /// Puts a value where a Knative Service has it, if that has a place for it.

@@ -15,6 +15,7 @@ pub(super) struct Broken {
     pub(super) is_kept: bool,
     /// Those of a service that is left out. Another service's wildcard must not get their requests.
     pub(super) hosts: Vec<Host>,
+    pub(super) port: Option<u16>,
 }
 
 /// Takes the blamed services out of `manifest`, and those that wait for them. `previous` is the manifest in force.
@@ -40,13 +41,15 @@ fn confine_one(manifest: &mut Manifest, name: String, error: String, previous: O
     }
     let is_container = manifest.containers.contains(&name);
     let was_left_out = previous.is_none_or(|previous| previous.broken.contains_key(&name));
-    let hosts = manifest.services.remove(&name).map(|service| service.hosts).unwrap_or_default();
+    let read = manifest.services.remove(&name);
+    let port = read.as_ref().and_then(|service| Some(service.port.as_ref()?.0));
+    let hosts = read.map(|service| service.hosts).unwrap_or_default();
     let broken = match previous.and_then(|previous| previous.services.get(&name)) {
         Some(old) if is_container && old.source == Source::Containers => {
             manifest.services.insert(name.clone(), old.clone());
-            Broken { error, is_kept: true, hosts: Vec::new() }
+            Broken { error, is_kept: true, hosts: Vec::new(), port }
         }
-        None if is_container || was_left_out => Broken { error, is_kept: false, hosts },
+        None if is_container || was_left_out => Broken { error, is_kept: false, hosts, port },
         _ => return false,
     };
     manifest.broken.insert(name, broken);

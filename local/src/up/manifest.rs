@@ -2,7 +2,7 @@
 //! documents with `apps` or `ingress`.
 
 use super::access::{Access, Published, Reading};
-use super::annotations::{GUARDS, NEEDS, Own};
+use super::annotations::{NEEDS, Own};
 use super::containers::{Containers, LeftAlone};
 use super::defaults::Defaults;
 use super::isolation::Broken;
@@ -87,9 +87,10 @@ pub(super) struct Depends {
     pub(super) others: Vec<PathBuf>,
 }
 
-pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults) -> (Edit, Depends) {
+/// With `salvages`, a syntax error in one app does not hide the other apps of its file.
+pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults, salvages: bool) -> (Edit, Depends) {
     let errors = Errors::default();
-    let (texts, trees): (Vec<_>, Vec<_>) = files.iter().map(|file| yaml::read(file, &errors)).unzip();
+    let (texts, trees): (Vec<_>, Vec<_>) = files.iter().map(|file| yaml::read(file, &errors, salvages)).unzip();
     let mut documents = Vec::new();
     for (file, trees) in files.iter().zip(&trees) {
         let found = trees.iter().flat_map(|tree| unlisted(Field::root(tree, file, &errors)));
@@ -361,17 +362,18 @@ impl Manifest {
         for (name, service) in &mut self.services {
             let is_published = !service.hosts.is_empty() || service.port.is_some();
             let is_guarded = service.guards.as_ref().is_some_and(|guards| guards.controls_access());
+            let guards = service.form.name("guards");
             for check in &service.foreign_checks {
                 let place = &check.place;
                 if is_published && !(check.is_visibility && is_guarded) {
-                    let advice = format!("replace it with {GUARDS}, or remove the service's hosts and port");
+                    let advice = format!("replace it with {guards}, or remove the service's hosts and port");
                     errors.add_about(
                         name,
                         format_args!("{place}: has no effect here, and {name} is published; {advice}"),
                     );
                     service.guards = Some(Guards::closed());
                 } else if !check.is_visibility {
-                    self.notes.push(format!("{place}: is ignored; set {GUARDS} before you publish {name}"));
+                    self.notes.push(format!("{place}: is ignored; set {guards} before you publish {name}"));
                 }
             }
         }

@@ -1,9 +1,14 @@
 //! Finds what is valid in a template, but will most likely keep its app from starting on this machine.
 
+use super::script;
 use super::template::Template;
 use super::yaml::Field;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::fmt::Display;
 use std::path::Path;
+use std::process::{Command, Stdio};
 use supervisor::program::obstacle as program_obstacle;
 
 const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "ksh", "zsh", "fish"];
@@ -12,6 +17,8 @@ const BUILTINS: [&str; 16] = [
     ".", "case", "cd", "eval", "exec", "export", "for", "if", "set", "source", "trap", "ulimit", "umask", "unset",
     "until", "while",
 ];
+/// Builtins and keywords of bash that people write out of habit.
+const OF_BASH: [&str; 8] = ["source", "[[", "pushd", "popd", "declare", "shopt", "let", "function"];
 
 #[derive(Debug)]
 pub(super) struct Mistake {
@@ -29,28 +36,81 @@ pub(super) struct Places<'a> {
     pub(super) environment: Field<'a>,
 }
 
+impl Mistake {
+    /// Something that loads and may be meant, so `check` only warns.
+    fn doubt(field: &Field<'_>, problem: impl Display) -> Mistake {
+        Mistake { text: format!("{}: {problem}", field.place()), is_error: false, is_about_program: false }
+    }
+}
+
 pub(super) fn find(template: &Template, places: &Places<'_>, is_error: bool) -> Vec<Mistake> {
     let mut all = Vec::new();
-    let mut add = |field: &Field<'_>, problem: String, is_about_program| {
-        all.push(Mistake { text: format!("{}: {problem}", field.place()), is_error, is_about_program });
-    };
+    let mistake = |field, problem: String| Mistake { is_error, ..Mistake::doubt(field, problem) };
     if !template.directory.is_dir() {
-        add(&places.directory, format!("there is no directory {}", template.directory.display()), false);
+        all.push(mistake(&places.directory, format!("there is no directory {}", template.directory.display())));
+    } else if let Some(problem) = unknown_to_shell(template) {
+        all.push(mistake(&places.command, problem));
     } else if let Some(problem) = missing_program(template) {
-        add(&places.command, problem, true);
+        all.push(Mistake { is_about_program: true, ..mistake(&places.command, problem) });
+    }
+    if let Some(problem) = shell_script(template).and_then(|(_, script)| script::doubt(script)) {
+        all.push(Mistake::doubt(&places.command, problem));
     }
     let has_shell = template.command.iter().any(|word| is_shell(word));
-    if let Some(problem) = template.command.iter().find_map(|word| unexpanded(word))
-        && !has_shell
-    {
-        add(&places.command, problem, false);
-    }
-    for (name, value) in &template.env {
-        if let Some(problem) = unexpanded(value) {
-            add(&places.environment, format!("{name}: {problem}"), false);
+    let words = template.command.iter().skip(1).filter(|_| !has_shell).map(|word| (&places.command, String::new(), word));
+    let values = template.env.iter().map(|(name, value)| (&places.environment, format!("{name}: "), value));
+    for (field, subject, text) in words.chain(values) {
+        if let Some(problem) = unexpanded(text, |name| name == "PORT" || name.ends_with("_URL")) {
+            all.push(mistake(field, subject + &problem));
+        } else if let Some(problem) = unexpanded(text, |name| is_set(name, template)).or_else(|| tilde(text)) {
+            all.push(Mistake::doubt(field, subject + &problem));
         }
     }
+    all.dedup_by(|a, b| a.text == b.text);
     all
+}
+
+/// Finds a `$$` in the variables of the short form, as in a password.
+pub(super) fn of_dollars(variables: &[(String, String)], field: &Field<'_>) -> Vec<Mistake> {
+    let is_escape = |rest: &str| rest.starts_with(|letter: char| letter.is_ascii_uppercase() || "({".contains(letter));
+    let doubtful = variables.iter().filter(|(_, value)| !value.contains("$$$$") && !value.split("$$").skip(1).all(is_escape));
+    doubtful.map(|(name, _)| Mistake::doubt(field, format!("{name}: `$$` stands for one `$`; write `$$$$` for two"))).collect()
+}
+
+/// Finds a `port` that is meant as `app-port`.
+pub(super) fn of_own_port(template: &Template, field: &Field<'_>) -> Option<Mistake> {
+    let port = field.text()?.trim();
+    let is_named = |word: &String| word.split([' ', '=', ':', '\n']).any(|part| part == port);
+    let is_named = template.command.iter().any(is_named) && !template.command.iter().any(|word| word.contains("PORT"));
+    let problem = "zeroscale itself listens there, and the command names that port too; the app's own port is app-port";
+    (is_named || template.fixed_port.is_some_and(|own| own.to_string() == port)).then(|| Mistake::doubt(field, problem))
+}
+
+/// The shell and its script, if that is what the command is.
+fn shell_script(template: &Template) -> Option<(&str, &str)> {
+    match &template.command[..] {
+        [shell, flag, script] if is_shell(shell) && flag == "-c" => Some((shell, script)),
+        _ => None,
+    }
+}
+
+/// Finds a word of bash's in a script for an `sh` that lacks it, as Debian's does.
+fn unknown_to_shell(template: &Template) -> Option<String> {
+    let (_, script) = shell_script(template).filter(|(shell, _)| *shell == "sh")?;
+    let word = script::first_words(script).into_iter().find(|word| OF_BASH.contains(&word.as_str()) && !sh_knows(word))?;
+    let advice = if word == "source" { "write `.` instead, as in `. ./env.sh`" } else { "run it as [bash, -c, ...]" };
+    Some(format!("this machine's `sh` has no `{word}`; {advice}"))
+}
+
+/// Whether it is a builtin or a keyword of this machine's `sh`. True if that cannot be asked.
+fn sh_knows(word: &str) -> bool {
+    static KNOWN: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
+    let ask = || {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "PATH=/nonexistent; command -v -- \"$1\"", "sh", word]).stdin(Stdio::null());
+        shell.output().map_or(true, |output| output.status.success())
+    };
+    *KNOWN.lock().entry(word.to_owned()).or_insert_with(ask)
 }
 
 fn is_shell(word: &str) -> bool {
@@ -58,13 +118,15 @@ fn is_shell(word: &str) -> bool {
 }
 
 fn missing_program(template: &Template) -> Option<String> {
-    let program = match &template.command[..] {
-        [shell, flag, script] if is_shell(shell) && flag == "-c" => first_program(script)?,
-        [program, ..] if !program.is_empty() => program,
-        _ => return None,
+    let program = match shell_script(template) {
+        Some((_, script)) => first_program(script)?,
+        None => template.command.first().filter(|program| !program.is_empty())?,
     };
     let path = template.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| OsStr::new(path));
     let problem = program_obstacle(program.as_ref(), &template.directory, path)?;
+    if shell_script(template).is_some() && sh_knows(program) {
+        return None;
+    }
     let advice = match program {
         _ if program.starts_with('~') => "; no shell expands `~` here, so write $(HOME)",
         _ if program.contains(' ') => "; each argument must be an item of its own in the list",
@@ -84,15 +146,26 @@ pub(super) fn is_builtin(word: &str) -> bool {
     BUILTINS.contains(&word)
 }
 
-/// Advice on a variable of Zeroscale's that is written as in a shell.
-fn unexpanded(text: &str) -> Option<String> {
+/// Whether an app gets a variable of this name.
+fn is_set(name: &str, template: &Template) -> bool {
+    name.starts_with(|first: char| first.is_ascii_uppercase())
+        && (std::env::var_os(name).is_some() || template.env.iter().any(|(own, _)| own == name))
+}
+
+fn tilde(text: &str) -> Option<String> {
+    let has_tilde = text.starts_with("~/") || text.contains("=~/");
+    has_tilde.then(|| "no shell expands `~` here; write $(HOME), unless the app does it itself".to_owned())
+}
+
+/// Advice on a variable that is written as in a shell.
+fn unexpanded(text: &str, is_variable: impl Fn(&str) -> bool) -> Option<String> {
     // `$$` is an escaped dollar sign.
     let references = text.split("$$").flat_map(|part| part.split('$').skip(1));
     let mut names = references.filter_map(|rest| {
         let rest = rest.strip_prefix('{').unwrap_or(rest);
         rest.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').next()
     });
-    let name = names.find(|name| *name == "PORT" || name.ends_with("_URL"))?;
+    let name = names.find(|name| is_variable(name))?;
     Some(format!("no shell expands ${name} here; write $({name})"))
 }
 
@@ -102,11 +175,12 @@ mod tests {
 
     #[test]
     fn only_our_variables_in_a_shells_spelling_are_reported() {
+        let is_ours = |name: &str| ["PORT", "API_URL"].contains(&name);
         for text in ["$PORT", "--port=${PORT}", "127.0.0.1:$PORT/a", "$API_URL/v1"] {
-            assert!(unexpanded(text).is_some_and(|advice| advice.contains("; write $(")), "{text}");
+            assert!(unexpanded(text, is_ours).is_some_and(|advice| advice.contains("; write $(")), "{text}");
         }
         for text in ["$(PORT)", "{port}", "$$PORT", "$PORTAL", "pa$word", "$", "PORT"] {
-            assert_eq!(unexpanded(text), None, "{text}");
+            assert_eq!(unexpanded(text, is_ours), None, "{text}");
         }
     }
 }

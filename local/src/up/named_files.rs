@@ -16,8 +16,8 @@ pub(super) struct NamedFiles {
 pub(super) struct Environment {
     /// Their values are escaped, so that the platform expands nothing in them.
     pub(super) variables: Vec<(String, String)>,
-    /// Why lines are left out.
-    pub(super) ignored: BTreeSet<String>,
+    /// The lines that are left out, or may not mean what they seem to.
+    pub(super) notes: BTreeSet<String>,
 }
 
 impl NamedFiles {
@@ -45,9 +45,13 @@ impl NamedFiles {
 fn read_environment(path: &Path) -> Result<Environment, String> {
     let mut environment = Environment::default();
     for (name, value) in env_file::parse(&yaml::text(path)?)? {
+        if value.split_once("${").is_some_and(|(_, rest)| rest.contains('}')) {
+            let advice = "to use another variable, set it under `environment` with $(NAME)";
+            environment.notes.insert(format!("{name}: a value in this file is literal, also its ${{...}}; {advice}"));
+        }
         match template::variable_problem(&name) {
             // The file is often shared with other ways of running the app.
-            Some(problem) => _ = environment.ignored.insert(problem),
+            Some(problem) => _ = environment.notes.insert(format!("{problem}; that line is ignored")),
             None => environment.variables.push((name, value.replace('$', "$$"))),
         }
     }

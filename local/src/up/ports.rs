@@ -16,7 +16,7 @@ use routes::guards::Guards;
 use routes::rule::{Audience, Route, Rule};
 use routes::{Backend, Filters, Host, Target};
 use runtime::net::listen::listen;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -32,12 +32,14 @@ pub(super) struct Ports {
     open: BTreeMap<u16, bool>,
     /// By service. A removed service keeps its port, because its siblings' pods still have the URL.
     internal: BTreeMap<String, u16>,
+    /// The ports that systemd has passed, and that no service or listener has had. They serve like the main one.
+    spare: BTreeSet<u16>,
 }
 
 impl Ports {
     /// `sockets` must have `main` already.
     pub(super) fn new(main: SocketAddr, sockets: Sockets) -> Ports {
-        Ports { main, sockets, open: BTreeMap::new(), internal: BTreeMap::new() }
+        Ports { main, spare: sockets.passed_ports(), sockets, open: BTreeMap::new(), internal: BTreeMap::new() }
     }
 
     /// Gives the activator the sockets of all new ports, or none.
@@ -54,12 +56,16 @@ impl Ports {
                 errors.add_about(name, format_args!("{place}: {port} is the port of --listen"));
             }
         }
+        let claimed = BTreeSet::from_iter(wanted.keys().copied().chain(manifest.broken.values().filter_map(|it| it.port)));
+        for port in self.sockets.passed_ports() {
+            wanted.entry(port).or_insert((false, "socket activation", None));
+        }
         let mut sockets = Vec::new();
         for (port, (_, place, service)) in wanted.iter().filter(|(port, (tls, ..))| self.open.get(port) != Some(tls)) {
             let address = SocketAddr::new(self.main.ip(), *port);
             let problem = |error| format!("{place}: cannot listen on {address}: {error}");
             match (self.sockets.on(address), service) {
-                (Ok(socket), _) => sockets.push((socket, false)),
+                (Ok(all), _) => sockets.extend(all.into_iter().map(|socket| (socket, false))),
                 // TLS was turned on or off. The activator binds it again once it has closed the old socket.
                 (Err(_), _) if self.open.contains_key(port) => {}
                 (Err(error), Some(service)) => errors.add_about(service, problem(error)),
@@ -86,6 +92,7 @@ impl Ports {
             return Err(blame);
         }
         self.sockets.release();
+        self.spare.retain(|port| !claimed.contains(port));
         sockets.into_iter().for_each(|(socket, internal)| activator.provide_socket(socket, internal));
         self.open = wanted.into_iter().map(|(port, (tls, ..))| (port, tls)).collect();
         self.internal.retain(|name, _| !internal.contains_key(name));
@@ -147,7 +154,11 @@ impl Ports {
             port.certificates = listener.certificates.clone().unwrap_or_default();
             config.ports.insert(*number, Arc::new(port));
         }
-        config.ports.entry(self.main.port()).or_insert_with(|| Arc::new(port(self.main.port(), by_host)));
+        for number in self.sockets.passed_ports().into_iter().chain([self.main.port()]) {
+            let is_served = number == self.main.port() || self.spare.contains(&number);
+            let routes = || if is_served { by_host.clone() } else { Vec::new() };
+            config.ports.entry(number).or_insert_with(|| Arc::new(port(number, routes())));
+        }
         config
     }
 }

@@ -222,6 +222,7 @@ pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaul
             is_job: it.is_job,
         }),
         fixed_port: template.fixed_port,
+        stop_signal: template.stop_signal.as_ref().and_then(|signal| signal.parse().ok()).unwrap_or_default(),
         expand: true,
         worker: template.worker,
         container_port: if template.worker { None } else { start.container_port },

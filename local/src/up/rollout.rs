@@ -3,8 +3,9 @@
 //! A service's traffic moves once every revision that gains a share has had a ready pod. Where two
 //! revisions cannot run together, the old one is on standby meanwhile: its pods drain and its requests
 //! are held. They then move to the new revision, or if that fails, the old one starts again for them.
+//! A sleeping service is treated so too, and its new revision starts at its next wake-up.
 
-use super::access::{Access, Reading};
+use super::access::{Access, Published, Reading};
 use super::defaults::Defaults;
 use super::ledger::{self, Ledger, Traffic};
 use super::manifest::{Edit, Manifest};
@@ -75,6 +76,8 @@ struct Pending {
     waiting_for: Vec<String>,
     /// The revisions that it replaces are on standby.
     stops_first: bool,
+    /// The service sleeps, so its revisions start only once a pod of it is called for.
+    is_deferred: bool,
     /// `None` until the platform has the revisions.
     start: Option<AbortHandle>,
 }
@@ -257,11 +260,11 @@ impl Rollout {
     /// Makes the platform and the activator follow `serving` and `pending`.
     async fn carry_out(&mut self) {
         self.running.put(self.desired()).await;
-        for pending in self.pending.values_mut().filter(|pending| pending.start.is_none()) {
+        for (service, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.start.is_none()) {
             let actions = self.actions.clone();
             let ids: Vec<_> = pending.waiting_for.iter().map(|name| revision::id(name)).collect();
-            ids.iter().for_each(|id| actions.autoscaler.name_waker(id, "an edit".to_owned()));
-            pending.start = Some(self.starts.spawn(async move { actions.each(Action::Wake, ids).await }));
+            let sleeping = if pending.is_deferred { actions.named(service) } else { Vec::new() };
+            pending.start = Some(self.starts.spawn(start(actions, ids, sleeping)));
         }
         let version = self.publish();
         let successors = self.successors();
@@ -284,6 +287,7 @@ impl Rollout {
             let described = self.manifest.services.get(service);
             let triggers = described.and_then(|service| service.triggers.clone());
             let is_dependency = described.is_some_and(|service| service.is_dependency);
+            let form = described.map(|service| service.form).unwrap_or_default();
             let needs = self.needs_of(service);
             for Share { revision, .. } in serving.iter().chain(next) {
                 let Some(template) = self.ledger.template(service, revision).cloned() else { continue };
@@ -295,7 +299,7 @@ impl Rollout {
                 let service = service.clone();
                 let needs = needs.clone();
                 desired
-                    .insert(revision.clone(), Desired { service, template, triggers, needs, is_dependency, standby });
+                    .insert(revision.clone(), Desired { service, template, triggers, needs, is_dependency, standby, form });
             }
         }
         for (name, old) in self.running.all() {
@@ -342,6 +346,12 @@ impl Rollout {
         self.manifest.services.get(service).is_some_and(|service| service.worker)
     }
 
+    fn is_asleep(&self, service: &str) -> bool {
+        let called_for = self.actions.pods.called_for().borrow().clone();
+        let has_pods = |id| self.actions.view(id).is_ok_and(|view| !view.pods.is_empty());
+        !self.actions.named(service).iter().any(|id| called_for.contains(id) || has_pods(id))
+    }
+
     /// Empty for a worker.
     fn url(&self, service: &str) -> String {
         if self.is_worker(service) { String::new() } else { self.ports.url(service) }
@@ -368,11 +378,16 @@ impl Rollout {
         if waiting_for.is_empty() || self.is_worker(&service) {
             return self.switch(service, shares);
         }
+        if !alone && self.is_asleep(&service) {
+            info!(service, revisions = waiting_for.join(", "), "the edit takes effect at the next wake-up");
+            self.pending.insert(service, Pending { shares, waiting_for, stops_first: true, is_deferred: true, start: None });
+            return;
+        }
         let stops_first =
             alone || self.any_is_exclusive(&service, serving.iter().chain(&shares).map(|share| &share.revision));
         let meanwhile = if stops_first { "; the old pods stop first, and requests are held" } else { "" };
         info!(service, revisions = waiting_for.join(", "), "traffic will move once these are ready{meanwhile}");
-        self.pending.insert(service, Pending { shares, waiting_for, stops_first, start: None });
+        self.pending.insert(service, Pending { shares, waiting_for, stops_first, is_deferred: false, start: None });
     }
 
     async fn conclude(&mut self, task: Id, started: Result<(), String>) {
@@ -445,10 +460,11 @@ impl Rollout {
     fn describe(&self) {
         let services = self.serving.iter().map(|(service, shares)| {
             let waiting_for = self.pending.get(service).map(|pending| pending.waiting_for.clone()).unwrap_or_default();
+            let hosts = self.access.services.get(service).map(Published::addresses).unwrap_or_default();
             let failed_edit = self.failed.get(service).map(|failed| failed.error.clone());
             (
                 service.clone(),
-                ServiceRoute { url: self.url(service), traffic: shares.clone(), waiting_for, failed_edit },
+                ServiceRoute { url: self.url(service), hosts, traffic: shares.clone(), waiting_for, failed_edit },
             )
         });
         let unsaved = self.unsaved.iter().map(|(error, _)| error);
@@ -474,6 +490,18 @@ impl Rollout {
         self.retire_at = (kept > 0).then(|| Instant::now() + RETIRE_EVERY);
         self.running.remove(&unused).await;
     }
+}
+
+/// Wakes new revisions. If their service is `sleeping` in these revisions, it first waits until one is called for.
+async fn start(actions: Actions, new: Vec<RevisionId>, sleeping: Vec<RevisionId>) -> Result<(), String> {
+    let mut cause = "an edit";
+    if !sleeping.is_empty() {
+        let is_called_for = |all: &BTreeSet<RevisionId>| sleeping.iter().any(|id| all.contains(id));
+        let _ = actions.pods.called_for().wait_for(is_called_for).await;
+        cause = "the first use after an edit";
+    }
+    new.iter().for_each(|id| actions.autoscaler.name_waker(id, cause.to_owned()));
+    actions.each(Action::Wake, new).await
 }
 
 /// Logs what a new manifest has for its owner to read.

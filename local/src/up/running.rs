@@ -9,7 +9,7 @@ use crate::signals;
 use model::service::Dependency;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use supervisor::config::App;
+use supervisor::config::{App, Form};
 
 /// What the platform should have of one revision.
 #[derive(Clone, PartialEq)]
@@ -22,6 +22,7 @@ pub(super) struct Desired {
     pub(super) is_dependency: bool,
     /// See [`App::standby`].
     pub(super) standby: bool,
+    pub(super) form: Form,
 }
 
 pub(super) struct Running {
@@ -62,9 +63,10 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired { service, template, triggers, needs, is_dependency, standby } = &desired;
+            let Desired { service, template, triggers, needs, is_dependency, standby, form } = &desired;
             let app = App {
                 standby: *standby,
+                form: *form,
                 needs: needs.clone(),
                 is_dependency: *is_dependency,
                 worker_probe: if template.worker && *is_dependency { template.probe.of_worker() } else { None },

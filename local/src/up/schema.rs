@@ -1,11 +1,11 @@
 //! Generates the JSON Schema of the short form, so that editors know the keys that `up` reads.
 
 use super::{apps, flat};
-use model::settings::{ALL, Kind, METRIC, Platform, Setting, UNBOUNDED};
+use model::settings::{ALL, Kind, METRIC, Platform, Setting, TARGET, UNBOUNDED};
 use serde_json::{Map, Value, json};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.schema.json");
-const DURATION: &str = r"^(0|([0-9]*\.?[0-9]+(ns|us|µs|ms|s|m|h|d))+)$";
+const DURATION: &str = r"^(0|([0-9]*\.?[0-9]+ *(ns|us|µs|ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?) *)+)$";
 
 fn of_setting(setting: &Setting) -> Value {
     let mut schema = match setting.kind {
@@ -13,6 +13,7 @@ fn of_setting(setting: &Setting) -> Value {
         Kind::Choice(["false", "true"]) => json!({"type": "boolean"}),
         Kind::Choice(words) => json!({"enum": words}),
         Kind::Count => json!({"type": "integer"}),
+        _ if *setting == TARGET => json!({"type": ["number", "string"]}),
         Kind::Number => json!({"type": "number"}),
         Kind::Percent => json!({"type": ["number", "string"]}),
         Kind::Duration => json!({"anyOf": [{"type": "string", "pattern": DURATION}, {"const": 0}]}),
@@ -53,7 +54,8 @@ fn of_other(key: &str) -> Value {
         "worker" => (json!({"type": "boolean"}), "The command serves no requests"),
         "triggers" => (json!({"type": ["string", "array", "object"]}), "Event sources that wake and scale the service"),
         "static-responses" => (list, "Responses that do not wake the service"),
-        "waiting-page" => (mapping, "A page for browsers while the service starts"),
+        "stop-signal" => (quantity, "The signal that asks the app to stop, such as INT. The default is TERM"),
+        "waiting-page" => (json!({"type": ["boolean", "string", "object"]}), "A page for browsers while the service starts"),
         "affinity" => (mapping, "Which requests prefer the same pod"),
         "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as 250m"),
         "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as 512Mi"),

@@ -1,6 +1,6 @@
 //! One service of the manifest, and the checks that apply however it was written.
 
-use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
+use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, STOP_SIGNAL, WORKER};
 use super::defaults::Defaults;
 use super::mistakes::Mistake;
 use super::name::Name;
@@ -18,6 +18,9 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use supervisor::StopSignal;
+use supervisor::config::Form;
+use supervisor::container::is_run_command;
 
 /// Where a service or a listener is described.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +35,7 @@ pub(super) struct Service {
     /// Where its name is written, as the start of an error.
     pub(super) place: String,
     pub(super) source: Source,
+    pub(super) form: Form,
     /// The last is the latest. Those before it have names.
     pub(super) templates: Vec<(Option<Name>, Arc<Template>)>,
     pub(super) traffic: Vec<Target>,
@@ -82,6 +86,7 @@ impl Draft<'_> {
         let Draft { name, written, own, mut template, memory_request, needs } = self;
         let text = name.as_ref().map_or("", |(name, _)| name);
         let is_dependency = context.dependencies.contains(text);
+        template.stop_signal = stop_signal(&own, &template).map(|signal| signal.to_string());
         let triggers = context.sources.of(text, &own, &memory_request, &template);
         if triggers::imply_bounds(&mut template, triggers.as_ref(), is_dependency) {
             own.get(WORKER).error(
@@ -92,9 +97,9 @@ impl Draft<'_> {
         if !needs.is_empty() && context.defaults.compat == Compat::Strict {
             own.get(NEEDS).error("--compat strict scales on requests only");
         }
-        let admission = if own.is_knative() { revision::admit(&template, context.defaults) } else { Vec::new() };
+        let admission = if own.form() == Form::Knative { revision::admit(&template, context.defaults) } else { Vec::new() };
         for (key, problem) in revision::check(&template, admission, triggers.is_some(), context.defaults) {
-            own.get(&key).error(problem);
+            own.get(&key).error(own.in_own_words(problem));
         }
         let worker = template.worker;
         if worker {
@@ -105,6 +110,7 @@ impl Draft<'_> {
         let mut service = Service {
             place,
             source: context.source.clone(),
+            form: own.form(),
             templates: vec![(None, Arc::new(template))],
             traffic: Target::all_to_latest(),
             hosts: hosts(&own.get(HOSTS)),
@@ -137,6 +143,19 @@ impl Service {
         let latest = self.templates.last().and_then(revision);
         latest.is_some() && earlier.templates.iter().map(revision).all(|other| other.is_some() && other != latest)
     }
+}
+
+/// `None` for the default, so that writing it down makes no new revision.
+fn stop_signal(own: &Own<'_>, template: &Template) -> Option<StopSignal> {
+    let field = own.get(STOP_SIGNAL);
+    let signal = field.text()?.parse().map_err(|problem| field.error(problem)).ok()?;
+    if template.container.is_some() {
+        return field.invalid("the engine stops a container; set stop_signal in the Compose file");
+    }
+    if is_run_command(&Vec::from_iter(template.command.iter().map(Into::into))) {
+        return field.invalid("the engine stops a container; pass --stop-signal to its `run`");
+    }
+    (signal != StopSignal::default()).then_some(signal)
 }
 
 pub(super) fn port(field: &Field<'_>) -> Option<u16> {

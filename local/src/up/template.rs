@@ -50,6 +50,9 @@ pub(super) struct Template {
     /// The port of an app that ignores `PORT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fixed_port: Option<u16>,
+    /// Such as `SIGINT`; `None` for SIGTERM.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stop_signal: Option<String>,
     /// It runs in place of a command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) container: Option<Container>,

@@ -27,19 +27,22 @@ pub(super) struct Files {
     password_files: BTreeSet<PathBuf>,
     /// What the last valid version publishes.
     published: Access,
+    /// No version has been free of errors yet. Later, a file with a syntax error is refused as a whole.
+    salvages: bool,
 }
 
 impl Files {
     pub(super) fn new(paths: Vec<PathBuf>, containers: watch::Receiver<Described>, defaults: Defaults) -> Files {
         let watch = Watch::on(paths.clone());
-        Files { watch, paths, containers, defaults, password_files: BTreeSet::new(), published: Access::default() }
+        Files { watch, paths, containers, defaults, password_files: BTreeSet::new(), published: Access::default(), salvages: true }
     }
 
     pub(super) async fn read(&mut self) -> Edit {
         let paths = self.paths.clone();
         let defaults = self.defaults.clone();
+        let salvages = self.salvages;
         let containers = self.containers.borrow_and_update().clone();
-        let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &containers, &defaults)).await;
+        let read = tokio::task::spawn_blocking(move || manifest::read(&paths, &containers, &defaults, salvages)).await;
         let (edit, depends) = match read {
             Ok(read) => read,
             Err(error) => {
@@ -49,6 +52,7 @@ impl Files {
         };
         self.password_files.extend(depends.passwords);
         self.watch.set(self.paths.iter().chain(&self.password_files).cloned().chain(depends.others).collect());
+        self.salvages &= edit.blame.is_some();
         if edit.blame.is_none() || self.published.services.is_empty() {
             self.published = edit.reading.access.clone();
         }

@@ -3,6 +3,7 @@
 pub(super) use input::error::{Blame, Errors};
 pub(super) use input::field::Field;
 
+use super::salvage;
 use input::dialect::Dialect;
 use input::error::Error;
 use input::yaml::Node;
@@ -25,8 +26,9 @@ pub(super) fn text(path: &Path) -> Result<String, String> {
     input::file::unicode(&bytes(path)?)
 }
 
-/// The text of a file, which is empty if it cannot be read, and its documents that are not empty.
-pub(super) fn read(path: &Path, errors: &Errors) -> (String, Vec<Node>) {
+/// The text of a file, which is empty if it cannot be read, and its documents that are not empty. See
+/// [`salvage`] for `salvages`.
+pub(super) fn read(path: &Path, errors: &Errors, salvages: bool) -> (String, Vec<Node>) {
     let file = path.display().to_string();
     let text = match text(path) {
         Ok(text) if text.trim().is_empty() => Err("it is empty".to_owned()),
@@ -34,8 +36,16 @@ pub(super) fn read(path: &Path, errors: &Errors) -> (String, Vec<Node>) {
     };
     match text {
         Ok(text) => {
-            let documents = Dialect::Bounded.trees(&text).map_err(|error| errors.add(Error { file, ..error }));
-            (text, documents.unwrap_or_default())
+            let documents = Dialect::Bounded.trees(&text).unwrap_or_else(|error| {
+                let salvaged = error.line.filter(|_| salvages).and_then(|line| salvage::without_one_app(&text, line));
+                let error = Error { file, ..error };
+                match &salvaged {
+                    Some((app, _)) => errors.add_about(app, error),
+                    None => errors.add(error),
+                }
+                salvaged.map(|(_, documents)| documents).unwrap_or_default()
+            });
+            (text, documents)
         }
         Err(problem) => {
             errors.add(Error { file, problem, ..Error::default() });

@@ -2,22 +2,31 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
+use crate::activity::Span;
 use http::Method;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
-/// Whether this is the request of a browser's `EventSource`, whose response is not meant to end.
-pub(super) fn is_event_source(method: &Method, accept: Option<&[u8]>) -> bool {
-    method == Method::GET && accept.is_some_and(|accept| accept.starts_with(b"text/event-stream"))
+/// The response to a browser's `EventSource` is not meant to end.
+pub(super) fn span(method: &Method, accept: Option<&[u8]>) -> Span {
+    match accept {
+        _ if method != Method::GET => Span::Finite,
+        Some(accept) if is_event_stream(accept) => Span::Endless,
+        _ => Span::ByResponse,
+    }
 }
 
-/// `proxied`: an activator has counted the request too. `is_endless`: it is an upgrade or an event stream.
+pub(super) fn is_event_stream(media_type: &[u8]) -> bool {
+    media_type.starts_with(b"text/event-stream")
+}
+
+/// `proxied`: an activator has counted the request too.
 #[inline]
 pub(super) fn admit(
     ctx: &mut RequestContext<'_>,
     proxied: bool,
     is_uncounted: bool,
-    is_endless: impl FnOnce() -> bool,
+    span: impl FnOnce() -> Span,
 ) -> Result<(), Rejection> {
     let sidecar = ctx.sidecar;
     sidecar.drain.seen_request();
@@ -30,7 +39,7 @@ pub(super) fn admit(
         ctx.slot.permit = Some(permit);
     }
     if !is_uncounted {
-        ctx.slot.in_flight = Some(sidecar.enter(proxied, is_endless, ctx.moment));
+        ctx.slot.in_flight = Some(sidecar.enter(proxied, span, ctx.moment));
     }
     ctx.telemetry.proxied();
     Ok(())

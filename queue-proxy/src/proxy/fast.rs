@@ -28,8 +28,8 @@ pub(super) fn proxy(
     async move {
         let mut ctx = receive::receive_fast(sidecar, downstream, &mut request);
         let outcome = 'fast: {
-            let is_endless = || admit::is_event_source(request.method(), request.header("accept"));
-            if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), false, is_endless) {
+            let span = || admit::span(request.method(), request.header("accept"));
+            if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), false, span) {
                 break 'fast Err(rejection);
             }
             if let Err(rejection) = queue::acquire(&mut ctx, &request).await {

@@ -23,6 +23,7 @@ pub(crate) use service::ProxyService;
 pub(crate) use settings::ProxySettings;
 pub(crate) use version::AppVersion;
 
+use crate::activity::Span;
 use crate::sidecar::Sidecar;
 use http::header::ACCEPT;
 use http::{HeaderValue, Request, Response};
@@ -51,11 +52,11 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         {
             break 'sent Err(rejection);
         }
-        let is_endless = || {
+        let span = || {
             let accept = request.parts.headers.get(ACCEPT).map(HeaderValue::as_bytes);
-            expected.upgrade.is_some() || admit::is_event_source(&request.parts.method, accept)
+            if expected.upgrade.is_some() { Span::Endless } else { admit::span(&request.parts.method, accept) }
         };
-        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.is_uncounted, is_endless) {
+        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.is_uncounted, span) {
             break 'sent Err(rejection);
         }
         if let Err(rejection) = queue::acquire(&mut ctx, &request.parts).await {

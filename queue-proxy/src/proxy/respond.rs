@@ -1,10 +1,11 @@
 //! Phase 5: pass the app's response on. The slot is held until its last byte, or
 //! until both ends of an upgraded connection have closed.
 
+use super::admit;
 use super::context::RequestContext;
 use super::reject::{Rejection, reject};
 use crate::lease;
-use http::header::{CONTENT_LENGTH, HeaderValue};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode, Version};
 use http_proxy::body::{Body, Origin};
 use http_proxy::client::{Home, Received};
@@ -38,6 +39,9 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     }
     let grpc_status = || if parts.version == Version::HTTP_2 { grpc_status::code(&parts.headers) } else { None };
     ctx.responded(parts.status.as_u16(), grpc_status, clock::at(now));
+    if let Some(in_flight) = &mut ctx.slot.in_flight {
+        in_flight.responded(|| parts.headers.get(CONTENT_TYPE).is_some_and(|it| admit::is_event_stream(it.as_bytes())));
+    }
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
         return reject(ctx, Rejection::Refused(refusal));
@@ -76,6 +80,9 @@ pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -
     let status = response.status().as_u16();
     let now = response.came_at();
     ctx.responded(status, || None, clock::at(now));
+    if let Some(in_flight) = &mut ctx.slot.in_flight {
+        in_flight.responded(|| response.is_event_stream());
+    }
     let RequestContext { slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
     Box::new(Relay::new(response, home, deadlines, telemetry.meter(status, |at| slot.release(at))))

@@ -31,6 +31,8 @@ pub(crate) struct Terms<'a> {
     pub(crate) compat: Compat,
     /// HTTP probes try HTTP/2 first.
     pub(crate) detect_http2: bool,
+    /// As kubelet does. Inside `zeroscale` a redirect passes, as it does for the probes of a start.
+    pub(crate) follows_redirects: bool,
     /// True once the app has shown that it speaks HTTP/1 only.
     pub(crate) http1_only: &'a AtomicBool,
     /// Sent as `grpc-timeout`. The caller enforces it by dropping the attempt.

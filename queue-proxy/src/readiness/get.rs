@@ -10,7 +10,7 @@ use http::header::{
 };
 use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
-use http_proxy::client::simple::send_probe;
+use http_proxy::client::simple::{escaped, send_probe};
 use model::compat::Compat;
 use runtime::tls::client::{Connector, Stream, Verify};
 use std::error::Error;
@@ -45,7 +45,7 @@ pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), ProbeE
 }
 
 fn passes(status: u16) -> Result<(), ProbeError> {
-    if (200..400).contains(&status) {
+    if policy::probe::passes(status) {
         return Ok(());
     }
     Err(ProbeError::Failed(format!("HTTP probe did not respond Ready, got status code: {status}")))
@@ -60,7 +60,7 @@ async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(
     for _ in 0..=REDIRECTS_MAX {
         let ResponseHead { status, location } = exchange(&probe, terms).await?;
         let location = match (status, location) {
-            (301 | 302 | 303 | 307 | 308, Some(location)) => location,
+            (301 | 302 | 303 | 307 | 308, Some(location)) if terms.follows_redirects => location,
             _ => return passes(status),
         };
         let next = redirected(&probe, &location).map_err(ProbeError::Failed)?;
@@ -127,11 +127,6 @@ fn http1_request(probe: &HttpGet, compat: Compat) -> Result<Request<()>, http::E
         request = request.header(name, value);
     }
     request.header(CONNECTION, "close").body(())
-}
-
-/// Escapes the printable characters that hyper does not send in a target.
-fn escaped(target: &str) -> String {
-    target.replace('"', "%22").replace('<', "%3C").replace('>', "%3E").replace('`', "%60")
 }
 
 /// The request's end-to-end headers. A configured one replaces ours;

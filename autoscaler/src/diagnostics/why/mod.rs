@@ -7,7 +7,7 @@
 //! | the setting behind each limit | `settings` |
 //! | suggestions for a mistyped name | `near` |
 //! | parsing and formatting times | [`time`] |
-//! | text output | [`words`] |
+//! | text output | [`words`], `lead` |
 //! | the admin endpoint | [`api`] |
 //!
 //! Explanations are computed on demand from a copy of the state, so they do not block
@@ -16,6 +16,7 @@
 pub mod api;
 mod backlog;
 pub(crate) mod inquiry;
+mod lead;
 mod near;
 mod settings;
 pub mod time;

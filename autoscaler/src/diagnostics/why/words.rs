@@ -1,5 +1,6 @@
 //! Formats explanations as text, one block per revision.
 
+use super::lead;
 use super::time::clock;
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
 use crate::diagnostics::needs::NeedsReport;
@@ -17,7 +18,13 @@ const NO_DATA: char = '·';
 
 /// The text that `zeroscale why` prints, with times in `zone`.
 pub fn explain(all: &[Explanation], zone: &TimeZone) -> String {
-    let block = |whole: &Explanation| Block { whole, why: &whole.why, zone, rows: Rows::new(2, 11) }.write();
+    all.iter().map(|whole| Block::new(whole, zone, false).write()).collect::<Vec<_>>().join("\n")
+}
+
+/// [`explain`] for an instance on one machine.
+#[doc(hidden)]
+pub fn explain_local(all: &[Explanation], zone: &TimeZone) -> String {
+    let block = |whole| format!("{}\n\n{}", lead::sentence(whole), Block::new(whole, zone, true).write());
     all.iter().map(block).collect::<Vec<_>>().join("\n")
 }
 
@@ -31,9 +38,26 @@ struct Block<'a> {
     why: &'a Why,
     zone: &'a TimeZone,
     rows: Rows,
+    /// On one machine every request passes the activator, so the path matters only once it is `direct`.
+    is_local: bool,
 }
 
-impl Block<'_> {
+impl<'a> Block<'a> {
+    fn new(whole: &'a Explanation, zone: &'a TimeZone, is_local: bool) -> Block<'a> {
+        Block { whole, why: &whole.why, zone, rows: Rows::new(2, 11), is_local }
+    }
+
+    fn shows_path(&self, decision: &Decision) -> bool {
+        !self.is_local || decision.path == "direct"
+    }
+
+    fn outcome(&self, decision: &Decision) -> String {
+        match decision.wanted {
+            Some(wanted) if !self.shows_path(decision) => pods(wanted.into()),
+            wanted => text::outcome(wanted, decision.path == "direct"),
+        }
+    }
+
     fn write(mut self) -> String {
         let why = self.why;
         if let Some(decision) = &why.decision {
@@ -46,7 +70,7 @@ impl Block<'_> {
         for (label, other, signals) in [("before", &why.before, signals_before), ("after", &why.after, signals_after)] {
             if let Some(other) = other {
                 let reason = reason(other, signals.as_deref(), &why.metric);
-                self.rows.add(label, &format!("{}: {}\n{reason}", self.period(other), outcome(other)));
+                self.rows.add(label, &format!("{}: {}\n{reason}", self.period(other), self.outcome(other)));
             }
         }
         if let Some(woken) = &self.whole.woken {
@@ -55,7 +79,7 @@ impl Block<'_> {
         if let Some(since) = why.history_since {
             self.rows.add("history", &format!("since {}", self.clock(since)));
         }
-        let outcome = why.decision.as_ref().map_or("no decision yet".to_owned(), outcome);
+        let outcome = why.decision.as_ref().map_or("no decision yet".to_owned(), |decision| self.outcome(decision));
         format!("{} ({}) at {}: {outcome}\n{}", why.service, why.revision, self.clock(why.at), self.rows.finish())
     }
 
@@ -106,8 +130,13 @@ impl Block<'_> {
         }
         let limits: String = decision.limits.iter().map(limit).collect();
         self.rows.add("limits", if limits.is_empty() { "none applied" } else { &limits });
-        let excess = decision.excess_burst_capacity.map(|excess| format!(" (excess burst capacity {excess})"));
-        self.rows.add("wanted", &(outcome(decision) + &excess.unwrap_or_default()));
+        let mut wanted = self.outcome(decision);
+        if let Some(excess) = decision.excess_burst_capacity
+            && self.shows_path(decision)
+        {
+            let _ = write!(wanted, " (excess burst capacity {excess})");
+        }
+        self.rows.add("wanted", &wanted);
     }
 
     fn load(&mut self, load: &Load) {
@@ -212,10 +241,6 @@ fn forecast(changes: &Changes, metric: &str) -> String {
         lines.push("(incomplete: the forecast would take too long)".to_owned());
     }
     lines.join("\n")
-}
-
-fn outcome(decision: &Decision) -> String {
-    text::outcome(decision.wanted, decision.path == "direct")
 }
 
 /// A decision's calculation and limits in one sentence.

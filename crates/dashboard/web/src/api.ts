@@ -49,6 +49,10 @@ export interface Row {
   rate: number | null;
   decision: Decision | null;
   trouble: string | null;
+  /** Its last exit, while it keeps crashing. */
+  crash: string | null;
+  /** What its container waits for. */
+  obstacle: string | null;
   /** The name and the error of each. */
   failing_triggers: [string, string][];
   /** The memory of a dozing pod, and any problems. */
@@ -79,6 +83,10 @@ export interface Decision {
 
 export interface Service extends Row {
   lead: string;
+  /** Where other machines reach it. */
+  hosts: string[];
+  restarts: number | null;
+  last_exit: { since_seconds: number; text: string } | null;
   /** Its dependencies. */
   needs: string[];
   revisions: Revision[];

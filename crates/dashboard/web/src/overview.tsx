@@ -232,7 +232,7 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
           {figures[index]}
         </td>
       ))}
-      <td class="decision" title={row.trouble ?? problem ?? remarkOf(row)}>
+      <td class="decision" title={row.trouble ?? row.crash ?? problem ?? remarkOf(row)}>
         {problem === null ? <LastDecision row={row} /> : <p class="error">{problem}</p>}
       </td>
     </tr>
@@ -240,16 +240,18 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
 }
 
 /** A row has two lines, so the app's own words come before its command. */
-function problemOf({ trouble, failing_triggers, failed_edit }: Row): string | null {
-  if (trouble !== null)
-    return trouble
+function problemOf({ trouble, crash, failing_triggers, failed_edit }: Row): string | null {
+  const failure = trouble ?? crash;
+  if (failure !== null)
+    return failure
       .split(/; its last line on std(?:err|out): /)
       .reverse()
       .join(" — ");
   return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || failed_edit;
 }
 
-function remarkOf({ state, is_worker, waiting_for, needed_by, doze, decision }: Row): string | undefined {
+function remarkOf({ state, is_worker, obstacle, waiting_for, needed_by, doze, decision }: Row): string | undefined {
+  if (obstacle !== null) return obstacle;
   if (state === "asleep" && !is_worker) return "The next request wakes it";
   if (waiting_for.length > 0) return `waiting for ${waiting_for.join(", ")}`;
   if (doze === null && needed_by !== null) return `needed by ${needed_by}`;

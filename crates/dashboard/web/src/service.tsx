@@ -51,10 +51,26 @@ export function ServiceView({ id }: { id: string }) {
   );
 }
 
-function Relations({ service: { needs, needed_by } }: { service: Service }) {
-  if (needs.length === 0 && needed_by === null) return null;
+/** A service that cannot start has its error in a notice of its own. */
+function LastExit({ service: { last_exit, restarts, crash, trouble } }: { service: Service }) {
+  if (last_exit === null || trouble !== null) return null;
+  const times = restarts ? `${count(restarts, "restart")} so far. ` : "";
+  return (
+    <p class={`notice ${crash === null ? "warn" : "bad"}`}>
+      <strong>
+        {crash !== null && "It keeps crashing. "}
+        {times}Last exit {ago(last_exit.since_seconds)}.
+      </strong>
+      <samp>{last_exit.text}</samp>
+    </p>
+  );
+}
+
+function Relations({ service: { hosts, needs, needed_by } }: { service: Service }) {
+  if (hosts.length === 0 && needs.length === 0 && needed_by === null) return null;
   return (
     <p class="muted needs">
+      {hosts.length > 0 && `Published at ${hosts.join(", ")}. `}
       {needs.length > 0 && `Needs ${needs.join(", ")}. `}
       {needed_by !== null && `Needed by ${needed_by}.`}
     </p>
@@ -72,6 +88,13 @@ function Details({ service }: { service: Service }) {
         <p class="notice bad">
           <strong>No pod can serve it.</strong>
           <samp>{service.trouble}</samp>
+        </p>
+      )}
+      <LastExit service={service} />
+      {service.obstacle !== null && (
+        <p class="notice busy">
+          <strong>It waits for its container.</strong>
+          <samp>{service.obstacle}</samp>
         </p>
       )}
       {service.failed_edit !== null && (

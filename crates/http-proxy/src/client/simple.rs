@@ -77,6 +77,11 @@ where
     response.await
 }
 
+/// Escapes the printable characters that hyper does not send in a target.
+pub fn escaped(target: &str) -> String {
+    target.replace('"', "%22").replace('<', "%3C").replace('>', "%3E").replace('`', "%60")
+}
+
 /// Reads the whole body, and fails if it is larger than `bytes_max`.
 pub async fn read_body(response: Response<Incoming>, bytes_max: usize) -> io::Result<Bytes> {
     Ok(Limited::new(response.into_body(), bytes_max).collect().await.map_err(io::Error::other)?.to_bytes())

@@ -12,6 +12,12 @@ pub const EAGER_MAX: Duration = Duration::from_secs(10);
 /// Kubernetes' default `timeoutSeconds`.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
+/// Whether a probe's final response shows that the app is ready.
+#[doc(hidden)]
+pub fn passes(status: u16) -> bool {
+    (200..400).contains(&status)
+}
+
 /// The pause before the next probe of an app that has been responding "not ready"
 /// for so long. Unlike a refused connection, each such probe costs the app work.
 pub fn backoff(unready_for: Duration) -> Duration {

@@ -20,15 +20,19 @@ pub struct GuardsSpec {
     #[serde(default, deserialize_with = "present")]
     allow: Option<List>,
     deny: Option<List>,
+    #[serde(alias = "https-redirect")]
     https_redirect: Option<Text<Switch>>,
+    #[serde(alias = "rate-limit")]
     rate_limit: Option<RateSpec>,
+    #[serde(alias = "max-connections")]
     max_connections: Option<Text<NonZeroU32>>,
     responses: Option<Vec<ResponseSpec>>,
     cors: Option<CorsSpec>,
+    #[serde(alias = "max-body-size")]
     max_body_size: Option<Text<Size>>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "present", alias = "basic-auth")]
     basic_auth: Option<BasicSpec>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "present", alias = "external-auth")]
     external_auth: Option<ExternalSpec>,
 }
 
@@ -62,8 +66,10 @@ struct RateSpec {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct ResponseSpec {
+    #[serde(alias = "path-prefix")]
     path_prefix: String,
     status: Option<Text<u16>>,
+    #[serde(alias = "content-type")]
     content_type: Option<String>,
     body: Option<Text>,
 }
@@ -71,14 +77,17 @@ struct ResponseSpec {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct CorsSpec {
+    #[serde(alias = "allow-origins")]
     allow_origins: List,
-    #[serde(default)]
+    #[serde(default, alias = "allow-methods")]
     allow_methods: List,
-    #[serde(default)]
+    #[serde(default, alias = "allow-headers")]
     allow_headers: List,
-    #[serde(default)]
+    #[serde(default, alias = "expose-headers")]
     expose_headers: List,
+    #[serde(alias = "allow-credentials")]
     allow_credentials: Option<Text<Switch>>,
+    #[serde(alias = "max-age")]
     max_age: Option<Text<u32>>,
 }
 
@@ -95,8 +104,9 @@ struct BasicSpec {
 struct ExternalSpec {
     url: String,
     method: Option<String>,
-    #[serde(default)]
+    #[serde(default, alias = "response-headers")]
     response_headers: List,
+    #[serde(alias = "sign-in")]
     sign_in: Option<String>,
 }
 
@@ -141,7 +151,7 @@ impl GuardsSpec {
 
 impl RateSpec {
     fn resolve(self) -> Result<RateLimit, String> {
-        let period = at("rateLimit.per", model::duration::parse(self.per.as_ref().map_or("1s", |per| &per.0)))?;
+        let period = at("rateLimit.per", model::duration::parse_typed(self.per.as_ref().map_or("1s", |per| &per.0)))?;
         if !(Duration::from_secs(1)..=PERIOD_MAX).contains(&period) {
             return Err("rateLimit.per: must be between 1s and 1h".into());
         }

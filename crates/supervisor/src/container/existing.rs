@@ -62,6 +62,8 @@ pub enum ContainerState {
     Exited(i32),
     /// What was reported of it no longer holds, through no fault of the app. The pod asks for it again.
     Lost,
+    /// It was asked to stop, and has not ended within its stop timeout.
+    Killed,
     /// It could not be started, with a message for users.
     Failed(String),
 }
@@ -138,9 +140,10 @@ impl Handle {
         }
     }
 
-    /// The caller's timeouts bound the wait.
-    pub(crate) async fn stop(&mut self) {
+    /// Returns whether the container had to be killed. The caller's timeouts bound the wait.
+    pub(crate) async fn stop(&mut self) -> bool {
         self.stop = None;
         while self.state.changed().await.is_ok() {}
+        matches!(*self.state.borrow(), ContainerState::Killed)
     }
 }

@@ -18,3 +18,8 @@ use std::sync::{Arc, OnceLock};
 
 /// Set once a pod's app is known to run in a container: its cgroup, or why that cannot be read.
 pub(super) type Located = Arc<OnceLock<Result<ContainerCgroup, String>>>;
+
+/// Whether a command is `docker run` or its like.
+pub fn is_run_command(command: &[std::ffi::OsString]) -> bool {
+    command::RunCommand::parse(command).is_some()
+}

@@ -1,5 +1,6 @@
 //! Splits output into lines and rate-limits them.
 
+use std::borrow::Cow;
 use tokio::time::Instant;
 
 /// Cuts bytes into lines of bounded length.
@@ -9,53 +10,110 @@ pub(super) struct Lines {
     partial: Vec<u8>,
     /// True while the rest of a line that was too long is skipped.
     skipping: bool,
+    /// The last byte was a carriage return, so more text replaces `partial`, as in a progress bar.
+    at_start: bool,
+    /// Whether `partial` is the state of a progress bar, and has been passed on.
+    progress: Progress,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Progress {
+    None,
+    Pending,
+    Shown,
 }
 
 impl Lines {
     pub(super) fn new(limit: usize) -> Lines {
-        Lines { limit: limit.max(1), partial: Vec::new(), skipping: false }
+        Lines { limit: limit.max(1), partial: Vec::new(), skipping: false, at_start: false, progress: Progress::None }
     }
 
     /// Calls `pass` for each line that `bytes` completes or takes over the limit.
     pub(super) fn feed(&mut self, bytes: &[u8], mut pass: impl FnMut(&[u8])) {
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            let end = rest.iter().position(|byte| *byte == b'\n');
-            let (piece, after) = match end {
-                Some(end) => (&rest[..end], &rest[end + 1..]),
-                None => (rest, &rest[rest.len()..]),
+        for piece in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+            let (text, end) = match piece.split_last() {
+                Some((end @ (b'\n' | b'\r'), text)) => (text, Some(*end)),
+                _ => (piece, None),
             };
-            self.add(piece, &mut pass);
-            if end.is_some() {
-                if !self.skipping {
-                    pass(self.partial.strip_suffix(b"\r").unwrap_or(&self.partial));
-                }
-                self.partial.clear();
-                self.skipping = false;
+            if !text.is_empty() {
+                self.add(text, &mut pass);
             }
-            rest = after;
+            if end == Some(b'\n') {
+                if !self.skipping && self.progress != Progress::Shown {
+                    pass(&self.partial);
+                }
+                *self = Lines { partial: std::mem::take(&mut self.partial), ..Lines::new(self.limit) };
+                self.partial.clear();
+            } else if end.is_some() {
+                self.at_start = true;
+                if self.progress == Progress::None {
+                    self.progress = Progress::Pending;
+                }
+            }
         }
     }
 
-    /// Passes on a final line that has no line ending.
-    pub(super) fn finish(&mut self, mut pass: impl FnMut(&[u8])) {
-        if !self.partial.is_empty() {
+    /// Whether a progress bar has a state that has not been passed on.
+    pub(super) fn has_progress(&self) -> bool {
+        self.progress == Progress::Pending && !self.partial.is_empty()
+    }
+
+    /// Passes on a line that has no line ending yet. At the end of the stream, that need not be a progress bar.
+    pub(super) fn flush(&mut self, mut pass: impl FnMut(&[u8])) {
+        if !self.partial.is_empty() && self.progress != Progress::Shown {
             pass(&self.partial);
-            self.partial.clear();
+            self.progress = Progress::Shown;
         }
     }
 
-    fn add(&mut self, piece: &[u8], pass: &mut impl FnMut(&[u8])) {
+    fn add(&mut self, text: &[u8], pass: &mut impl FnMut(&[u8])) {
+        if std::mem::take(&mut self.at_start) {
+            self.partial.clear();
+            self.skipping = false;
+        }
         if self.skipping {
             return;
         }
+        if self.progress == Progress::Shown {
+            self.progress = Progress::Pending;
+        }
         let capacity = self.limit - self.partial.len();
-        self.partial.extend_from_slice(&piece[..piece.len().min(capacity)]);
-        if piece.len() > capacity {
+        self.partial.extend_from_slice(&text[..text.len().min(capacity)]);
+        if text.len() > capacity {
             pass(&self.partial);
             self.partial.clear();
             self.skipping = true;
         }
+    }
+}
+
+/// Removes the escape sequences that colour text, move the cursor or make a link.
+pub(super) fn without_styling(line: &str) -> Cow<'_, str> {
+    const ESCAPE: char = '\u{1b}';
+    let Some((start, mut rest)) = line.split_once(ESCAPE) else { return line.into() };
+    let mut plain = start.to_owned();
+    loop {
+        match after_sequence(rest) {
+            Some(after) => rest = after,
+            // It is shown escaped.
+            None => plain.push(ESCAPE),
+        }
+        let Some((text, next)) = rest.split_once(ESCAPE) else { return (plain + rest).into() };
+        plain += text;
+        rest = next;
+    }
+}
+
+/// The text after a sequence of ECMA-48, which starts at `text` without its escape character.
+fn after_sequence(text: &str) -> Option<&str> {
+    let mut letters = text.chars();
+    match letters.next()? {
+        '[' => letters.as_str().trim_start_matches(|letter| (' '..='?').contains(&letter)).strip_prefix(|end| ('@'..='~').contains(&end)),
+        // A command string ends with BEL, or with a sequence of its own.
+        ']' => text.find(['\u{7}', '\u{1b}']).map(|end| text[end..].trim_start_matches('\u{7}')),
+        '(' => letters.next().map(|_| letters.as_str()),
+        '\\' | '7' | '8' => Some(letters.as_str()),
+        _ => None,
     }
 }
 
@@ -114,13 +172,39 @@ mod tests {
         for piece in pieces {
             lines.feed(piece.as_bytes(), &mut collect);
         }
-        lines.finish(&mut collect);
+        lines.flush(&mut collect);
         seen
     }
 
     #[test]
     fn lines_are_joined_across_reads_and_lose_their_ends() {
         assert_eq!(cut(80, &["one\ntw", "o\r\n\nthr", "ee"]), ["one", "two", "", "three"]);
+    }
+
+    #[test]
+    fn a_progress_bar_shows_its_latest_state_once() {
+        assert_eq!(cut(80, &["1%\r2%", "\r3%\r", "\ndone\r\n\r4%\r5%"]), ["3%", "done", "5%"]);
+        let mut lines = Lines::new(80);
+        let mut seen = Vec::new();
+        for piece in ["\r1%\r2%", "\r", "3%", "\n", "prompt"] {
+            lines.feed(piece.as_bytes(), |line| seen.push(line.to_vec()));
+            if lines.has_progress() {
+                lines.flush(|line| seen.push(line.to_vec()));
+            }
+        }
+        assert_eq!(seen, [b"2%", b"3%"]);
+    }
+
+    #[test]
+    fn styling_is_removed_and_text_is_not() {
+        for (line, plain) in [
+            ("a \x1b[1;31mb\x1b[0m\x1b(B c", "a b c"),
+            ("\x1b[2K\x1b[?25l5%", "5%"),
+            ("\x1b]8;;http://a\x1b\\link\x1b]8;;\x07.", "link."),
+            ("\x1bc é\x1b[é\x1b]open\x1b", "\x1bc é\x1b[é\x1b"),
+        ] {
+            assert_eq!(without_styling(line), plain);
+        }
     }
 
     #[test]

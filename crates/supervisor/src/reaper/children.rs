@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 #[derive(Default)]
 pub(super) struct Children {
     by_id: BTreeMap<ProcessId, Child>,
-    /// Events to send to `zeroscale`, in order; at most three per process.
+    /// Events to send to `zeroscale`, in order; at most four per process.
     events: Vec<Event>,
 }
 
@@ -24,7 +24,10 @@ struct Child {
     main: Option<Pid>,
     /// The process group, whose ID stays valid while any member lives.
     group: Pid,
+    stop_signal: Signal,
     stop: Option<Stop>,
+    /// The main process has ended unasked, and its descendants have not been looked for yet.
+    has_just_ended: bool,
     /// Never written to; holding it keeps the app from reading end of file.
     _stdin: Option<ChildStdin>,
 }
@@ -36,7 +39,7 @@ struct Stop {
     /// When to scan for remaining processes next.
     next_scan: Instant,
     pause: Duration,
-    /// Processes outside the group that were sent SIGTERM individually.
+    /// Processes outside the group that were sent the stop signal individually.
     signalled: HashSet<Pid>,
 }
 
@@ -63,7 +66,8 @@ impl Children {
         };
         let event = match started {
             Ok((pid, _stdin)) => {
-                let child = Child { pod: spawn.pod, main: Some(pid), group: pid, stop: None, _stdin };
+                let stop_signal = spawn.stop_signal.signal();
+                let child = Child { pod: spawn.pod, main: Some(pid), group: pid, stop_signal, stop: None, has_just_ended: false, _stdin };
                 self.by_id.insert(id, child);
                 Event::Started(id, pid.as_raw_pid().cast_unsigned())
             }
@@ -77,7 +81,7 @@ impl Children {
             return;
         };
         if child.main.is_some() && !grace.is_zero() && child.stop.is_none() {
-            let _ = kill_process_group(child.group, Signal::TERM);
+            let _ = kill_process_group(child.group, child.stop_signal);
         }
         let deadline = now.checked_add(grace);
         child.stop_by(deadline.unwrap_or(now), now);
@@ -91,6 +95,7 @@ impl Children {
                 continue;
             };
             child.main = None;
+            child.has_just_ended = child.stop.is_none();
             child.scan_now(now);
             self.events.push(Event::Exited(*id, exit_of(status)));
         }
@@ -113,7 +118,11 @@ impl Children {
     fn scan(&mut self, id: ProcessId, table: &ProcessTable, now: Instant) {
         let members = self.members(id, table);
         let Some(child) = self.by_id.get_mut(&id) else { return };
+        if std::mem::take(&mut child.has_just_ended) && !members.is_empty() {
+            self.events.push(Event::Outlived(id));
+        }
         let main = child.main;
+        let signal = child.stop_signal;
         let group = child.group;
         let Some(stop) = &mut child.stop else { return };
         // Signals come before giving up, since a reaper that was stalled may not have sent any yet.
@@ -121,7 +130,7 @@ impl Children {
             if now >= stop.deadline {
                 let _ = kill_process(entry.pid, Signal::KILL);
             } else if entry.group != Some(group) && stop.signalled.insert(entry.pid) {
-                let _ = kill_process(entry.pid, Signal::TERM);
+                let _ = kill_process(entry.pid, signal);
             }
         }
         let overdue = now.saturating_duration_since(stop.deadline);

@@ -51,6 +51,8 @@ pub(crate) enum End {
 pub(super) struct Status {
     pub(super) pid: Option<u32>,
     pub(super) end: Option<End>,
+    /// It has ended by itself, and left descendants behind.
+    pub(super) was_outlived: bool,
     /// The process and its descendants are gone.
     pub(super) swept: bool,
 }
@@ -111,6 +113,11 @@ impl Process {
         self.status.borrow().end.is_some()
     }
 
+    /// It is known once [`Process::stop`] has returned.
+    pub(crate) fn was_outlived(&self) -> bool {
+        self.status.borrow().was_outlived
+    }
+
     /// Waits for the PID; `None` if the process could not be started.
     pub(crate) fn started(&self) -> impl Future<Output = Option<u32>> + use<> {
         let mut status = self.status.clone();
@@ -124,7 +131,7 @@ impl Process {
         end.unwrap_or_else(|| End::Failed("the connection to the reaper is closed".into()))
     }
 
-    /// Sends SIGTERM, then SIGKILL after `grace`, and waits until all descendants are gone.
+    /// Sends the stop signal, then SIGKILL after `grace`, and waits until all descendants are gone.
     pub(crate) async fn stop(&mut self, grace: Duration) {
         let _ = self.commands.send(Command::Stop(self.id, grace)).await;
         let limit = grace.saturating_add(super::SWEEP_LIMIT).saturating_add(SLACK);

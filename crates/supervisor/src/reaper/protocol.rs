@@ -1,6 +1,7 @@
 //! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair, with
 //! little-endian integers and length-prefixed strings.
 
+use crate::StopSignal;
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -25,7 +26,7 @@ pub(super) type ProcessId = u64;
 pub(super) enum Request {
     /// Starts a process. The write ends of its stdout and stderr pipes are attached.
     Spawn(ProcessId, Spawn),
-    /// Sends SIGTERM, and SIGKILL after the grace period. A zero period skips SIGTERM.
+    /// Sends the stop signal, and SIGKILL after the grace period. A zero period skips the stop signal.
     Stop(ProcessId, Duration),
 }
 
@@ -43,6 +44,7 @@ pub(crate) struct Spawn {
     /// Soft limit of file descriptors.
     pub(crate) soft_nofile: Option<u64>,
     pub(crate) keep_stdin_open: bool,
+    pub(crate) stop_signal: StopSignal,
 }
 
 /// From the reaper to `zeroscale`.
@@ -54,6 +56,8 @@ pub(super) enum Event {
     Failed(ProcessId, String),
     /// The main process exited.
     Exited(ProcessId, Exit),
+    /// Descendants have outlived a main process that ended by itself.
+    Outlived(ProcessId),
     /// All descendants are gone, except this many that could not be killed.
     Swept(ProcessId, u32),
 }
@@ -86,7 +90,7 @@ impl Request {
                 }
                 out.number(u64::from(spawn.soft_nofile.is_some()));
                 out.number(spawn.soft_nofile.unwrap_or_default());
-                out.number(u64::from(spawn.keep_stdin_open));
+                out.number(u64::from(spawn.keep_stdin_open)).text(spawn.stop_signal.to_string().as_bytes());
             }
             Request::Stop(id, grace) => {
                 let millis = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
@@ -119,6 +123,7 @@ impl Request {
                     cgroup: cgroup.0.then(|| PathBuf::from(cgroup.1)),
                     soft_nofile: nofile.0.then_some(nofile.1),
                     keep_stdin_open: from.number()? != 0,
+                    stop_signal: String::from_utf8(from.text()?).ok()?.parse().ok()?,
                 };
                 Some(Request::Spawn(id, spawn))
             }
@@ -142,6 +147,7 @@ impl Event {
                 };
                 out.number(2).number(*id).number(kind).number(u64::from(value.cast_unsigned()))
             }
+            Event::Outlived(id) => out.number(4).number(*id),
             Event::Swept(id, left) => out.number(3).number(*id).number(u64::from(*left)),
         };
         out.0
@@ -166,6 +172,7 @@ impl Event {
                 Some(Event::Exited(id, exit))
             }
             3 => Some(Event::Swept(id, from.short()?)),
+            4 => Some(Event::Outlived(id)),
             _ => None,
         }
     }
@@ -254,6 +261,7 @@ mod tests {
             cgroup: Some("/sys/fs/cgroup/a".into()),
             soft_nofile: Some(1024),
             keep_stdin_open: true,
+            stop_signal: "INT".parse().unwrap(),
         };
         let requests =
             [Request::Spawn(7, spawn), Request::Spawn(8, Spawn::default()), Request::Stop(9, Duration::from_secs(10))];
@@ -270,6 +278,7 @@ mod tests {
             Event::Exited(3, Exit::Code(-1)),
             Event::Exited(3, Exit::Signal(9)),
             Event::Exited(3, Exit::Lost),
+            Event::Outlived(4),
             Event::Swept(4, 1),
         ];
         for event in events {

@@ -148,6 +148,7 @@ impl Supervisor {
             Some(Event::Exited(id, exit)) => {
                 self.update(id, |status| status.end = Some(End::Exited(exit)));
             }
+            Some(Event::Outlived(id)) => self.update(id, |status| status.was_outlived = true),
             Some(Event::Swept(id, left)) => {
                 if left > 0 {
                     warn!(left, "some processes of a pod could not be killed");

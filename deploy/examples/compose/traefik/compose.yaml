@@ -24,7 +24,7 @@ services:
     command: [up, --compose, vault, --listen, ":8080", --trusted-proxies, 172.30.7.0/24]
     environment: {ZEROSCALE_STATE_DIR: /state}
     # The engine's socket belongs to root.
-    user: root
+    user: "0"
     volumes:
     - /var/run/docker.sock:/var/run/docker.sock
     - state:/state

@@ -37,7 +37,7 @@ fn read(flags: &str, containers: Vec<Container>) -> Result<Manifest, String> {
     let line = format!("zeroscale up --compose shop {flags}");
     let Command::Up(flags) = Cli::parse_from(line.split_whitespace()).command else { unreachable!() };
     let described = Described { containers: containers.into_iter().map(Arc::new).collect(), outages: Vec::new() };
-    manifest::read(&[], &described, &flags.defaults()).0.valid().map_err(|errors| errors.join("\n"))
+    manifest::read(&[], &described, &flags.defaults(), false).0.valid().map_err(|errors| errors.join("\n"))
 }
 
 #[test]

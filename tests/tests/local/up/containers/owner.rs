@@ -30,7 +30,7 @@ async fn until_stopped(engine: Engine, container: &str) {
 pub(super) async fn what_the_owner_does_wins(engine: Engine) {
     others_are_left_as_they_were_found(engine).await;
     a_stop_a_pause_and_a_command_are_not_undone(engine).await;
-    an_update_keeps_its_order_and_its_requests(engine).await;
+    an_update_keeps_its_order_and_its_requests().await;
     trouble_stays_with_its_project(engine).await;
 }
 
@@ -106,7 +106,7 @@ async fn a_stop_a_pause_and_a_command_are_not_undone(engine: Engine) {
     until_stopped(engine, "own-db-1").await;
 }
 
-async fn an_update_keeps_its_order_and_its_requests(engine: Engine) {
+async fn an_update_keeps_its_order_and_its_requests() {
     let services = |version: &str, before: &str| {
         let waits = json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}});
         let mut web = app(version, before, waits);

@@ -29,7 +29,7 @@ fn services(version: usize) -> Value {
     let app = |name: &str, depends_on: Value| {
         // Its page is empty while its database is away.
         let page = format!(
-            "#!/bin/sh\necho\nwget -T 2 -qO /dev/null http://db:8000/cgi-bin/page && echo page:{name}-{version}\n"
+            "#!/bin/sh\necho\ntimeout 2 wget -qO /dev/null http://db:8000/cgi-bin/page && echo page:{name}-{version}\n"
         );
         let serve = format!(
             "mkdir -p /tmp/cgi-bin; printf '{page}' >/tmp/cgi-bin/page; chmod +x /tmp/cgi-bin/page; exec httpd -f -p 8000 -h /tmp"
@@ -84,8 +84,10 @@ pub(super) async fn a_managed_project_serves_whenever_a_plain_one_does(engine: E
     let seed = variable("ZEROSCALE_TEST_SEED", 7);
     let mut random = fastrand::Rng::with_seed(seed);
     let [managed, plain] = ["managed", "plain"].map(|name| Project::with_services(name, services(0)));
-    [&managed, &plain].map(|project| project.compose("create restore"));
-    [&managed, &plain].map(|project| project.compose("up -d"));
+    for project in [&managed, &plain] {
+        project.compose("create restore");
+        project.compose("up -d");
+    }
     let instance = managed.up("--sleep-after 3s").await;
     let story = format!("ZEROSCALE_TEST_SEED={seed}");
     let mut twins = Twins { engine, managed, plain, instance, version: 0, stopped: BTreeSet::new(), story };
@@ -116,7 +118,8 @@ impl Twins {
             Action::Start(line) => self.start(line).await,
             Action::Update => {
                 self.version += 1;
-                [&self.managed, &self.plain].map(|project| project.describe(&services(self.version)));
+                self.managed.describe(&services(self.version));
+                self.plain.describe(&services(self.version));
                 self.start("up -d").await;
             }
             Action::Idle => sleep(2 * UNDISTURBED).await,

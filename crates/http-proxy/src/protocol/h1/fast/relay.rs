@@ -48,6 +48,16 @@ impl Source {
         self.head.status
     }
 
+    /// Whether it is a stream of server-sent events.
+    pub fn is_event_stream(&self) -> bool {
+        const FIELD: &[u8] = b"content-type:";
+        let is_its_type = |line: &[u8]| {
+            let Some((name, value)) = line.split_at_checked(FIELD.len()) else { return false };
+            name.eq_ignore_ascii_case(FIELD) && value.trim_ascii_start().starts_with(b"text/event-stream")
+        };
+        self.head.chunked && self.head.out.split(|byte| *byte == b'\n').any(is_its_type)
+    }
+
     /// The upstream's `Keep-Alive` header.
     pub fn kept_for(&self) -> Option<&[u8]> {
         self.head.kept_for.as_deref()

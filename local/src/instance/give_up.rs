@@ -1,0 +1,41 @@
+//! Puts a service that cannot start to sleep, once its idle time has passed.
+//!
+//! The autoscaler gives a start the whole start timeout, since it may only be slow. The platform knows when it has
+//! failed. Trying on would keep the service's dependencies awake for nobody.
+
+use super::actions::{Action, Actions};
+use autoscaler::diagnostics::report::RevisionReport;
+use model::service::{ServiceView, Snapshot};
+use model::settings::idle_time;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+fn is_failing(view: &ServiceView) -> bool {
+    view.trouble.is_some() && view.ready_pods().next().is_none()
+}
+
+fn is_wanted_by_nobody(report: &RevisionReport, view: &ServiceView) -> bool {
+    let Some(sleep) = report.sleep() else { return false };
+    let is_idle = sleep.last_used_seconds.is_some_and(|seconds| seconds >= idle_time(&view.spec).as_secs_f64());
+    is_idle && report.status.wanted > Some(0) && sleep.kept_by.is_none() && !view.is_kept_awake
+}
+
+/// Sleeps while no service fails.
+pub(crate) async fn run(actions: Actions) {
+    let mut world = actions.world.clone();
+    let has_failure = |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| is_failing(view));
+    while world.wait_for(has_failure).await.is_ok() {
+        let reports = actions.autoscaler.report("brief");
+        let by_name = BTreeMap::from_iter(reports.iter().map(|report| (&report.status.revision, report)));
+        let snapshot = world.borrow().clone();
+        for (id, view) in snapshot.revisions.iter().filter(|(_, view)| is_failing(view)) {
+            if by_name.get(&id.to_string()).is_some_and(|report| is_wanted_by_nobody(report, view)) {
+                actions.spawn(Action::Sleep, id.clone());
+            }
+        }
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
