@@ -22,6 +22,18 @@ pub struct Percentiles {
     pub p99_seconds: f64,
 }
 
+impl Percentiles {
+    /// Percentiles cannot be added, but those of both together are at most the higher of each.
+    pub(crate) fn bound(self, other: Percentiles) -> Percentiles {
+        Percentiles {
+            count: self.count + other.count,
+            p50_seconds: self.p50_seconds.max(other.p50_seconds),
+            p95_seconds: self.p95_seconds.max(other.p95_seconds),
+            p99_seconds: self.p99_seconds.max(other.p99_seconds),
+        }
+    }
+}
+
 impl Latency {
     #[inline]
     pub(crate) fn record(&mut self, time: Duration) {

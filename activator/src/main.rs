@@ -269,8 +269,7 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
             "metrics port",
             side::serve(listener, side_ports.clone(), move |request| {
                 let contact = contact.as_ref().map(|contact| *contact.borrow());
-                let response =
-                    metrics_port::respond(request.method(), request.uri().path(), &recorder, &activator, contact);
+                let response = metrics_port::respond(&request, &recorder, &activator, contact);
                 async move { response }
             }),
         );

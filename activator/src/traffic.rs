@@ -1,25 +1,37 @@
 //! Each revision's requests, rejections, cold starts and latency, as the status API reports them.
 
+pub(crate) mod last_request;
+mod responses;
+pub(crate) mod series;
+
 use crate::Activator;
 use crate::latency::Latency;
 use crate::metrics::PHASES;
 use crate::revision::Revision;
 use http_proxy::message::reason_code::ReasonCode;
+use last_request::Sample;
 use model::moment::Moment;
+use responses::Responses;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
+use series::Starts;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 pub use crate::latency::Percentiles;
+#[doc(hidden)]
+pub use {last_request::LastRequest, responses::Recent};
 
 /// A revision's failures of one kind are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 /// Cold starts kept per revision; older ones are only counted.
 const COLD_STARTS_MAX: usize = 8;
+/// A revision's last request is noted at most this often.
+const SAMPLE_EVERY_NANOS: i64 = 500_000_000;
 
 /// One revision's requests at one activator.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Traffic {
     /// `namespace/name`.
@@ -51,6 +63,17 @@ pub struct Outcomes {
     /// The length of the cold starts; `None` before the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start_latency: Option<Percentiles>,
+    /// `None` after five minutes without requests.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recent: Option<Recent>,
+    /// The pods that get no requests because they fail.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ejected_pods: Vec<String>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_request: Option<LastRequest>,
 }
 
 /// One cold start, from the first request to the first response.
@@ -66,7 +89,10 @@ pub struct ColdStartTimes {
 /// Collects a revision's [`Outcomes`]. It allocates nothing before the first one.
 #[derive(Default)]
 pub(crate) struct Events {
-    pub(crate) requests: Latency,
+    requests: Latency,
+    responses: Responses,
+    pub(crate) starts: Starts,
+    last_request: Option<Sample>,
     rejections: BTreeMap<&'static str, Rejections>,
     cold_start_latency: Latency,
     cold_start_count: u64,
@@ -80,9 +106,37 @@ struct Rejections {
 }
 
 impl Revision {
-    /// Counts a request that was refused or cut off. It also logs one that failed through no fault of its client.
+    /// Counts a response of the app, whose head arrived `at` that time.
+    #[inline]
+    pub(crate) fn note_response(&self, status: u16, is_server_error: bool, arrived: Moment, at: Moment) {
+        let mut events = self.events.lock();
+        events.requests.record(at.since(arrived));
+        events.responses.count(status, is_server_error, at);
+    }
+
+    /// Keeps a request that `arrived` then as the last one, unless another was kept just now.
+    #[inline]
+    pub(crate) fn note_request(&self, arrived: Moment, sample: impl FnOnce() -> Sample) {
+        if arrived.unix_nanos() >= self.next_sample.load(Ordering::Relaxed) {
+            self.next_sample.store(arrived.unix_nanos() + SAMPLE_EVERY_NANOS, Ordering::Relaxed);
+            let sample = sample();
+            self.events.lock().last_request = Some(sample);
+        }
+    }
+
+    /// Counts a request that was refused, or whose client has left.
     #[cold]
     pub(crate) fn note_failure(&self, reason: ReasonCode) {
+        match reason {
+            ReasonCode::ClientGone => self.events.lock().responses.count_abandoned(clock::now()),
+            _ => self.events.lock().responses.count(reason.status().as_u16(), false, clock::now()),
+        }
+        self.note_reason(reason);
+    }
+
+    /// Counts why a request was refused or its response cut off. It also logs a failure that is not the client's.
+    #[cold]
+    pub(crate) fn note_reason(&self, reason: ReasonCode) {
         let now = clock::now();
         let mut events = self.events.lock();
         let rejections = events.rejections.entry(reason.name()).or_default();
@@ -105,7 +159,7 @@ impl Events {
         self.cold_starts.push_front((clock::now(), phases));
     }
 
-    fn outcomes(&self, now: Moment) -> Outcomes {
+    fn outcomes(&self, ejected_pods: Vec<String>, now: Moment) -> Outcomes {
         let cold_starts = self.cold_starts.iter().map(|(at, phases)| ColdStartTimes {
             since_seconds: now.since(*at).as_secs_f64(),
             phase_seconds: PHASES.map(str::to_owned).into_iter().zip(phases.map(|span| span.as_secs_f64())).collect(),
@@ -116,8 +170,48 @@ impl Events {
             cold_starts: cold_starts.collect(),
             request_latency: self.requests.percentiles(),
             cold_start_latency: self.cold_start_latency.percentiles(),
+            recent: self.responses.recent(now),
+            ejected_pods,
+            last_request: self.last_request.as_ref().map(|sample| sample.report(now)),
         }
     }
+}
+
+impl Traffic {
+    /// Adds what another activator knows of the same revision.
+    #[doc(hidden)]
+    pub fn add(&mut self, other: Traffic) {
+        self.held += other.held;
+        self.in_flight += other.in_flight;
+        self.oldest_held_seconds = combine(self.oldest_held_seconds, other.oldest_held_seconds, f64::max);
+        self.outcomes.add(other.outcomes);
+    }
+}
+
+impl Outcomes {
+    fn add(&mut self, other: Outcomes) {
+        other.rejections.into_iter().for_each(|(code, count)| *self.rejections.entry(code).or_default() += count);
+        self.cold_start_count += other.cold_start_count;
+        self.cold_starts.extend(other.cold_starts);
+        self.cold_starts.sort_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
+        self.cold_starts.truncate(COLD_STARTS_MAX);
+        self.request_latency = combine(self.request_latency, other.request_latency, Percentiles::bound);
+        self.cold_start_latency = combine(self.cold_start_latency, other.cold_start_latency, Percentiles::bound);
+        self.recent = combine(self.recent, other.recent, |one, other| Recent {
+            requests: one.requests + other.requests,
+            server_errors: one.server_errors + other.server_errors,
+            abandoned: one.abandoned + other.abandoned,
+        });
+        self.ejected_pods.extend(other.ejected_pods);
+        self.ejected_pods.sort();
+        self.ejected_pods.dedup();
+        let requests = self.last_request.take().into_iter().chain(other.last_request);
+        self.last_request = requests.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
+    }
+}
+
+fn combine<T>(one: Option<T>, other: Option<T>, both: impl FnMut(T, T) -> T) -> Option<T> {
+    one.into_iter().chain(other).reduce(both)
 }
 
 impl Activator {
@@ -127,14 +221,21 @@ impl Activator {
         let revisions = self.shared.table.all();
         let traffic = revisions.iter().map(|revision| {
             let load = revision.load();
+            let ejected_pods = revision.pods.ejected();
             Traffic {
                 revision: load.revision.to_string(),
                 held: load.held,
                 oldest_held_seconds: load.oldest_held_since.map(|since| now.since(since).as_secs_f64()),
                 in_flight: load.in_flight,
-                outcomes: revision.events.lock().outcomes(now),
+                outcomes: revision.events.lock().outcomes(ejected_pods, now),
             }
         });
         traffic.collect()
+    }
+
+    /// The metrics that each revision has once it is used, in the Prometheus text format.
+    #[doc(hidden)]
+    pub fn service_exposition(&self) -> String {
+        series::text(&self.shared.table.all())
     }
 }

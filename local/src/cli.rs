@@ -21,9 +21,9 @@ pub(crate) enum Command {
     /// Run the services in YAML files and Compose projects, and follow their edits.
     #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
     Up(Box<up::UpFlags>),
-    /// Validate files for `up` with the same flags, or Kubernetes Ingresses, without running anything.
-    #[command(after_help = up::CHECK_NOTES, mut_args = up::in_short_help)]
-    Check(Box<up::UpFlags>),
+    /// Validate files for `up` with the same flags, or Kubernetes objects, without running anything.
+    #[command(after_help = crate::check::NOTES, mut_args = up::in_short_help)]
+    Check(Box<crate::check::CheckFlags>),
     /// Print the recent output of local services.
     Logs(crate::daily::LogsFlags),
     /// Start a service, and wait until it is ready.

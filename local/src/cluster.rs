@@ -46,8 +46,8 @@ impl KubeFlags {
     }
 
     /// The status of the services with those names, or without names of all in scope.
-    pub(crate) async fn status(&self, names: &[String]) -> anyhow::Result<Status> {
-        let mut all = self.statuses(self.ports().await?, names).await?.into_iter().map(|(_, status)| status);
+    pub(crate) async fn status(&self, ports: Vec<Port>, names: &[String]) -> anyhow::Result<Status> {
+        let mut all = self.statuses(ports, names).await?.into_iter().map(|(_, status)| status);
         let mut merged = all.next().context("no autoscaler has responded")?;
         merged.revisions.extend(all.flat_map(|status| status.revisions));
         merged.revisions.sort_by(|a, b| a.status.revision.cmp(&b.status.revision));
@@ -106,7 +106,7 @@ pub(crate) use kube_api::forward::{activators, connect, connect_to, replicas};
 pub(crate) use kube_api::wake::wake;
 
 #[cfg(not(feature = "kube"))]
-const NO_KUBE: &str = "this build lacks the feature `kube`";
+pub(crate) const NO_KUBE: &str = "this build lacks the feature `kube`";
 
 #[cfg(not(feature = "kube"))]
 async fn replicas(_: Option<&str>) -> Result<Vec<(String, String)>, String> {

@@ -28,6 +28,7 @@ macro_rules! report {
 
 mod admin;
 mod assemble;
+mod check;
 #[cfg(feature = "kube")]
 mod check_ingress;
 mod cli;
@@ -84,7 +85,7 @@ fn main() -> ExitCode {
     match cli.command {
         Command::Run(flags) => run::main(&flags),
         Command::Up(flags) => up::main(&flags),
-        Command::Check(flags) => up::check(&flags),
+        Command::Check(flags) => check::main(&flags),
         Command::Logs(flags) => exit_code(on_runtime(daily::logs(&flags))),
         Command::Wake(flags) if let Some(error) = flags.usage_error() => {
             report!("{error}");

@@ -3,6 +3,7 @@
 //! Exits with 1 if no instance is running, the name is unknown or an instance does not respond.
 //! `--json` prints an array in every case.
 
+mod cluster;
 mod layout;
 mod table;
 mod units;
@@ -50,7 +51,7 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
 }
 
 fn of_cluster(flags: &StatusFlags) -> ExitCode {
-    let status = run::on_runtime(flags.cluster.status(flags.name.as_slice()));
+    let status = run::on_runtime(cluster::Cluster::ask(&flags.cluster, flags.name.as_slice()));
     let status = status.inspect_err(|error| report!("{error:#}")).ok();
     print(flags.json, status.as_slice(), if flags.shows_details() { layout::clusters } else { table::clusters });
     if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

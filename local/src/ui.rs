@@ -2,7 +2,7 @@
 //!
 //! [`sources`] finds the admin endpoints, and [`poll`] passes each one's status to the dashboard.
 
-mod poll;
+pub(crate) mod poll;
 mod sources;
 
 use crate::client::Port;

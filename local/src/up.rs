@@ -32,9 +32,9 @@ mod probe;
 mod revision;
 mod rollout;
 mod running;
+mod salvage;
 #[cfg(test)]
 mod schema;
-mod salvage;
 mod script;
 mod service;
 mod stray_guards;
@@ -78,7 +78,7 @@ A file such as this serves http://site.localhost:8080:
       sleep-after: 10m";
 
 /// The arguments that `-h` shows.
-const USUAL: [&str; 4] = ["files", "listen", "sleep_after", "projects"];
+const USUAL: [&str; 6] = ["files", "listen", "sleep_after", "projects", "kube", "namespace"];
 
 /// Leaves the rare flags to `--help`.
 pub(crate) fn in_short_help(flag: clap::Arg) -> clap::Arg {
@@ -92,18 +92,11 @@ The flags for scaling, pods and requests are defaults, which a service's own set
 
 Exit codes: 0 after SIGTERM, 1 on failure or for an invalid file, 64 for invalid usage, 130 after Ctrl-C.";
 
-pub(crate) const CHECK_NOTES: &str = "\
-Files with Ingresses and no Knative Service are judged as the ingress would serve them. For those, - is standard input:
-
-  kubectl get ingress -A -o yaml | zeroscale check -
-
-Exit codes: 0 if the files are valid, 1 if not or if an Ingress is refused, 64 for invalid usage.";
-
 #[derive(Debug, clap::Args)]
 pub(crate) struct UpFlags {
     /// YAML files with `apps` or Knative Services
     #[arg(required_unless_present = "projects", value_name = "FILE")]
-    files: Vec<PathBuf>,
+    pub(crate) files: Vec<PathBuf>,
     #[command(flatten)]
     compose: ComposeFlags,
     #[command(flatten)]

@@ -100,12 +100,7 @@ impl Sidecar {
     }
 
     /// Counts a request until the guard is dropped.
-    pub(crate) fn enter(
-        self: &Arc<Self>,
-        proxied: bool,
-        span: impl FnOnce() -> Span,
-        at: Moment,
-    ) -> InFlightGuard {
+    pub(crate) fn enter(self: &Arc<Self>, proxied: bool, span: impl FnOnce() -> Span, at: Moment) -> InFlightGuard {
         let kind = if proxied { Kind::Proxied } else { Kind::Direct };
         self.timeline.lock().enter(at, kind);
         let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, span()));

@@ -75,13 +75,14 @@ fn request_slot(
         return Ok(Admission::uncounted(slot));
     }
     shared.wake_limit.check(revision, || client::address(session, head))?;
+    revision.note_request(arrived, || client::sample(session, head));
     // In a cluster the direct path bypasses the activator, so whatever arrives here is counted here.
     if shared.config.cluster.is_none()
         && let Some(permit) = revision.direct_slot()
     {
         return Ok(Admission::uncounted(Slot::Requested(Acquisition::Go(permit))));
     }
-    let (in_flight, wake) = count(session, revision, || Some(client::describe(session, head)));
+    let (in_flight, wake) = count(session, revision, || Some(client::sample(session, head).text()));
     session.telemetry.queued();
     let slot = Slot::Requested(match shared.behavior.reorder_queue {
         true => revision.limiter.ask_for(arrived, || client::address(session, head)),
@@ -113,6 +114,7 @@ pub(super) fn count(
     }
     if starts_wake {
         shared.metrics.waking();
+        revision.events.lock().starts.wakes += 1;
         wake.iter().for_each(|wake| wake.signalled());
     }
     // A dozing pod wakes with the first request after idleness, which only the autoscaler can tell from any other.

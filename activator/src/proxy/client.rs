@@ -1,6 +1,7 @@
 //! Who is behind a request, when its peer may be a proxy.
 
 use super::context::Session;
+use crate::traffic::last_request::Sample;
 use http_proxy::message::browser;
 use http_proxy::message::head::bare_host;
 use http_proxy::message::view::RequestHead;
@@ -12,18 +13,10 @@ pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
     session.activator.shared.trust().client(session.downstream.ip(), head)
 }
 
-/// Longer paths are cut in [`describe`].
-const PATH_CHARS_MAX: usize = 200;
-const METHOD_CHARS_MAX: usize = 20;
-
-/// Such as `GET /health from 192.0.2.7`. The query is left out, because it often holds credentials.
+/// What the owner is told of a request.
 #[cold]
-pub(super) fn describe(session: &Session, head: &impl RequestHead) -> String {
-    let method = String::from_iter(head.method().as_str().chars().take(METHOD_CHARS_MAX));
-    let path = head.path_and_query().0;
-    let shown = String::from_iter(path.chars().take(PATH_CHARS_MAX));
-    let cut = if shown.len() < path.len() { "…" } else { "" };
-    format!("{method} {}{cut} from {}", shown.escape_debug(), address(session, head))
+pub(super) fn sample(session: &Session, head: &impl RequestHead) -> Sample {
+    Sample::new(session.arrived_at, head.method(), head.path_and_query().0, address(session, head))
 }
 
 /// True if the client runs on this machine. A proxy that shows in the request must be listed, and must say so.

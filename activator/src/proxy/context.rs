@@ -112,6 +112,7 @@ pub(super) struct RequestContext {
     pub(super) attempts: Attempts,
     /// A pod that serves its main port has refused the request on an additional one.
     pub(super) found_port_closed: bool,
+    has_response: bool,
 }
 
 impl RequestContext {
@@ -127,14 +128,33 @@ impl RequestContext {
             cold_start: None,
             attempts,
             found_port_closed: false,
+            has_response: false,
         })
     }
 
-    /// A response begins, so the client has not given up.
+    /// A response begins.
+    #[inline]
+    pub(super) fn responds(&mut self) {
+        self.has_response = true;
+        self.client_stayed();
+    }
+
+    /// The client has not given up its wait.
     #[inline]
     pub(super) fn client_stayed(&mut self) {
         if let Some(client) = self.waiting_client.take() {
             client.stayed();
+        }
+    }
+}
+
+/// A connection drops its request when the client leaves.
+impl Drop for RequestContext {
+    #[inline]
+    fn drop(&mut self) {
+        if !self.has_response {
+            self.session.activator.shared.metrics.responded(ReasonCode::ClientGone);
+            self.revision.note_failure(ReasonCode::ClientGone);
         }
     }
 }

@@ -14,14 +14,14 @@ use tokio::time::Instant;
 
 /// The head of the app's response has arrived `at` that time.
 #[inline]
-pub(super) fn responded(ctx: &RequestContext, permit: &Permit, is_server_error: bool, at: Moment) {
+pub(super) fn responded(ctx: &RequestContext, permit: &Permit, status: u16, is_server_error: bool, at: Moment) {
     if !is_server_error {
         permit.note_success();
     } else if ctx.session.activator.shared.behavior.retry {
         ejection::record_server_error(&ctx.revision, permit, &ctx.session.downstream.worker);
     }
     if ctx.revision.plain.is_none() {
-        ctx.revision.events.lock().requests.record(at.since(ctx.session.arrived_at));
+        ctx.revision.note_response(status, is_server_error, ctx.session.arrived_at, at);
     }
 }
 
@@ -40,8 +40,8 @@ impl Meter for Cutoff {
 
     fn ended(&mut self, how: Ended, _: Instant) {
         match how {
-            Ended::Limit(reason) => self.0.note_failure(reason.into()),
-            Ended::Broken => self.0.note_failure(ReasonCode::BadAnswer),
+            Ended::Limit(reason) => self.0.note_reason(reason.into()),
+            Ended::Broken => self.0.note_reason(ReasonCode::BadAnswer),
             Ended::Whole | Ended::Left => {}
         }
     }

@@ -3,7 +3,7 @@
 use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
 use super::hold::{Holding, Place};
 use super::parked::Parked;
-use super::{waiting_page, client, memory, reject, respond, successor, wake_rules};
+use super::{client, memory, reject, respond, successor, waiting_page, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
@@ -82,7 +82,7 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
     if refusal.reason == ReasonCode::ClientGone {
         ctx.waiting_client = None;
     }
-    ctx.client_stayed();
+    ctx.responds();
     if ctx.revision.is_paused() {
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);

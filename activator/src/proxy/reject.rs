@@ -15,7 +15,7 @@ const TIMEOUT_TEXT: &str = "activator request timeout";
 
 /// Ends an admitted request with an error.
 pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
-    ctx.client_stayed();
+    ctx.responds();
     let response = routed(&ctx.session, &ctx.revision, refusal);
     respond::finish(&mut ctx.session, response)
 }

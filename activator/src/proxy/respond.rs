@@ -27,12 +27,13 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
-    ctx.client_stayed();
+    ctx.responds();
     match outcome::of_sidecar(ctx, parts.status, &parts.headers) {
         Some(reason) => ctx.revision.note_failure(reason),
         None => {
             let grpc_status = if ctx.session.is_grpc { grpc_status::code(&parts.headers) } else { None };
-            outcome::responded(ctx, &permit, is_server_error(parts.status.as_u16(), grpc_status), clock::now());
+            let status = parts.status.as_u16();
+            outcome::responded(ctx, &permit, status, is_server_error(status, grpc_status), clock::now());
         }
     }
     let shared = &ctx.session.activator.shared;
@@ -92,8 +93,8 @@ pub(super) fn relay(
     let status = response.status().as_u16();
     let received = response.came_at();
     let received_at = clock::at(received);
-    ctx.client_stayed();
-    outcome::responded(ctx, &permit, is_server_error(status, None), received_at);
+    ctx.responds();
+    outcome::responded(ctx, &permit, status, is_server_error(status, None), received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));

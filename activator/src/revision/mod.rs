@@ -67,6 +67,8 @@ pub(crate) struct Revision {
     meter: Mutex<Meter>,
     /// When its last request ended, in Unix nanoseconds.
     pub(crate) last_used: AtomicI64,
+    /// When a request is next kept as the last one, in Unix nanoseconds.
+    pub(crate) next_sample: AtomicI64,
     pub(crate) id: RevisionId,
     /// Unique in this process, unlike `id`, which a recreated revision shares.
     pub(crate) number: u64,
@@ -180,6 +182,7 @@ impl Revision {
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
             last_used: AtomicI64::new(0),
+            next_sample: AtomicI64::new(0),
             reported: AtomicU64::new(0),
             budgets,
             series: Series::default(),
@@ -235,6 +238,7 @@ impl Revision {
             self.fail_queue_if_unstartable(view);
             if let Some(wake) = self.follow_wake(view) {
                 wake.record(&self.metrics, &self.id);
+                self.events.lock().starts.woke(wake.took());
             }
         }
     }
@@ -362,7 +366,11 @@ impl Revision {
 
     fn fail_queue_if_unstartable(&self, view: &ServiceView) {
         let trouble = if self.pods.is_empty() { view.trouble.as_ref() } else { None };
+        if view.ready_pods().next().is_some() {
+            self.events.lock().starts.has_ready_pod();
+        }
         if let Some(kind) = self.start_failures.update(trouble) {
+            self.events.lock().starts.failed();
             self.limiter.update(|admission, woken| admission.refuse_all(start_failure::refused(kind), woken));
         }
     }

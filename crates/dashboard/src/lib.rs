@@ -14,6 +14,7 @@ mod status;
 #[doc(hidden)]
 pub mod summary;
 mod viewers;
+mod warnings;
 
 use bytes::Bytes;
 use http_proxy::server::side;

@@ -1,8 +1,11 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{ColdStart, Decision, LastExit, Percentiles, Revision, Signal, Traffic, Woken};
+use crate::status::{
+    ColdStart, Decision, LastExit, LastRequest, Percentiles, Recent, Revision, Signal, Traffic, Woken,
+};
 use crate::summary::{State, Summary, Usage};
+use crate::warnings;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,6 +67,7 @@ pub(crate) struct Row<'a> {
     /// The service that keeps it from zero.
     needed_by: Option<&'a str>,
     failed_edit: Option<&'a str>,
+    warnings: Vec<String>,
     #[serde(flatten)]
     usage: Usage,
 }
@@ -85,6 +89,8 @@ pub(crate) struct Details<'a> {
     cold_start_count: Option<u64>,
     cold_starts: Vec<&'a ColdStart>,
     woken: Option<&'a Woken>,
+    last_request: Option<&'a LastRequest>,
+    recent: Option<Recent>,
     request_latency: Option<Percentiles>,
     cold_start_latency: Option<Percentiles>,
     /// The percentiles are the highest of several activators or revisions.
@@ -118,6 +124,7 @@ impl Service {
             waiting_for: &[],
             needed_by: None,
             failed_edit: None,
+            warnings: Vec::new(),
             usage: Usage::default(),
         };
         if self.is_lost {
@@ -140,6 +147,7 @@ impl Service {
             waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
             needed_by: lead.needs.as_ref().and_then(|needs| needs.needed_by.as_deref()),
             failed_edit: self.failed_edit.as_deref(),
+            warnings: self.warnings(),
             usage: self.usage(),
             ..unknown
         }
@@ -158,7 +166,14 @@ impl Service {
             wanted: self.wanted(),
             usage: self.usage(),
             error: self.trouble().map(str::to_owned).or(of_crash).or(of_trigger),
+            warnings: self.warnings(),
         }
+    }
+
+    /// The requests of a service that cannot start fail too, which is no news.
+    fn warnings(&self) -> Vec<String> {
+        let of_requests = if self.trouble().is_some() { Vec::new() } else { warnings::of_requests(&self.traffic) };
+        [of_requests, warnings::of_pods(self.lead(), &self.traffic)].concat()
     }
 
     fn usage(&self) -> Usage {
@@ -191,6 +206,7 @@ impl Service {
         let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.as_ref()?.woken.as_ref());
         let requests = || self.traffic.iter().filter_map(|traffic| traffic.request_latency);
         let exits = self.revisions.iter().filter_map(|revision| revision.last_exit.as_ref());
+        let last_requests = self.traffic.iter().filter_map(|traffic| traffic.last_request.as_ref());
         Details {
             row: self.row(id),
             lead: &self.lead().revision,
@@ -203,6 +219,8 @@ impl Service {
             cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),
             cold_starts,
             woken: wakes.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
+            last_request: last_requests.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
+            recent: warnings::recent(&self.traffic),
             request_latency: requests().reduce(Percentiles::with),
             cold_start_latency: self.traffic.iter().filter_map(|it| it.cold_start_latency).reduce(Percentiles::with),
             latency_is_bound: requests().count() > 1,
@@ -250,6 +268,7 @@ impl Service {
             _ if self.failed_edit.is_some() => State::EditFailed,
             _ if any(|revision| revision.no_room > 0) => State::Blocked,
             0 if wanted > 0 || is_held => State::Waking,
+            1.. if wanted > 0 && !warnings::of_requests(&self.traffic).is_empty() => State::Degraded,
             1.. if any(|revision| revision.mode == "panic") => State::Panic,
             _ if wanted > ready => State::ScalingUp,
             _ if wanted < ready || any(is_terminating) => State::ScalingDown,

@@ -171,6 +171,15 @@ pub(crate) struct Decision {
     panic_mode: bool,
     path: String,
     why: String,
+    #[serde(default, skip_serializing)]
+    pub(crate) limits: Vec<Limit>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Limit {
+    pub(crate) limit: String,
+    pub(crate) from: i32,
+    pub(crate) to: i32,
 }
 
 #[derive(Debug, Deserialize)]
@@ -191,6 +200,24 @@ pub(crate) struct Traffic {
     pub(crate) cold_starts: Vec<ColdStart>,
     pub(crate) request_latency: Option<Percentiles>,
     pub(crate) cold_start_latency: Option<Percentiles>,
+    pub(crate) recent: Option<Recent>,
+    #[serde(default)]
+    pub(crate) ejected_pods: Vec<String>,
+    pub(crate) last_request: Option<LastRequest>,
+}
+
+/// What became of the requests of the last one or two minutes.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Recent {
+    pub(crate) requests: u64,
+    pub(crate) server_errors: u64,
+    pub(crate) abandoned: u64,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct LastRequest {
+    pub(crate) since_seconds: f64,
+    request: String,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -9,6 +9,8 @@ pub enum State {
     Failing,
     TriggerFailing,
     EditFailed,
+    /// Many of its recent requests have failed.
+    Degraded,
     Blocked,
     Waking,
     Panic,
@@ -30,6 +32,8 @@ pub struct Summary {
     pub usage: Usage,
     /// Why its pods do not start, or why a trigger cannot be read.
     pub error: Option<String>,
+    /// What goes wrong although its pods run.
+    pub warnings: Vec<String>,
 }
 
 /// When a service is used, and what it takes.

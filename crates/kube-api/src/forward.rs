@@ -63,7 +63,7 @@ pub async fn connect_to(
 }
 
 /// A client for the current context of the user's kubeconfig.
-pub(crate) async fn client() -> Result<Client, String> {
+pub async fn client() -> Result<Client, String> {
     let config = Config::infer().await.map_err(kube::Error::InferConfig);
     config
         .and_then(|config| transport::client(config, CALL_DEADLINE))

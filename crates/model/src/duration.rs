@@ -195,7 +195,9 @@ mod tests {
 
     #[test]
     fn durations_are_parsed_as_people_type_them() {
-        for (text, seconds) in [("10min", 600), ("10 min", 600), ("1h 30m", 5400), (" 1.5 Hours ", 5400), ("2 days 1 s", 172_801)] {
+        for (text, seconds) in
+            [("10min", 600), ("10 min", 600), ("1h 30m", 5400), (" 1.5 Hours ", 5400), ("2 days 1 s", 172_801)]
+        {
             assert_eq!(parse_typed(text), Ok(Duration::from_secs(seconds)), "{text}");
         }
         for text in ["", "10", "1 0m", "1h 30", "min", "1M", "1 month", "1,5 h", "-5 min", "1h m"] {

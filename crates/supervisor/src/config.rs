@@ -2,8 +2,8 @@
 
 use crate::StopSignal;
 use crate::backoff::Backoff;
-use crate::container::is_run_command;
 use crate::container::existing::Container;
+use crate::container::is_run_command;
 use crate::output::Output;
 use http::{HeaderName, HeaderValue};
 use http_proxy::message::secret::Secret;

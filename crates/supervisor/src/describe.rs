@@ -50,7 +50,9 @@ pub(super) fn kill(app: &App, command: &str) -> String {
     let signal = if app.is_in_container() { "its stop signal".to_owned() } else { app.stop_signal.to_string() };
     let [timeout, other_signal] = ["stop-timeout", "stop-signal"].map(|setting| app.form.name(setting));
     let limit = app.spec.stop_timeout;
-    format!("`{command}` was killed, because it still ran {limit:?} after {signal}; raise {timeout}, or set {other_signal}")
+    format!(
+        "`{command}` was killed, because it still ran {limit:?} after {signal}; raise {timeout}, or set {other_signal}"
+    )
 }
 
 fn signal_name(signal: i32) -> Option<&'static str> {

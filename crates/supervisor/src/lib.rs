@@ -43,8 +43,8 @@ mod workload;
 
 pub use backoff::Backoff;
 pub use control::PodProcess;
-pub use signal::StopSignal;
 pub use output::{Line, Output, Sink, Stream};
+pub use signal::StopSignal;
 
 use control::Registry;
 use parking_lot::Mutex;

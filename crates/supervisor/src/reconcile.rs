@@ -41,11 +41,7 @@ pub(super) struct Reconciler {
 
 impl Reconciler {
     /// Starts the initial pods and publishes the first snapshot.
-    pub(super) fn new(
-        apps: Vec<App>,
-        shared: Arc<Shared>,
-        control: &Control,
-    ) -> Reconciler {
+    pub(super) fn new(apps: Vec<App>, shared: Arc<Shared>, control: &Control) -> Reconciler {
         let config = &shared.config;
         let limit = if config.max_pods == 0 { HARD_MAX_PODS } else { config.max_pods };
         let (report_sender, reports) = mpsc::channel(REPORTS_MAX);

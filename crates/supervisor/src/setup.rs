@@ -26,7 +26,12 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
     check(&config)?;
     let (commands, queued_commands) = mpsc::channel(COMMANDS_MAX);
     let (orders, queued_orders) = mpsc::channel(ORDERS_MAX);
-    let control = Control { commands, registry: Arc::default(), limits: watch::Sender::default(), called_for: watch::Sender::default() };
+    let control = Control {
+        commands,
+        registry: Arc::default(),
+        limits: watch::Sender::default(),
+        called_for: watch::Sender::default(),
+    };
     let (reaper, reaper_task) = reaper::start(config.reaper.clone())?;
     let apps = std::mem::take(&mut config.apps);
     let shared = Shared { reaper, links, config, crowd: Default::default(), registry: control.registry.clone() };

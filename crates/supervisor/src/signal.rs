@@ -33,7 +33,9 @@ impl FromStr for StopSignal {
         let upper = text.trim().to_ascii_uppercase();
         let name = upper.strip_prefix("SIG").unwrap_or(&upper);
         let found = KNOWN.iter().position(|(known, signal)| *known == name || name.parse() == Ok(signal.as_raw()));
-        found.map(StopSignal).ok_or_else(|| format!("{text:?} is not one of {}", KNOWN.map(|(name, _)| name).join(", ")))
+        found
+            .map(StopSignal)
+            .ok_or_else(|| format!("{text:?} is not one of {}", KNOWN.map(|(name, _)| name).join(", ")))
     }
 }
 

@@ -12,6 +12,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Snapshot;
+use policy::scaling::limit::LimitKind;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,7 +87,11 @@ pub(crate) struct LastExit {
 impl LastExit {
     fn of(history: &History) -> Option<LastExit> {
         let (at, text) = history.last_exit.clone()?;
-        Some(LastExit { since_seconds: at.elapsed().as_secs_f64(), text, is_crashing: history.is_crashing(Instant::now()) })
+        Some(LastExit {
+            since_seconds: at.elapsed().as_secs_f64(),
+            text,
+            is_crashing: history.is_crashing(Instant::now()),
+        })
     }
 }
 
@@ -135,6 +140,10 @@ impl Revision {
         ];
         for (pods, phase) in others.into_iter().filter(|(pods, _)| *pods > 0) {
             text.push_str(&format!(", {pods} {phase}"));
+        }
+        let limits = self.status.decisions.first().into_iter().flat_map(|decision| &decision.limits);
+        for limit in limits.filter(|limit| limit.limit == LimitKind::MaxScale.as_str()) {
+            text.push_str(&format!("; the load asks for {}, but max-scale is {}", limit.from, limit.to));
         }
         text
     }
@@ -203,7 +212,8 @@ impl Source {
 
     /// All metrics, in Prometheus text format.
     pub(super) fn exposition(&self) -> String {
-        self.recorder.render() + &runtime::telemetry::log_writer::exposition() + &self.autoscaler.own_exposition()
+        let of_process = self.recorder.render() + &runtime::telemetry::log_writer::exposition();
+        of_process + &self.autoscaler.own_exposition() + &self.activator.service_exposition()
     }
 
     pub(crate) fn instance(&self) -> Instance {

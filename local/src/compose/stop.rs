@@ -38,7 +38,9 @@ impl Lifecycle {
             }
             sleep(RETRY_PAUSE).await;
         }
-        if began.elapsed() >= grace && self.engine().state(&run.container.id).await.is_ok_and(|it| it.exit_code == KILLED) {
+        if began.elapsed() >= grace
+            && self.engine().state(&run.container.id).await.is_ok_and(|it| it.exit_code == KILLED)
+        {
             self.report(ContainerState::Killed);
         }
         true

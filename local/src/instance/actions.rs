@@ -88,7 +88,8 @@ impl Actions {
     pub(super) fn serving(&self, name: &str) -> Vec<RevisionId> {
         let mut revisions = self.named(name);
         if let Some(route) = self.overview.borrow().services.get(name) {
-            let has_traffic = |id: &RevisionId| route.traffic.iter().any(|it| it.percent > 0 && it.revision == *id.name);
+            let has_traffic =
+                |id: &RevisionId| route.traffic.iter().any(|it| it.percent > 0 && it.revision == *id.name);
             revisions.retain(|id| has_traffic(id) || route.waiting_for.iter().any(|awaited| *awaited == *id.name));
         }
         revisions.retain(|id| self.pods.app(id).is_some_and(|app| !app.standby));
@@ -133,7 +134,8 @@ impl Actions {
                     Action::Restart => this.pods.restart(&id).await,
                     Action::Wake => this.wake(&id).await,
                     _ if this.is_worker(&id) => {
-                        Err("it is a worker, which its triggers and its dependants scale; `wake --for 0s` ends a hold".into())
+                        Err("it is a worker, which its triggers and its dependants scale; `wake --for 0s` ends a hold"
+                            .into())
                     }
                     Action::Sleep => this.sleep(&id, false).await,
                     Action::ForceSleep => this.sleep(&id, true).await,

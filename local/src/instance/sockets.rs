@@ -68,7 +68,8 @@ impl Sockets {
 
     /// The sockets that were passed in for this port, or else one bound to the address.
     pub(crate) fn on(&self, address: SocketAddr) -> io::Result<Vec<TcpListener>> {
-        let has_port = |socket: &&std::net::TcpListener| socket.local_addr().is_ok_and(|own| own.port() == address.port());
+        let has_port =
+            |socket: &&std::net::TcpListener| socket.local_addr().is_ok_and(|own| own.port() == address.port());
         let open = self.passed.iter().chain(&self.reserved).filter(has_port);
         let sockets: Vec<_> = open.map(duplicate).collect::<io::Result<_>>()?;
         Ok(if sockets.is_empty() { vec![listen(address)?] } else { sockets })

@@ -1,9 +1,10 @@
 //! Formats the details of `status`, one block per revision.
 
+use super::cluster::Cluster;
 use super::units::{ago, percentiles, rough_span, size, span};
 use crate::admin::report::{Instance, Revision};
 use crate::instance::overview::{ServiceRoute, Share};
-use autoscaler::diagnostics::admin::Status;
+use activator::traffic::Recent;
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
 use policy::signal::Requests;
@@ -13,11 +14,15 @@ pub(super) fn text(instances: &[Instance]) -> String {
     instances.iter().map(instance).collect::<Vec<_>>().join("\n")
 }
 
-/// An autoscaler does not know how many requests the activators hold.
-pub(super) fn clusters(all: &[Status]) -> String {
-    let revisions = all.iter().flat_map(|cluster| &cluster.revisions).cloned();
-    let blocks = revisions.map(|report| block(&Revision::new(report, None), None, None));
-    blocks.collect::<Vec<_>>().join("\n")
+pub(super) fn clusters(all: &[Cluster]) -> String {
+    let revisions = all.iter().flat_map(Cluster::revisions);
+    Vec::from_iter(revisions.map(|revision| block(&revision, Place::Cluster, None))).join("\n")
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    Local,
+    Cluster,
 }
 
 /// The instance's own line, and its errors.
@@ -36,12 +41,12 @@ fn instance(of: &Instance) -> String {
     let mut text = heading(of);
     for revision in &of.revisions {
         let route = of.overview.services.get(&revision.status.service);
-        let _ = write!(text, "\n{}", block(revision, Some(&requests(revision)), route));
+        let _ = write!(text, "\n{}", block(revision, Place::Local, route));
     }
     text
 }
 
-fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRoute>) -> String {
+fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> String {
     let status = &revision.status;
     let mut rows = Rows::new(2, 15);
     if let Some(route) = route.filter(|route| !route.url.is_empty()) {
@@ -77,8 +82,9 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
         rows.add("capacity", &capacity.text());
     }
     revision.signals.iter().for_each(|signals| rows.add("signals", &signals.lines().join("\n")));
-    if !is_worker && let Some(requests) = requests {
-        rows.add("requests", requests);
+    // Only an activator knows how many requests it holds.
+    if !is_worker && (place == Place::Local || revision.outcomes.is_some()) {
+        rows.add("requests", &requests(revision));
     }
     add_outcomes(&mut rows, revision);
     match status.decisions.first() {
@@ -90,7 +96,7 @@ fn block(revision: &Revision, requests: Option<&str>, route: Option<&ServiceRout
     }
     if let Some(error) = &status.trouble {
         rows.add("error", error);
-        if requests.is_some() {
+        if place == Place::Local {
             rows.add("", &format!("its output: zeroscale logs {}", status.service));
         }
     }
@@ -125,6 +131,14 @@ fn add_use(rows: &mut Rows, revision: &Revision) {
 
 fn add_outcomes(rows: &mut Rows, revision: &Revision) {
     let Some(outcomes) = &revision.outcomes else { return };
+    if let Some(last) = &outcomes.last_request {
+        rows.add("last request", &format!("{} ago: {}", span(last.since_seconds), last.request));
+    }
+    if let Some(Recent { requests, server_errors, abandoned }) = outcomes.recent {
+        let [server_errors, abandoned] = [server_errors, abandoned].map(|count| count as f64 * 100.0 / requests as f64);
+        rows.add("lately", &format!("{server_errors:.1} % 5xx, {abandoned:.1} % abandoned, of {requests}"));
+    }
+    rows.add("ejected", &outcomes.ejected_pods.join(", "));
     for (label, times) in [("latency", &outcomes.request_latency), ("cold starts", &outcomes.cold_start_latency)] {
         times.iter().for_each(|times| rows.add(label, &percentiles(times)));
     }

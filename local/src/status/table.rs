@@ -1,9 +1,9 @@
 //! Formats `status` as a table, with one row for each service.
 
+use super::cluster::Cluster;
 use super::layout;
 use super::units::{ago, rough_span, size};
 use crate::admin::report::{Instance, LastExit};
-use autoscaler::diagnostics::admin::Status;
 use dashboard::summaries;
 use dashboard::summary::{State, Summary};
 use std::fmt::Write;
@@ -28,15 +28,24 @@ fn notes(instance: &Instance) -> String {
             let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
         }
         // A service that fails now has its error above.
-        let is_failing = |exit: &LastExit| revision.status.trouble.is_some() || exit.is_crashing && !revision.status.pods.is_empty();
-        if let Some(exit) = revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS && !is_failing(exit)) {
-            let _ = writeln!(text, "note: {}: {}: {}", revision.status.service, ago(exit.since_seconds), input::printable(&exit.text));
+        let is_failing =
+            |exit: &LastExit| revision.status.trouble.is_some() || exit.is_crashing && !revision.status.pods.is_empty();
+        if let Some(exit) =
+            revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS && !is_failing(exit))
+        {
+            let _ = writeln!(
+                text,
+                "note: {}: {}: {}",
+                revision.status.service,
+                ago(exit.since_seconds),
+                input::printable(&exit.text)
+            );
         }
     }
     text
 }
 
-pub(super) fn clusters(all: &[Status]) -> String {
+pub(super) fn clusters(all: &[Cluster]) -> String {
     let text = if all.is_empty() {
         String::new()
     } else {
@@ -68,6 +77,9 @@ fn table(services: &[Summary], name: impl Fn(&Summary) -> String) -> String {
         if let Some(error) = &service.error {
             let _ = writeln!(text, "error: {}: {}", name(service), input::printable(error));
         }
+        for warning in &service.warnings {
+            let _ = writeln!(text, "warning: {}: {}", name(service), input::printable(warning));
+        }
     }
     text
 }
@@ -96,6 +108,7 @@ fn state(service: &Summary) -> &'static str {
         State::Failing => "failing",
         State::TriggerFailing => "trigger failing",
         State::EditFailed => "edit failed",
+        State::Degraded => "degraded",
         State::Blocked => "no room",
         State::Waking => "waking",
         State::ScalingUp => "scaling up",

@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const ACTIVATOR_PORT: u16 = 9090;
 
 /// Something that serves `/status`.
-pub(super) enum Endpoint {
+pub(crate) enum Endpoint {
     Admin(Port),
     Activator { namespace: String, pod: String },
 }
@@ -53,8 +53,15 @@ pub(super) async fn run(endpoint: Endpoint, dashboard: Dashboard) {
 }
 
 impl Endpoint {
+    pub(crate) async fn activators(namespace: &str) -> Result<Vec<Endpoint>, String> {
+        let pods = tokio::time::timeout(cluster::TIMEOUT, cluster::activators(namespace)).await;
+        let pods =
+            pods.map_err(|_| format!("cannot find the activators: no response within {:?}", cluster::TIMEOUT))??;
+        Ok(pods.into_iter().map(|pod| Endpoint::Activator { namespace: namespace.to_owned(), pod }).collect())
+    }
+
     /// Keeps a working connection in `kept`, because a port forward is expensive to open.
-    async fn get(&self, kept: &mut Option<SimpleClient>, path: &str) -> anyhow::Result<Bytes> {
+    pub(crate) async fn get(&self, kept: &mut Option<SimpleClient>, path: &str) -> anyhow::Result<Bytes> {
         let mut connection = match kept.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
             None => timeout(cluster::TIMEOUT, self.connect()).await.context("cannot connect")??,

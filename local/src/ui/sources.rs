@@ -3,7 +3,7 @@
 use super::poll::{self, Endpoint};
 use crate::admin::folder;
 use crate::client::Port;
-use crate::cluster::{self, KubeFlags};
+use crate::cluster::KubeFlags;
 use dashboard::Dashboard;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -48,7 +48,7 @@ impl Sources {
             Sources::Cluster(flags) => flags.ports().await?,
         };
         let activators = match ports.first() {
-            Some(Port::Cluster(namespace, _)) => activators(namespace).await,
+            Some(Port::Cluster(namespace, _)) => Endpoint::activators(namespace).await,
             _ => Ok(Vec::new()),
         };
         let error = activators.as_ref().err().cloned();
@@ -77,12 +77,6 @@ impl Sources {
             found = self.find().await;
         }
     }
-}
-
-async fn activators(namespace: &str) -> Result<Vec<Endpoint>, String> {
-    let pods = tokio::time::timeout(cluster::TIMEOUT, cluster::activators(namespace)).await;
-    let pods = pods.map_err(|_| format!("cannot find the activators: no response within {:?}", cluster::TIMEOUT))??;
-    Ok(pods.into_iter().map(|pod| Endpoint::Activator { namespace: namespace.to_owned(), pod }).collect())
 }
 
 fn replace(polls: &mut BTreeMap<String, JoinHandle<()>>, endpoints: Vec<Endpoint>, dashboard: &Dashboard) {

@@ -57,7 +57,8 @@ pub(super) fn find(template: &Template, places: &Places<'_>, is_error: bool) -> 
         all.push(Mistake::doubt(&places.command, problem));
     }
     let has_shell = template.command.iter().any(|word| is_shell(word));
-    let words = template.command.iter().skip(1).filter(|_| !has_shell).map(|word| (&places.command, String::new(), word));
+    let words =
+        template.command.iter().skip(1).filter(|_| !has_shell).map(|word| (&places.command, String::new(), word));
     let values = template.env.iter().map(|(name, value)| (&places.environment, format!("{name}: "), value));
     for (field, subject, text) in words.chain(values) {
         if let Some(problem) = unexpanded(text, |name| name == "PORT" || name.ends_with("_URL")) {
@@ -73,8 +74,11 @@ pub(super) fn find(template: &Template, places: &Places<'_>, is_error: bool) -> 
 /// Finds a `$$` in the variables of the short form, as in a password.
 pub(super) fn of_dollars(variables: &[(String, String)], field: &Field<'_>) -> Vec<Mistake> {
     let is_escape = |rest: &str| rest.starts_with(|letter: char| letter.is_ascii_uppercase() || "({".contains(letter));
-    let doubtful = variables.iter().filter(|(_, value)| !value.contains("$$$$") && !value.split("$$").skip(1).all(is_escape));
-    doubtful.map(|(name, _)| Mistake::doubt(field, format!("{name}: `$$` stands for one `$`; write `$$$$` for two"))).collect()
+    let doubtful =
+        variables.iter().filter(|(_, value)| !value.contains("$$$$") && !value.split("$$").skip(1).all(is_escape));
+    doubtful
+        .map(|(name, _)| Mistake::doubt(field, format!("{name}: `$$` stands for one `$`; write `$$$$` for two")))
+        .collect()
 }
 
 /// Finds a `port` that is meant as `app-port`.
@@ -97,7 +101,8 @@ fn shell_script(template: &Template) -> Option<(&str, &str)> {
 /// Finds a word of bash's in a script for an `sh` that lacks it, as Debian's does.
 fn unknown_to_shell(template: &Template) -> Option<String> {
     let (_, script) = shell_script(template).filter(|(shell, _)| *shell == "sh")?;
-    let word = script::first_words(script).into_iter().find(|word| OF_BASH.contains(&word.as_str()) && !sh_knows(word))?;
+    let word =
+        script::first_words(script).into_iter().find(|word| OF_BASH.contains(&word.as_str()) && !sh_knows(word))?;
     let advice = if word == "source" { "write `.` instead, as in `. ./env.sh`" } else { "run it as [bash, -c, ...]" };
     Some(format!("this machine's `sh` has no `{word}`; {advice}"))
 }

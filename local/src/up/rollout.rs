@@ -298,8 +298,10 @@ impl Rollout {
                 let triggers = if served.contains(revision) { triggers.clone() } else { None };
                 let service = service.clone();
                 let needs = needs.clone();
-                desired
-                    .insert(revision.clone(), Desired { service, template, triggers, needs, is_dependency, standby, form });
+                desired.insert(
+                    revision.clone(),
+                    Desired { service, template, triggers, needs, is_dependency, standby, form },
+                );
             }
         }
         for (name, old) in self.running.all() {
@@ -380,7 +382,8 @@ impl Rollout {
         }
         if !alone && self.is_asleep(&service) {
             info!(service, revisions = waiting_for.join(", "), "the edit takes effect at the next wake-up");
-            self.pending.insert(service, Pending { shares, waiting_for, stops_first: true, is_deferred: true, start: None });
+            self.pending
+                .insert(service, Pending { shares, waiting_for, stops_first: true, is_deferred: true, start: None });
             return;
         }
         let stops_first =

@@ -56,7 +56,9 @@ mod tests {
 
     #[test]
     fn only_a_whole_app_is_left_out() {
-        for typo in ["    command: \"b", "    command: [b", "    command: b\n     port: 1", "\tcommand: b", "    command: a: b"] {
+        for typo in
+            ["    command: \"b", "    command: [b", "    command: b\n     port: 1", "\tcommand: b", "    command: a: b"]
+        {
             assert_eq!(blamed(&format!("  b:\n{typo}")).as_deref(), Some("b"), "{typo}");
         }
         assert_eq!(blamed("  guards: {allow: [10.0.0.0/8"), None);

@@ -5,7 +5,8 @@ use model::settings::{ALL, Kind, METRIC, Platform, Setting, TARGET, UNBOUNDED};
 use serde_json::{Map, Value, json};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.schema.json");
-const DURATION: &str = r"^(0|([0-9]*\.?[0-9]+ *(ns|us|µs|ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?) *)+)$";
+const DURATION: &str =
+    r"^(0|([0-9]*\.?[0-9]+ *(ns|us|µs|ms|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?) *)+)$";
 
 fn of_setting(setting: &Setting) -> Value {
     let mut schema = match setting.kind {
@@ -55,7 +56,9 @@ fn of_other(key: &str) -> Value {
         "triggers" => (json!({"type": ["string", "array", "object"]}), "Event sources that wake and scale the service"),
         "static-responses" => (list, "Responses that do not wake the service"),
         "stop-signal" => (quantity, "The signal that asks the app to stop, such as INT. The default is TERM"),
-        "waiting-page" => (json!({"type": ["boolean", "string", "object"]}), "A page for browsers while the service starts"),
+        "waiting-page" => {
+            (json!({"type": ["boolean", "string", "object"]}), "A page for browsers while the service starts")
+        }
         "affinity" => (mapping, "Which requests prefer the same pod"),
         "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as 250m"),
         "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as 512Mi"),

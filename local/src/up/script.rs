@@ -116,7 +116,10 @@ mod tests {
             "app \\ \n  --key 'a\n-b' \\ # the key\n  --port 1 # it's ours",
         ] {
             let words = with_flags_joined(script);
-            assert_eq!(Vec::from_iter(words.split(' ').filter(|it| !it.is_empty())), ["app", "--key", "'a\n-b'", "--port", "1"]);
+            assert_eq!(
+                Vec::from_iter(words.split(' ').filter(|it| !it.is_empty())),
+                ["app", "--key", "'a\n-b'", "--port", "1"]
+            );
             assert_eq!(doubt(&words), None, "{script}");
         }
         assert_eq!(with_flags_joined("cd x &&\n  app\n  -v\nother"), "cd x &&\napp -v\nother");

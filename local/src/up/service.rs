@@ -97,7 +97,8 @@ impl Draft<'_> {
         if !needs.is_empty() && context.defaults.compat == Compat::Strict {
             own.get(NEEDS).error("--compat strict scales on requests only");
         }
-        let admission = if own.form() == Form::Knative { revision::admit(&template, context.defaults) } else { Vec::new() };
+        let admission =
+            if own.form() == Form::Knative { revision::admit(&template, context.defaults) } else { Vec::new() };
         for (key, problem) in revision::check(&template, admission, triggers.is_some(), context.defaults) {
             own.get(&key).error(own.in_own_words(problem));
         }

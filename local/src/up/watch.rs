@@ -34,7 +34,15 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn new(paths: Vec<PathBuf>, containers: watch::Receiver<Described>, defaults: Defaults) -> Files {
         let watch = Watch::on(paths.clone());
-        Files { watch, paths, containers, defaults, password_files: BTreeSet::new(), published: Access::default(), salvages: true }
+        Files {
+            watch,
+            paths,
+            containers,
+            defaults,
+            password_files: BTreeSet::new(),
+            published: Access::default(),
+            salvages: true,
+        }
     }
 
     pub(super) async fn read(&mut self) -> Edit {

@@ -59,7 +59,14 @@ impl Prober {
             unready: Mutex::default(),
         };
         let containers = readiness.probes.iter().map(container).collect();
-        Prober { containers, detect_http2: readiness.detect_http2, compat, in_pod, is_embedded: false, share: Share::default() }
+        Prober {
+            containers,
+            detect_http2: readiness.detect_http2,
+            compat,
+            in_pod,
+            is_embedded: false,
+            share: Share::default(),
+        }
     }
 
     /// For a sidecar inside `zeroscale`.
@@ -159,7 +166,14 @@ impl Prober {
     async fn attempt(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), ProbeError> {
         let Container { probe, http1_only, .. } = container;
         let body_deadline = tokio::time::Instant::now() + limit.mul_f64(0.8);
-        let terms = Terms { compat: self.compat, detect_http2: self.detect_http2, follows_redirects: !self.is_embedded, http1_only, limit, body_deadline };
+        let terms = Terms {
+            compat: self.compat,
+            detect_http2: self.detect_http2,
+            follows_redirects: !self.is_embedded,
+            http1_only,
+            limit,
+            body_deadline,
+        };
         tokio::select! {
             biased;
             outcome = attempt(&probe.check, &terms) => outcome,

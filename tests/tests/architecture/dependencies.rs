@@ -83,11 +83,12 @@ fn no_program_depends_on_a_crate_of_released_paths() {
     }
 }
 
-/// An edit of the controller then recompiles neither of the others.
+/// An edit of the controller then recompiles nothing that serves requests in a cluster. The command has it for
+/// `check --kube`.
 #[test]
-fn only_the_autoscaler_depends_on_the_controller() {
+fn the_proxies_do_not_depend_on_the_controller() {
     assert!(needs("autoscaler").contains("kube-controller"));
-    for program in ["activator", "zeroscale"] {
+    for program in ["activator", "queue-proxy"] {
         assert!(!needs(program).contains("kube-controller"), "{program}");
     }
 }

@@ -1,5 +1,6 @@
 //! Checks the manual against the repository and the built programs.
 
+mod alerts;
 mod links;
 mod page;
 mod readme;

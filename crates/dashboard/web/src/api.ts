@@ -23,6 +23,7 @@ export type State =
   | "failing"
   | "trigger_failing"
   | "edit_failed"
+  | "degraded"
   | "blocked"
   | "waking"
   | "panic"
@@ -63,6 +64,8 @@ export interface Row {
   needed_by: string | null;
   /** Why its last edit has not taken effect. */
   failed_edit: string | null;
+  /** What goes wrong although its pods run. */
+  warnings: string[];
   last_used_seconds: number | null;
   sleeps_in_seconds: number | null;
   /** What keeps it from zero whatever its load. */
@@ -93,6 +96,9 @@ export interface Service extends Row {
   rejections: Record<string, number> | null;
   cold_start_count: number | null;
   cold_starts: ColdStart[];
+  last_request: { since_seconds: number; request: string } | null;
+  /** The requests of the last one or two minutes. */
+  recent: { requests: number; server_errors: number; abandoned: number } | null;
   woken: { since_seconds: number; by: string } | null;
   request_latency: Percentiles | null;
   cold_start_latency: Percentiles | null;

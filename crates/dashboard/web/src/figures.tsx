@@ -8,6 +8,7 @@ export type Group = "problem" | "awake" | "asleep";
 export const STATES: Record<State, { label: string; group: Group; tone: string }> = {
   failing: { label: "Failing", group: "problem", tone: "bad" },
   trigger_failing: { label: "Trigger failing", group: "problem", tone: "bad" },
+  degraded: { label: "Degraded", group: "problem", tone: "bad" },
   edit_failed: { label: "Edit failed", group: "problem", tone: "warn" },
   blocked: { label: "No room", group: "problem", tone: "warn" },
   unknown: { label: "Unknown", group: "problem", tone: "warn" },

@@ -240,14 +240,14 @@ function ServiceRow({ row, showPlace }: { row: Row; showPlace: boolean }) {
 }
 
 /** A row has two lines, so the app's own words come before its command. */
-function problemOf({ trouble, crash, failing_triggers, failed_edit }: Row): string | null {
+function problemOf({ trouble, crash, failing_triggers, failed_edit, warnings }: Row): string | null {
   const failure = trouble ?? crash;
   if (failure !== null)
     return failure
       .split(/; its last line on std(?:err|out): /)
       .reverse()
       .join(" — ");
-  return failing_triggers.map(([name, error]) => `${name}: ${error}`).join("; ") || failed_edit;
+  return [...failing_triggers.map(([name, error]) => `${name}: ${error}`), ...warnings].join("; ") || failed_edit;
 }
 
 function remarkOf({ state, is_worker, obstacle, waiting_for, needed_by, doze, decision }: Row): string | undefined {

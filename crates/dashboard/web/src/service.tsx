@@ -77,6 +77,19 @@ function Relations({ service: { hosts, needs, needed_by } }: { service: Service 
   );
 }
 
+function RecentRequests({ service: { recent, last_request } }: { service: Service }) {
+  if (recent === null && last_request === null) return null;
+  const share = (part: number) => `${number((100 * part) / (recent?.requests ?? 1))} %`;
+  return (
+    <p class="muted requests">
+      {recent !== null &&
+        `Of its last ${count(recent.requests, "request")}, ${share(recent.server_errors)} got a 5xx response and ` +
+          `${share(recent.abandoned)} were abandoned. `}
+      {last_request !== null && `Last request ${ago(last_request.since_seconds)}: ${last_request.request}`}
+    </p>
+  );
+}
+
 function Details({ service }: { service: Service }) {
   const lead = service.revisions.find(({ revision }) => revision === service.lead);
   if (!lead) return null;
@@ -108,6 +121,11 @@ function Details({ service }: { service: Service }) {
           <samp>{error}</samp>
         </p>
       ))}
+      {service.warnings.map((warning) => (
+        <p key={warning} class="notice warn">
+          <strong>{warning.replace(/^its/, "Its")}.</strong>
+        </p>
+      ))}
       {service.waiting_for.length > 0 && (
         <p class="notice busy">
           <strong>Its first pod waits for what it needs.</strong>
@@ -121,6 +139,7 @@ function Details({ service }: { service: Service }) {
         </p>
       )}
       <Relations service={service} />
+      <RecentRequests service={service} />
       <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />

@@ -111,7 +111,7 @@ pub(super) fn summary(status: &Status) -> &'static str {
 }
 
 /// What is done differently because of other objects.
-fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
+pub(super) fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
     let cause = |setting| inputs.services.bound.iter().find_map(|service| service.cause_of(setting));
     let policy = inputs.network.access.pins_path.then_some("a NetworkPolicy");
     let pinned = policy.or(cause(Setting::PinnedPath)).map(|it| format!("{it} keeps the activators in the path"));

@@ -15,6 +15,7 @@ mod conditions;
 mod context;
 mod creation;
 mod doze;
+pub mod dry_run;
 mod endpoints;
 mod events;
 mod execute;

@@ -104,7 +104,8 @@ impl Cluster {
         }
     }
 
-    async fn watch(self: Arc<Self>) {
+    #[doc(hidden)]
+    pub async fn watch(self: Arc<Self>) {
         let own_services = Watch::of::<Service>(self.watch_client.clone()).in_namespace(&self.namespace);
         tokio::select! {
             () = contact::follow(&self.client, &self.contact) => {}
@@ -160,6 +161,12 @@ impl Cluster {
     #[doc(hidden)]
     pub fn links(&self, name: &Name) -> Arc<Links> {
         self.needs.links(name, &self.scaled, |changed| self.notify(changed))
+    }
+
+    /// For a dry run: changes a ScaledService in the cache alone.
+    #[doc(hidden)]
+    pub fn assume(&self, name: &Name, scaled: Option<Scaled>) {
+        self.scaled.set(name, scaled, |_, scaled| self.scaled_changed(scaled));
     }
 
     /// Also notifies those that wait for the service.

@@ -7,13 +7,17 @@ use std::time::Duration;
 
 /// Bounds of histograms in seconds, Knative's.
 const SECONDS_BUCKETS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
+/// Bounds of each service's cold starts, in seconds. A start timeout may be minutes.
+pub const START_BUCKETS: [f64; 11] = [0.25, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 3600.0];
 
 /// How often raw histogram samples are folded into buckets. Otherwise they grow without bound if nothing scrapes.
 const UPKEEP_EVERY: Duration = Duration::from_secs(5);
 
+const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
+
 /// HELP text of the recorder's families. A program shows only those that it uses.
 const HELP: &[(&str, &str)] = &[
-    ("zeroscale_activator_cold_start_seconds", "Duration of cold starts, by phase."),
+    (COLD_START, "Duration of cold starts, by phase."),
     ("zeroscale_activator_handbacks_total", "Offered requests that a sidecar handed back, by cause."),
     ("zeroscale_activator_local_responses_total", "Redirects, static responses and waiting pages, by reason."),
     ("zeroscale_activator_held_requests", "Requests waiting for a pod."),
@@ -56,8 +60,12 @@ pub fn install() -> Result<PrometheusHandle, String> {
     if let Some(handle) = RECORDER.get() {
         return Ok(handle.clone());
     }
+    let longest = SECONDS_BUCKETS[SECONDS_BUCKETS.len() - 1];
+    let of_starts =
+        Vec::from_iter(SECONDS_BUCKETS.into_iter().chain(START_BUCKETS.into_iter().filter(|it| *it > longest)));
     let builder = PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS_BUCKETS)
+        .and_then(|it| it.set_buckets_for_metric(Matcher::Full(COLD_START.to_owned()), &of_starts))
         .map_err(|error| error.to_string())?;
     let handle = builder.install_recorder().map_err(|error| error.to_string())?;
     for &(name, help) in HELP {

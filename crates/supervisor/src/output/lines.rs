@@ -108,7 +108,10 @@ pub(super) fn without_styling(line: &str) -> Cow<'_, str> {
 fn after_sequence(text: &str) -> Option<&str> {
     let mut letters = text.chars();
     match letters.next()? {
-        '[' => letters.as_str().trim_start_matches(|letter| (' '..='?').contains(&letter)).strip_prefix(|end| ('@'..='~').contains(&end)),
+        '[' => letters
+            .as_str()
+            .trim_start_matches(|letter| (' '..='?').contains(&letter))
+            .strip_prefix(|end| ('@'..='~').contains(&end)),
         // A command string ends with BEL, or with a sequence of its own.
         ']' => text.find(['\u{7}', '\u{1b}']).map(|end| text[end..].trim_start_matches('\u{7}')),
         '(' => letters.next().map(|_| letters.as_str()),

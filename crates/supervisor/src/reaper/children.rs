@@ -67,7 +67,15 @@ impl Children {
         let event = match started {
             Ok((pid, _stdin)) => {
                 let stop_signal = spawn.stop_signal.signal();
-                let child = Child { pod: spawn.pod, main: Some(pid), group: pid, stop_signal, stop: None, has_just_ended: false, _stdin };
+                let child = Child {
+                    pod: spawn.pod,
+                    main: Some(pid),
+                    group: pid,
+                    stop_signal,
+                    stop: None,
+                    has_just_ended: false,
+                    _stdin,
+                };
                 self.by_id.insert(id, child);
                 Event::Started(id, pid.as_raw_pid().cast_unsigned())
             }

@@ -34,6 +34,7 @@ mod services {
 }
 mod support;
 mod system {
+    mod alerts;
     mod campaign;
     mod cold_start;
     mod disruption;

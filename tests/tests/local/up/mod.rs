@@ -6,6 +6,7 @@ mod daily;
 mod doze;
 mod edits;
 mod exposure;
+mod failures;
 mod files;
 mod guards;
 mod idleness;
@@ -15,6 +16,7 @@ mod one_copy;
 mod ports;
 mod probes;
 mod room;
+mod server;
 mod serving;
 mod state;
 mod stateful;
@@ -86,6 +88,19 @@ impl File {
     async fn up(&self, flags: &str) -> Instance {
         Instance::up(flags, &self.path).await.unwrap()
     }
+}
+
+/// An entry of `apps`.
+fn entry(command: &[OsString], more: Value) -> Value {
+    let mut app = json!({"command": Vec::from_iter(command.iter().map(|word| word.to_str().unwrap()))});
+    app.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    app
+}
+
+async fn up_with(apps: Value) -> (File, Instance) {
+    let file = File::with(json!({"apps": apps}).to_string());
+    let instance = file.up("").await;
+    (file, instance)
 }
 
 /// A POST, so that no retry can hide a loss.

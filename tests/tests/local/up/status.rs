@@ -3,18 +3,6 @@
 use super::*;
 use crate::support::{python, until_logged};
 
-fn app(command: &[OsString], more: Value) -> Value {
-    let mut app = json!({"command": Vec::from_iter(command.iter().map(|word| word.to_str().unwrap()))});
-    app.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-    app
-}
-
-async fn up(apps: Value) -> (File, Instance) {
-    let file = File::with(json!({"apps": apps}).to_string());
-    let instance = file.up("").await;
-    (file, instance)
-}
-
 /// The cells of a service's row.
 async fn row(instance: &Instance, service: &str) -> Vec<String> {
     let table = output(instance, "status").await;
@@ -26,10 +14,10 @@ async fn row(instance: &Instance, service: &str) -> Vec<String> {
 async fn ten_services_fit_in_a_small_table() {
     let test_app = TestApp::new("").unwrap();
     let names = (0..10).map(|number| format!("a-rather-long-name-{number}"));
-    let mut apps = Value::from_iter(names.map(|name| (name, app(&test_app.command, json!({"sleep-after": "10m"})))));
+    let mut apps = Value::from_iter(names.map(|name| (name, entry(&test_app.command, json!({"sleep-after": "10m"})))));
     apps["a-rather-long-name-1"]["needs"] = "a-rather-long-name-2".into();
     apps["a-rather-long-name-3"]["min-scale"] = 1.into();
-    let (_file, instance) = up(apps).await;
+    let (_file, instance) = up_with(apps).await;
     assert!(post(instance.address, "a-rather-long-name-1", "/").await.is_good());
 
     let is_measured = |cells: &Vec<String>| cells[1] == "running" && cells[5].ends_with(" MiB");
@@ -46,12 +34,12 @@ async fn ten_services_fit_in_a_small_table() {
 async fn each_kind_of_waker_is_named_in_the_log_and_by_status_and_why() {
     let test_app = TestApp::new("").unwrap();
     let always = json!([{"type": "cron", "name": "day", "metadata": {"timezone": "UTC", "start": "0 0 1 1 *", "end": "59 23 31 12 *", "desiredReplicas": "1"}}]);
-    let (_file, instance) = up(json!({
-        "web": app(&test_app.command, json!({"needs": "api"})),
-        "api": app(&test_app.command, json!({})),
-        "manual": app(&test_app.command, json!({})),
-        "timed": app(&test_app.command, json!({"triggers": always})),
-        "dozer": app(&test_app.command, json!({"sleep-after": "1s", "doze": "1h"})),
+    let (_file, instance) = up_with(json!({
+        "web": entry(&test_app.command, json!({"needs": "api"})),
+        "api": entry(&test_app.command, json!({})),
+        "manual": entry(&test_app.command, json!({})),
+        "timed": entry(&test_app.command, json!({"triggers": always})),
+        "dozer": entry(&test_app.command, json!({"sleep-after": "1s", "doze": "1h"})),
     }))
     .await;
     post(instance.address, "web", "/hook/\u{202e}<b>?token=secret").await;
@@ -81,7 +69,8 @@ async fn each_kind_of_waker_is_named_in_the_log_and_by_status_and_why() {
 async fn percentiles_tell_slow_requests_from_fast_ones() {
     let test_app = TestApp::new("").unwrap();
     let (_file, instance) =
-        up(json!({"web": app(&test_app.command, json!({})), "unused": app(&test_app.command, json!({}))})).await;
+        up_with(json!({"web": entry(&test_app.command, json!({})), "unused": entry(&test_app.command, json!({}))}))
+            .await;
     for path in ["/"; 27].into_iter().chain(["/work/1000"; 3]) {
         assert!(post(instance.address, "web", path).await.is_good());
     }
@@ -103,9 +92,9 @@ while True:
     connection, _ = server.accept()
     if connection.recv(9999).startswith(b'POST'):
         connection.sendall(b'HTTP/1.1 200 OK\\r\\ncontent-length: 99\\r\\n\\r\\nhalf'); held.append(connection)";
-    let (_file, instance) = up(json!({
-        "slow": app(&test_app.command, json!({"timeout": "1s"})),
-        "stalled": app(&python(stalls), json!({"idle-timeout": "1s"})),
+    let (_file, instance) = up_with(json!({
+        "slow": entry(&test_app.command, json!({"timeout": "1s"})),
+        "stalled": entry(&python(stalls), json!({"idle-timeout": "1s"})),
         "broken": {"command": "echo cannot lock the queue; exit 1"},
     }))
     .await;

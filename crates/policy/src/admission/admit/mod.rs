@@ -247,6 +247,12 @@ impl Admission {
         self.pods.get(pod.0).is_some_and(|pod| pod.suspended)
     }
 
+    /// True while a pod gets no new work because of its server errors.
+    #[doc(hidden)]
+    pub fn is_ejected(&self, pod: PodKey) -> bool {
+        self.pods.get(pod.0).is_some_and(Pod::is_ejected)
+    }
+
     /// Ends [`Admission::suspend_pod`].
     pub fn resume_pod(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) {
         if let Some(state) = self.pods.get_mut(pod.0) {

@@ -14,11 +14,8 @@ fn what_would_break_is_refused_untouched_and_the_rest_gets_a_warning() {
         (App::new("typo").service(json!({"selector": {"app": "other"}})), "SelectorMismatch"),
         (argo, "ManagedService"),
     ];
-    for (app, _) in &refused {
-        ns.apply(&format!("{}\n{}\n{}", app.workload, app.service, app.scaled));
-    }
     for (app, reason) in &refused {
-        ns.until_reason(name(&app.scaled), "Ready", reason);
+        ns.apply_refused(&format!("{}\n{}\n{}", app.workload, app.service, app.scaled), name(&app.scaled), reason);
         let [scaled, service] =
             ["scaledservices", "services"].map(|kind| ns.get(&format!("{kind}/{}", name(&app.scaled))));
         assert_eq!((&scaled["metadata"]["finalizers"], &scaled["status"]["binding"]), (&Value::Null, &Value::Null));

@@ -33,18 +33,26 @@ fn alerts_and_dashboard_query_only_exported_metrics() {
     let ns = Namespace::new("metrics");
     ns.deploy(&App::new("web"));
     ns.curl("web");
-    let exported = metrics(&replicas("activator")[0]) + &metrics(&leader().unwrap());
+    let metadata = json!({"timezone": "UTC", "start": "0 0 1 1 *", "end": "1 0 1 1 *", "desiredReplicas": "1"});
+    let timed = App::new("timed").scaled(json!({"triggers": [{"type": "cron", "metadata": metadata}]}));
+    ns.deploy(&timed.container(json!({"command": ["busybox", "false"]})));
+    ns.exec("curl -s --max-time 100 timed");
+    let exported = String::from_iter(replicas("activator").iter().chain(&leader()).map(metrics));
     let queried = sh("grep -ohE '(zeroscale|kn)_[a-z_]+' deploy/monitoring/* | sort -u");
     assert!(queried.lines().count() > 10);
     for name in queried.lines() {
         assert!(exported.lines().any(|line| line.split(['{', ' ']).next() == Some(name)), "{name} is not exported");
+    }
+    let status = sh(&format!("zeroscale status --kube -n {} web", ns.0));
+    for row in ["last request", "lately       0.0 % 5xx", "latency      p50"] {
+        assert_contains(&status, row);
     }
     sh("promtool check rules deploy/monitoring/alerts.yaml");
     let dashboard = parse(&sh("cat deploy/monitoring/dashboard.json"));
     let queries = items(&dashboard["panels"]).iter().flat_map(|panel| items(&panel["targets"])).enumerate();
     let rules: Value =
         queries.map(|(index, query)| json!({"record": format!("q{index}"), "expr": query["expr"]})).collect();
-    let rules = json!({"groups": [{"name": "dashboard", "rules": rules}]}).to_string();
+    let rules = json!({"groups": [{"name": "dashboard", "rules": rules}]}).to_string().replace("$__range", "1h");
     try_sh("promtool check rules /dev/stdin", rules.as_bytes()).unwrap();
 }
 

@@ -1,4 +1,5 @@
 mod api;
+mod check;
 mod load;
 mod namespace;
 mod readers;

@@ -87,14 +87,29 @@ impl Prometheus {
             {"job_name": "endpoints", "kubernetes_sd_configs": [discovery], "relabel_configs": [keep]},
             {"job_name": "slices", "file_sd_configs": [{"files": ["slices.json"]}]},
         ]);
+        Prometheus::with(jobs, "", &ns.0)
+    }
+
+    /// Scrapes Zeroscale's pods as the chart's PodMonitor does, and evaluates these rules.
+    pub(crate) fn of_system(rules: &str) -> Prometheus {
+        let api = std::env::var("ZEROSCALE_TEST_API").unwrap();
+        let discovery = json!({"role": "pod", "api_server": api, "namespaces": {"names": [SYSTEM]}});
+        let keep = json!({"action": "keep", "source_labels": ["__meta_kubernetes_pod_container_port_name"], "regex": "metrics"});
+        let jobs = json!([{"job_name": "zeroscale", "kubernetes_sd_configs": [discovery], "relabel_configs": [keep]}]);
+        Prometheus::with(jobs, rules, SYSTEM)
+    }
+
+    fn with(jobs: Value, rules: &str, namespace: &str) -> Prometheus {
         let folder = tempfile::tempdir().unwrap();
-        let config = json!({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs});
+        let global = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
+        let config = json!({"global": global, "scrape_configs": jobs, "rule_files": ["rules"]});
+        std::fs::write(folder.path().join("rules"), rules).unwrap();
         std::fs::write(folder.path().join("config"), config.to_string()).unwrap();
         let address = free_address();
         let mut command = Command::new(format!("{}/bin/prometheus", std::env::var("ZEROSCALE_TEST_OLDEST").unwrap()));
         command.args(["--config.file=config", "--storage.tsdb.path=data", &format!("--web.listen-address={address}")]);
         let process = Process(command.current_dir(&folder).stderr(Stdio::null()).spawn().unwrap());
-        Prometheus { _process: process, folder, address, namespace: ns.0.clone() }
+        Prometheus { _process: process, folder, address, namespace: namespace.to_owned() }
     }
 
     /// This version knows only the EndpointSlices of Kubernetes before 1.25. Later ones scrape each endpoint,
@@ -111,13 +126,16 @@ impl Prometheus {
     }
 
     /// The values of a label in the result of a query, sorted.
-    fn labels(&self, query: &str, label: &str) -> Vec<String> {
+    pub(crate) fn labels(&self, query: &str, label: &str) -> Vec<String> {
+        let query = String::from_iter(query.bytes().map(|byte| format!("%{byte:02X}")));
         let Ok(response) = fetch(&format!("http://{}/api/v1/query?query={query}", self.address), &[]) else {
             return vec!["no response".to_owned()];
         };
         let response = parse(&response);
-        let mut all: Vec<_> =
-            items(&response["data"]["result"]).iter().map(|it| text(&it["metric"][label]).to_owned()).collect();
+        let mut all: Vec<_> = items(&response["data"]["result"])
+            .iter()
+            .map(|it| it["metric"][label].as_str().unwrap_or_default().to_owned())
+            .collect();
         all.sort();
         all
     }

@@ -3,6 +3,7 @@
 //! Every test runs under OpenShift's rule for endpoints. The vendors' own controllers do not run.
 
 mod alone;
+mod check;
 mod doze;
 mod endpoints;
 mod kubelet;

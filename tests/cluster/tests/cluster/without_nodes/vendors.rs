@@ -65,8 +65,7 @@ fn a_new_scaled_service_is_refused_unchanged_until_the_vendor_is_acknowledged() 
         let app = with_pods(1).scaled(json!({"scaling": {"targetBurstCapacity": 0}}));
         ns.apply(&format!("{}\n{}", app.service, app.workload));
         ns.apply(&cause(&ns).to_string());
-        ns.apply(&app.scaled.to_string());
-        let message = ns.until_reason("web", "Ready", reason);
+        let message = ns.apply_refused(&app.scaled.to_string(), "web", reason);
         assert_contains(&message, remedy);
         assert_contains(&message, &format!("add {vendor} to spec.acknowledge"));
         assert!(ns.get("services/web")["spec"]["selector"].is_object() && ns.status("web")["binding"].is_null());
@@ -89,7 +88,9 @@ fn a_cause_that_comes_later_is_a_warning() {
         adopt(&ns, &with_pods(1).scaled(json!({"scaling": {"targetBurstCapacity": 0}})));
         until("the direct path", || ns.status("web")["path"] == "direct");
         ns.apply(&cause(&ns).to_string());
-        assert_contains(&ns.until_reason("web", "Compatible", reason), remedy);
+        let message = ns.until_reason("web", "Compatible", reason);
+        assert_contains(&message, remedy);
+        assert_contains(&ns.check("").unwrap(), &format!("warning    {reason}: {message}\n"));
         ns.until_reason("web", "Ready", "Managed");
         assert!(reason != "PodTargets" || ns.status("web")["path"] == "activator");
     });

@@ -82,7 +82,8 @@ async fn a_stop_a_pause_and_a_command_are_not_undone(engine: Engine) {
     until_status_has(&instance, "its container is paused").await;
     let unpause = async {
         until_status_has(&instance, "1 held").await;
-        project.compose("unpause web");
+        // Compose's `unpause` does not find a paused container of Podman.
+        engine.run("unpause own-web-1");
     };
     assert_eq!(tokio::join!(page(&instance, "web"), unpause).0, "web");
 
