@@ -17,9 +17,12 @@ use std::time::SystemTime;
 const LABEL: &str = "com.docker.compose.project.config_files";
 const MIB_MAX: u64 = 4;
 
-/// The last reading of each list of files, and when each file was modified.
+/// When each file of a list was modified, and what the files said then.
+type Reading = (Vec<Option<SystemTime>>, Arc<Declarations>);
+
+/// The last reading of each list of files.
 #[derive(Default)]
-pub(super) struct Files(Mutex<BTreeMap<String, (Vec<Option<SystemTime>>, Arc<Declarations>)>>);
+pub(super) struct Files(Mutex<BTreeMap<String, Reading>>);
 
 /// What a list of files says. It is empty if one cannot be read.
 #[derive(Debug, Default)]

@@ -147,9 +147,8 @@ impl Lifecycle {
         match sight {
             _ if port_wait.is_zero() => {}
             Some(sight) => {
-                if timeout(port_wait, health::until_a_port_opens(container, sight)).await.is_err()
-                    && container.health.is_none()
-                {
+                let has_opened = timeout(port_wait, health::until_a_port_opens(container, sight)).await.is_ok();
+                if !has_opened && container.health.is_none() {
                     warn!(
                         service = container.service,
                         "it has opened no exposed port; its dependants no longer wait for one"

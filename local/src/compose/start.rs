@@ -109,13 +109,12 @@ impl Lifecycle {
         }
         let waits = |other: &&Listed| other.container.condition_on(&job.container) == Some(Condition::Completed);
         let mut dependants = listing.all.iter().filter(waits);
-        // Somebody else's `up` may just have run the job, for a new container that it is about to start.
+        // Somebody else's `up` may just have run the job, for a container that has not been started since.
         let is_fresh = job.state.has_succeeded()
             && self.claim.0.own_run != Some(job.state.started_at)
             && Timestamp::now().duration_since(job.state.finished_at).unsigned_abs() < PATIENCE;
-        let is_new =
-            |other: &Listed| other.state.phase == Phase::Created && other.container.created < job.state.started_at;
-        !dependants.any(|other| other.is_up() || is_fresh && is_new(other))
+        let is_next = |other: &Listed| other.container.created.max(other.state.started_at) < job.state.started_at;
+        !dependants.any(|other| other.is_up() || is_fresh && is_next(other))
     }
 
     /// What somebody else has stopped stays stopped, unless a request or a command asks for it.

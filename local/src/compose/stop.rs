@@ -1,7 +1,9 @@
 //! Stops a pod's container, unless somebody else is using it. One that keeps running is adopted again.
 
+use super::api::Error;
 use super::container::{Container, Phase};
 use super::engine::RETRY_PAUSE;
+use super::inspect::State;
 use super::lifecycle::{Lifecycle, Origin, PATIENCE, Run, UPGRADE_TIME};
 use super::listing::Listed;
 use std::time::Duration;
@@ -23,32 +25,45 @@ impl Lifecycle {
         if matches!(*self.state.borrow(), ContainerState::Completed) {
             return true;
         }
-        if !self.actions.is_told_to_stop(&self.revision)
-            && let Some(reason) = self.reason_to_stay(run).await
-        {
-            info!(service, "its container keeps running, because {reason}");
-            return false;
-        }
-        let began = Instant::now();
-        let deadline = began + PATIENCE;
-        while let Err(error) = self.engine().stop(&run.container.id, grace).await {
-            if Instant::now() >= deadline {
-                warn!(service, "cannot stop its container: {error}; it is adopted and stopped later if it still runs");
-                return false;
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            match self.try_stop(run, grace).await {
+                Ok(has_stopped) => return has_stopped,
+                Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+                Err(error) => {
+                    warn!(
+                        service,
+                        "cannot stop its container: {error}; it is adopted and stopped later if it still runs"
+                    );
+                    return false;
+                }
             }
-            sleep(RETRY_PAUSE).await;
         }
-        if began.elapsed() >= grace
-            && self.engine().state(&run.container.id).await.is_ok_and(|it| it.exit_code == KILLED)
-        {
-            self.report(ContainerState::Killed);
-        }
-        true
     }
 
-    async fn reason_to_stay(&self, run: &Run) -> Option<String> {
+    /// Each attempt looks at the container anew, because an engine that was away may have restarted it.
+    async fn try_stop(&self, run: &Run, grace: Duration) -> Result<bool, Error> {
+        let Container { id, service, .. } = &*run.container;
+        match self.engine().state(id).await {
+            Err(error @ Error::Unavailable(_)) => return Err(error),
+            Ok(state) if !self.actions.is_told_to_stop(&self.revision) => {
+                if let Some(reason) = self.reason_to_stay(run, &state).await {
+                    info!(service, "its container keeps running, because {reason}");
+                    return Ok(false);
+                }
+            }
+            Ok(_) | Err(_) => {}
+        }
+        let began = Instant::now();
+        self.engine().stop(id, grace).await?;
+        if began.elapsed() >= grace && self.engine().state(id).await.is_ok_and(|it| it.exit_code == KILLED) {
+            self.report(ContainerState::Killed);
+        }
+        Ok(true)
+    }
+
+    async fn reason_to_stay(&self, run: &Run, state: &State) -> Option<String> {
         let container = &*run.container;
-        let state = self.engine().state(&container.id).await.ok()?;
         let check = container.health.as_ref().map(|check| &check.command[..]).unwrap_or_default();
         let has_failed = matches!(*self.state.borrow(), ContainerState::Failed(_));
         let may_be_upgrading = run.origin != Origin::Woken && !self.ready.is_cancelled() && state.age() < UPGRADE_TIME;
@@ -58,20 +73,25 @@ impl Lifecycle {
             Phase::Running if self.actions.is_superseded(&self.revision) => "this revision no longer wakes it",
             Phase::Running if may_be_upgrading && !has_failed => "it has not been ready yet, and may be upgrading",
             Phase::Running if self.engine().runs_command(&state.execs, check).await => "a command runs in it",
-            Phase::Running => return self.dependant_in_use(container).await,
+            Phase::Running => return self.dependant_in_use(run).await,
             _ => return None,
         };
         Some(reason.to_owned())
     }
 
-    async fn dependant_in_use(&self, container: &Container) -> Option<String> {
+    async fn dependant_in_use(&self, run: &Run) -> Option<String> {
+        let container = &*run.container;
         // A pod that stops although it is needed has failed its probe, and is replaced.
         if self.actions.autoscaler.needed_by(&self.revision).is_some() && !self.actions.shutdown.is_cancelled() {
             return None;
         }
         let listing = self.shared.lister.list(self.engine(), &container.project).await.ok()?;
         let dependants = listing.dependants(container, &self.shared.bystanders.borrow());
-        let user = dependants.into_iter().find(|dependant| dependant.is_up() || self.is_being_replaced(dependant))?;
+        // On a busy machine, `docker compose up` takes seconds from one start to the next.
+        let is_coming_up =
+            run.origin == Origin::Adopted && run.state.age() < PATIENCE && !self.actions.shutdown.is_cancelled();
+        let is_next = |dependant: &Listed| is_coming_up && dependant.state.started_at < run.state.started_at;
+        let user = dependants.into_iter().find(|it| it.is_up() || is_next(it) || self.is_being_replaced(it))?;
         Some(format!("{} depends on it", user.container.service))
     }
 

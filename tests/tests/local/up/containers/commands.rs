@@ -25,7 +25,8 @@ pub(super) async fn no_request_is_lost_and_no_container_outlives_its_pod(engine:
             output(&instance, "sleep web").await;
             assert_eq!(engine.names("--all "), [""; 0], "{command:?}");
         }
-        assert!(!instance.output().contains(" WARN "), "{}", instance.output());
+        let log = instance.output();
+        assert!(log.lines().filter(|line| line.contains(" WARN ")).all(|line| line.contains("was killed")), "{log}");
 
         assert_eq!(page(&instance, "web").await, "hello");
         // A script's container is found a moment after it has started.

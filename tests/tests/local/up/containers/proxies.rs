@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Stands in for the examples' app. Its page prints the scheme and the port that it is told.
+/// Stands in for the examples' app. Its page prints the forwarded scheme and port.
 const APP: &str = r#"mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho\necho $HTTP_X_FORWARDED_PROTO $HTTP_X_FORWARDED_PORT\n' \
     >/tmp/cgi-bin/page; chmod +x /tmp/cgi-bin/page; httpd -p 80 -h /tmp; trap exit TERM; sleep 1000 & wait"#;
 

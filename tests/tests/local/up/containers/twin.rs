@@ -131,6 +131,11 @@ impl Twins {
         if !matches!(action, Action::Request(_) | Action::Idle) {
             sleep(UNDISTURBED).await;
         }
+        if matches!(action, Action::RestartEngine(_)) && self.stopped.iter().all(|service| !MANAGED.contains(service)) {
+            // What was awake starts again, one container after another, and that belongs to this step.
+            let status = async || output(&self.instance, "status").await;
+            poll(3 * TIMEOUT, status, |table| !table.contains("waking")).await.expect(&self.story);
+        }
         let after = [starts(&self.managed), starts(&self.plain)];
         for service in ALL {
             let [ours, plain] = [0, 1].map(|twin| after[twin][service] - before[twin][service]);
