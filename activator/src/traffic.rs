@@ -20,7 +20,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 pub use crate::latency::Percentiles;
-#[doc(hidden)]
 pub use {last_request::LastRequest, responses::Recent};
 
 /// A revision's failures of one kind are logged at most this often.

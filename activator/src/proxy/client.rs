@@ -13,7 +13,7 @@ pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
     session.activator.shared.trust().client(session.downstream.ip(), head)
 }
 
-/// What the owner is told of a request.
+/// The request as `status` and the log show it.
 #[cold]
 pub(super) fn sample(session: &Session, head: &impl RequestHead) -> Sample {
     Sample::new(session.arrived_at, head.method(), head.path_and_query().0, address(session, head))

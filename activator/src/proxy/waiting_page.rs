@@ -69,7 +69,7 @@ fn page(session: &Session, revision: &Revision, Progress { reason, state, cause 
     let reload_millis = if has_failed { RETRY_MILLIS } else { RELOAD_MILLIS };
     let page = format!(
         include_str!("waiting.html"),
-        title = escape_html(texts.title.as_deref().unwrap_or("Starting up")),
+        title = escape_html(texts.title.as_deref().unwrap_or(if has_failed { "Not available" } else { "Starting up" })),
         message =
             escape_html(texts.message.as_deref().unwrap_or("This page will load as soon as the service is ready.")),
         class = if has_failed { "failed" } else { "" },

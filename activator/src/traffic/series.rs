@@ -13,8 +13,11 @@ const RESPONSES: &str = "zeroscale_service_responses_total";
 const REFUSALS: &str = "zeroscale_service_refusals_total";
 const COLD_START: &str = "zeroscale_service_cold_start_seconds";
 
-/// The name, help text and value of the metrics with one series for each revision.
-const SINGLE: [(&str, &str, fn(&Row) -> u64); 5] = [
+/// A metric's name, help text and value.
+type Family = (&'static str, &'static str, fn(&Row) -> u64);
+
+/// The metrics with one series for each revision.
+const SINGLE: [Family; 5] = [
     ("zeroscale_service_abandoned_total", "Requests whose client left before a response began.", |row| row.abandoned),
     ("zeroscale_service_wakes_total", "Cold starts begun.", |row| row.starts.wakes),
     ("zeroscale_service_failed_starts_total", "Pods that failed to start while none was ready.", |row| {

@@ -1,9 +1,10 @@
-//! What only the autoscaler's program does in a cluster.
+//! What the autoscaler's program does in a cluster.
 //!
 //! | job | module |
 //! | --- | --- |
 //! | replicas, EndpointSlices and status from orders, and the webhook | [`controller`] |
-//! | the same in Knative's Deployment | [`mod@knative`] |
+//! | the checks alone, for `zeroscale check --kube` | [`controller::dry_run`] |
+//! | replicas and status in Knative's Deployment | [`mod@knative`] |
 //! | leader election | `lease` |
 //! | paging out the pods of one node | [`doze_agent`] |
 //!

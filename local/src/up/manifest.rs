@@ -21,6 +21,7 @@ use routes::{Certificate, Host};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use supervisor::config::Form;
 
 /// Of all `NAME_URL` variables, which the reaper takes in one message with a pod's command.
 const URL_BYTES_MAX: usize = 92 << 10;
@@ -390,11 +391,12 @@ impl Manifest {
         let all = self.services.iter().map(|(name, service)| (name.as_str(), &service.needs[..]));
         needs::check(&all.collect(), defaults, errors);
         for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
-            let latest = self.services.get(&entry.service).and_then(|dependency| dependency.templates.last());
+            let Some(dependency) = self.services.get(&entry.service) else { continue };
             let is_unprobed = |it: &Template| it.worker && it.container.is_none() && it.probe.of_worker().is_none();
-            if latest.is_some_and(|(_, template)| is_unprobed(template)) {
-                let effect = "has no readinessProbe or readiness-command, so it counts as ready as soon as its process has started";
-                self.notes.push(format!("{}: {} {effect}", entry.place, entry.service));
+            if dependency.templates.last().is_some_and(|(_, template)| is_unprobed(template)) {
+                let key = if dependency.form == Form::Knative { "readinessProbe" } else { "readiness-command" };
+                let effect = "so it counts as ready as soon as its process has started";
+                self.notes.push(format!("{}: {} has no {key}, {effect}", entry.place, entry.service));
             }
         }
     }

@@ -91,6 +91,9 @@ pub(super) fn doubt(script: &str) -> Option<&'static str> {
     if lines.iter().zip(lines.iter().skip(1)).any(|(before, line)| !before.ends_with_operator() && is_argument(line)) {
         return Some("the shell runs each line as a command of its own; end a line that goes on with ` \\`");
     }
+    if lines.iter().any(|line| line.bare.chars().any(|letter| letter.is_whitespace() && !letter.is_ascii())) {
+        return Some("it has a space that the shell does not take for one, as from a web page; type it again");
+    }
     // YAML's `>` puts the lines after a comment into it.
     let hides_flags = |line: &Line| line.comment.split_whitespace().filter(|word| word.starts_with("--")).count() > 1;
     lines.iter().any(hides_flags).then_some("the flags after `#` are a comment; delete the one that you do not want")
@@ -138,7 +141,7 @@ mod tests {
         ] {
             assert_eq!((&*with_flags_joined(script), doubt(script)), (script, None));
         }
-        for script in ["app\n  serve", "app\n--key 1", "app --a # --old --key 1"] {
+        for script in ["app\n  serve", "app\n--key 1", "app --a # --old --key 1", "app\u{a0}--key"] {
             assert!(doubt(script).is_some(), "{script}");
         }
     }

@@ -36,7 +36,8 @@ fn why_tells_what_stands_and_what_stood() {
     assert_eq!((code, faults.as_str()), (Some(0), ""), "{shown}");
     for part in [
         "shop (default/shop-00001) at ",
-        ": 1 pod, through the activator",
+        "shop has 1 pod, because it has had requests lately.\n",
+        ": 1 pod\n",
         "concurrency 70 per pod (70% of 100)",
         " over 60 s / 70 = ",
     ] {

@@ -39,7 +39,8 @@ async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
     let html = ("accept", "text/html,*/*");
     let page = ingress.send("GET h/<script>alert('x')</script>", &[html]).await;
     assert_eq!((&*page.source(), page.header("cache-control")), ("503 waiting_page", "no-store"));
-    assert!(page.body.contains("alert(&#39;x&#39;)") && !page.body.contains("<script>alert"), "{page:?}");
+    assert!(page.body.contains("&lt;img src=/injected&gt;") && page.body.contains("r is starting."), "{page:?}");
+    assert!(!page.body.contains("alert(") && !page.body.contains("<img"), "{page:?}");
     assert!(has_metric(&ingress, "zeroscale_activator_wakes_total", 1).await);
 
     let mut held = Vec::new();

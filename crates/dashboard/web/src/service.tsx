@@ -122,7 +122,7 @@ function Details({ service }: { service: Service }) {
         </p>
       ))}
       {service.warnings.map((warning) => (
-        <p key={warning} class="notice warn">
+        <p key={warning} class={`notice ${service.state === "degraded" ? "bad" : "warn"}`}>
           <strong>{warning.replace(/^its/, "Its")}.</strong>
         </p>
       ))}
@@ -139,7 +139,6 @@ function Details({ service }: { service: Service }) {
         </p>
       )}
       <Relations service={service} />
-      <RecentRequests service={service} />
       <dl class={`card flush tiles${service.is_worker ? " two" : ""}`}>
         <Tile label="Pods">
           <Pods ready={service.ready} wanted={service.wanted} />
@@ -187,6 +186,7 @@ function Details({ service }: { service: Service }) {
           )}
         </Tile>
       </dl>
+      <RecentRequests service={service} />
       <div class="grid">
         {!service.is_worker && (
           <Card title="Load" note={(METRICS[lead.metric] ?? lead.metric) + perPod}>

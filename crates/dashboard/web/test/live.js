@@ -70,7 +70,7 @@ async function overviewMatches({ page, status }) {
     assert.deepEqual([shop.ready, shop.in_flight, shop.held, shop.path], [3, 6, 2, "activator"]);
     assert.deepEqual([shown.pods, shown.inFlight, shown.held, shown.lastUsed], ["3", "6", "2", "now"]);
     assert.match(`${shown.sleepsIn}, ${shown.memory}, ${shown.asleep}`, /^[4-6] s, [\d.]+ MiB, \d\d?%$/);
-    assert(shown.decision.endsWith(shop.decisions[0].why));
+    assert.match(shown.decision, /^its load asks for \d+ pods, but max-scale is 3$/);
   });
   await eventually(async () => {
     const [busy, shown] = [await status("busy"), await row(page, "busy")];
@@ -78,6 +78,7 @@ async function overviewMatches({ page, status }) {
     assert(busy.request_rate > 5 && busy.request_rate < 90, `${busy.request_rate} requests/s`);
     assert(Math.abs(Number(shown.rate) - busy.request_rate) < 0.06);
     assert.equal(busy.path, "direct");
+    assert(shown.decision.endsWith(busy.decisions[0].why));
   });
   const idle = Object.values(await row(page, "idle")).slice(0, -1);
   assert.deepEqual(idle, ["Asleep", "0", "–", "–", "–", "100%", "0", "0", "0"]);
@@ -149,11 +150,15 @@ async function serviceViewsMatch({ page, send, status }) {
   await page.getByRole("link", { name: "All services" }).click();
 }
 
-async function badEditShows({ page, file }) {
+async function badEditShows({ page, file, send }) {
   const problems = (count) => page.getByRole("button", { name: `Problems ${count}` }).waitFor();
   await problems(1);
   writeFileSync(file, [...SERVICES.slice(0, -1), service("idle", ["false"])].join("\n---\n"));
-  await eventually(async () => assert.equal((await row(page, "idle")).state, "Edit failed"));
+  await eventually(async () => {
+    // The edit of a sleeping service is tried at its next request.
+    assert.equal((await send("idle")).status, 200);
+    assert.equal((await row(page, "idle")).state, "Edit failed");
+  });
   await problems(2);
   appendFileSync(file, "\n---\n{unclosed");
   await page.getByRole("alert").getByText("services.yaml").waitFor();

@@ -36,7 +36,10 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
     // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
     let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);
     let text = input::file::unicode(replaced.as_deref().map_or(bytes, str::as_bytes))?;
-    let documents = Dialect::Kubectl.values(&text)?;
+    // kubectl also takes, and prints, JSON objects that follow each other without `---`.
+    let as_json = || serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<Vec<Value>, _>>();
+    let documents =
+        Dialect::Kubectl.values(&text).or_else(|error| as_json().ok().filter(|all| all.len() > 1).ok_or(error))?;
     let mut objects = Vec::new();
     for (index, document) in documents.into_iter().enumerate() {
         match (document["kind"].as_str(), document["items"].as_array()) {

@@ -8,7 +8,7 @@
 mod senders;
 mod side;
 
-use crate::support::local::processes::resident_bytes;
+use crate::support::local::processes::anonymous_bytes;
 use crate::support::report::{Report, median_and_worst};
 use crate::support::*;
 use anyhow::{Result, ensure};
@@ -146,7 +146,7 @@ impl Report {
 
 fn resident() -> Result<u64> {
     let pid = i32::try_from(std::process::id())?;
-    resident_bytes(pid).ok_or_else(|| anyhow::anyhow!("its memory is not known"))
+    anonymous_bytes(pid).ok_or_else(|| anyhow::anyhow!("its memory is not known"))
 }
 
 fn id(number: usize) -> RevisionId {

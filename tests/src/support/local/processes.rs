@@ -49,7 +49,12 @@ pub fn resident_bytes(pid: i32) -> Option<u64> {
     status_bytes(pid, "VmRSS:")
 }
 
-/// The most of it that there ever was.
+/// The part of it that is data. The rest is code, of which the kernel maps as much as it happens to have cached.
+pub fn anonymous_bytes(pid: i32) -> Option<u64> {
+    status_bytes(pid, "RssAnon:")
+}
+
+/// The most resident memory that there ever was.
 pub fn peak_resident_bytes(pid: i32) -> Option<u64> {
     status_bytes(pid, "VmHWM:")
 }

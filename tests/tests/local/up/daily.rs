@@ -94,11 +94,11 @@ async fn logs_are_shown_as_text_and_a_stalled_reader_slows_nothing() {
         let request = Request::get("").path(format!("/{text}"));
         assert!(request.send_to(&format!("{name}.localhost"), instance.address).await.unwrap().is_good());
     };
-    print("one", "'first'+chr(27)+'[2J'").await;
+    print("one", "'first'+chr(27)+'[2J'+chr(27)+'c'").await;
     print("two", "'second'").await;
     wait_for("both lines are there", async || output(&instance, "logs").await.lines().count() == 2).await.unwrap();
     let one = output(&instance, "logs one").await;
-    assert!(one.contains(" one-00001-") && one.ends_with(" | first\\u{1b}[2J\n") && !one.contains("second"), "{one}");
+    assert!(one.contains(" one-00001-") && one.ends_with(" | first\\u{1b}c\n") && !one.contains("second"), "{one}");
     assert!(error(&instance, "logs three").await.contains("no service is named three"));
 
     let mut follow = zeroscale(["logs", "two", "-f"]).unwrap();

@@ -28,7 +28,7 @@ async fn errors_and_clients_that_leave_are_counted_for_their_service_until_it_is
     let (file, instance) = up_with(json!({
         "web": entry(&web, json!({})),
         "hung": entry(&hung, json!({"container-concurrency": 1, "max-scale": 1})),
-        "broken": {"command": "exit 3"},
+        "broken": {"command": "false"},
         "unused": entry(&web, json!({})),
     }))
     .await;

@@ -6,6 +6,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const SERVER: &str = "serve(listen())";
 
+/// A worker that listens on this port after a moment.
+fn database(port: u16) -> Value {
+    let command = format!("sleep 0.5; exec python3 -m http.server --bind 127.0.0.1 {port}");
+    json!({"command": command, "worker": true, "app-port": port})
+}
+
 async fn until_table_has(instance: &Instance, part: &str) {
     poll(3 * TIMEOUT, async || output(instance, "status").await, |table| table.contains(part)).await.expect(part);
 }
@@ -36,10 +42,9 @@ async fn each_kind_of_mistake_at_the_start_stops_only_its_service_and_keeps_that
 async fn a_worker_is_not_ready_through_another_programs_port() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
-    let db = python(&format!("time.sleep(0.5); serve(listen(port={port}))"));
     let (_file, instance) = up_with(json!({
-        "db": entry(&db, json!({"worker": true, "app-port": port})),
-        "web": entry(&python(SERVER), json!({"needs": "db"})),
+        "db": database(port),
+        "web": entry(&python(SERVER), json!({"needs": [{"name": "db", "ready": true}]})),
     }))
     .await;
     assert_eq!(post(instance.address, "web", "/").await.status, 503);
@@ -74,8 +79,8 @@ async fn status_tells_of_crashes_kills_and_daemons() {
 async fn a_failed_start_ends_with_the_idle_time_and_a_backup_can_hold_the_database() {
     let port = free_port();
     let (_file, instance) = up_with(json!({
-        "db": entry(&python(&format!("serve(listen(port={port}))")), json!({"worker": true, "app-port": port})),
-        "web": {"command": "exit 3", "needs": "db", "sleep-after": "2s", "start-timeout": "1h"},
+        "db": database(port),
+        "web": {"command": "false", "needs": [{"name": "db", "ready": true}], "sleep-after": "2s", "start-timeout": "1h"},
     }))
     .await;
     assert_eq!(post(instance.address, "web", "/").await.status, 503);
@@ -122,7 +127,7 @@ async fn the_waiting_page_names_what_it_waits_for_and_shows_visitors_no_output()
     let db = python("wait_for('go'); raise SystemExit('the pass' + 'word is wrong')");
     let (_file, instance) = up_with(json!({
         "db": entry(&db, json!({})),
-        "web": entry(&python(SERVER), json!({"needs": "db", "waiting-page": true, "hosts": "web.example"})),
+        "web": entry(&python(SERVER), json!({"needs": [{"name": "db", "ready": true}], "waiting-page": true, "hosts": "web.example"})),
     }))
     .await;
     let page = async || {

@@ -21,7 +21,8 @@ fn advised_rule(ns: &Namespace, app: &str) -> Value {
 fn a_policy_is_refused_until_it_admits_the_activators_and_is_then_copied() {
     let ns = Namespace::new("copied");
     ns.apply(&policy("front", json!({"app": "web"}), json!([{"from": [front()]}])));
-    ns.apply_refused(&App::new("web").yaml(), "web", "PolicyBlocksActivators");
+    let App { workload, service, scaled } = App::new("web");
+    ns.apply_refused(&format!("{workload}\n{service}\n{scaled}"), "web", "PolicyBlocksActivators");
     let rule = advised_rule(&ns, "web");
     assert!(ns.get("services/web")["spec"]["selector"].is_object() && ns.status("web")["binding"].is_null());
     ns.apply(&policy("activators", json!({"app": "web"}), json!([rule])));

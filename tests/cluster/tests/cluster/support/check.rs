@@ -32,8 +32,14 @@ impl Namespace {
     pub(crate) fn apply_refused(&self, manifests: &str, app: &str, reason: &str) -> String {
         let predicted = self.check(manifests).unwrap_err();
         self.apply(manifests);
-        let message = self.until_reason(app, "Ready", reason);
-        assert_contains(&predicted, &format!("refused    {reason}: {message}\n"));
+        // The controller may see the ScaledService before the other objects, and then has more causes at first.
+        let mut message = String::new();
+        until(&format!("the controller to agree with {predicted}"), || {
+            message = self.until_reason(app, "Ready", reason);
+            let causes = Vec::from_iter(message.split(". Also "));
+            predicted.contains(&format!("refused    {reason}: {}\n", causes[0]))
+                && predicted.matches("\n  refused ").count() == causes.len()
+        });
         message
     }
 }

@@ -27,7 +27,7 @@ fn scale(program: &str, replicas: u32) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: runs with --full, or by name"]
 fn six_failures_fire_their_alerts_and_clients_mistakes_fire_none_on_own_node() {
     helm_upgrade("--set ingress.enabled=true,activator.terminationGracePeriodSeconds=60");
     until_quiet();
@@ -93,8 +93,8 @@ fn six_failures_fire_their_alerts_and_clients_mistakes_fire_none_on_own_node() {
     assert!(alerts.iter().all(|alert| expected.contains(&&**alert) || alert.ends_with(" image")), "{alerts:?}");
     let status = sh(&format!("zeroscale status --kube -n {}", ns.0));
     println!("{status}");
-    for part in ["errors: 100 % of its last", "but max-scale is 1"] {
-        assert_contains(&status.replace("99 %", "100 %"), part);
+    for part in ["errors   degraded", "requests got a 5xx response", "but max-scale is 1"] {
+        assert_contains(&status, part);
     }
     let dashboard = parse(&sh("cat deploy/monitoring/dashboard.json"));
     for query in items(&dashboard["panels"]).iter().flat_map(|panel| items(&panel["targets"])) {
