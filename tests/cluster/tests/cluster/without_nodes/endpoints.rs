@@ -52,7 +52,9 @@ fn no_endpoint_turns_from_terminating_to_ready_and_one_is_always_ready() {
     let ns = namespace("terminating");
     adopt(&ns, &with_pods(2));
     ns.until_pods("web", 2);
-    let url = std::env::var("ZEROSCALE_TEST_API").unwrap() + &path(&ns.0, "endpointslices?watch=true");
+    // Without a version, the watch ends with an error unless the server's cache catches up with etcd within 3 s.
+    let watched = path(&ns.0, "endpointslices?watch=true&resourceVersion=0");
+    let url = std::env::var("ZEROSCALE_TEST_API").unwrap() + &watched;
     let watch = ureq::get(url).config().proxy(None).build().call().unwrap();
     for (capacity, path) in [(0, "direct"), (-1, "activator")].into_iter().cycle().take(5) {
         ns.patch("scaledservices/web", json!({"spec": {"scaling": {"targetBurstCapacity": capacity}}}));
