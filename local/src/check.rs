@@ -42,7 +42,7 @@ pub(crate) fn main(flags: &CheckFlags) -> ExitCode {
 #[cfg(feature = "kube")]
 async fn in_cluster(flags: &CheckFlags) -> anyhow::Result<ExitCode> {
     use anyhow::Context;
-    use kube_controller::controller::dry_run::{self, Question};
+    use kube_state::dry_run::{self, Question};
     use std::io::Write;
 
     let mut objects = None::<Vec<_>>;

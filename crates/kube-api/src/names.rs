@@ -33,6 +33,8 @@ pub const MANAGER: &str = "zeroscale.dev";
 pub const FINALIZER: &str = "zeroscale.dev/restore";
 /// Label of a Service whose selector was removed.
 pub const ADOPTED_LABEL: &str = "zeroscale.dev/adopted";
+/// On a namespace, with the value `enabled`.
+pub const INJECT_LABEL: &str = "zeroscale.dev/inject";
 /// Annotation with that selector, as JSON.
 pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
 /// Annotation of an injected pod: the settings that its sidecar was given.
@@ -108,3 +110,8 @@ pub const PRIVATE_INGRESS: &str = "zeroscale-ingress-internal";
 pub const PRIVATE_HTTP_PORT: u16 = 8081;
 /// Where it serves them over TLS.
 pub const PRIVATE_HTTPS_PORT: u16 = 8444;
+
+/// Whether new pods get a sidecar in a namespace with these labels.
+pub fn injects(labels: &std::collections::BTreeMap<String, String>) -> bool {
+    labels.get(INJECT_LABEL).is_some_and(|value| value == "enabled")
+}

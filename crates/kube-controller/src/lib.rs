@@ -3,7 +3,6 @@
 //! | job | module |
 //! | --- | --- |
 //! | replicas, EndpointSlices and status from orders, and the webhook | [`controller`] |
-//! | the checks alone, for `zeroscale check --kube` | [`controller::dry_run`] |
 //! | replicas and status in Knative's Deployment | [`mod@knative`] |
 //! | leader election | `lease` |
 //! | paging out the pods of one node | [`doze_agent`] |

@@ -83,12 +83,11 @@ fn no_program_depends_on_a_crate_of_released_paths() {
     }
 }
 
-/// An edit of the controller then recompiles nothing that serves requests in a cluster. The command has it for
-/// `check --kube`.
+/// An edit of the controller then recompiles no other program.
 #[test]
-fn the_proxies_do_not_depend_on_the_controller() {
+fn only_the_autoscaler_depends_on_the_controller() {
     assert!(needs("autoscaler").contains("kube-controller"));
-    for program in ["activator", "queue-proxy"] {
+    for program in ["activator", "queue-proxy", "zeroscale"] {
         assert!(!needs(program).contains("kube-controller"), "{program}");
     }
 }

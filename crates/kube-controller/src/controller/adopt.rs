@@ -1,16 +1,16 @@
 //! Takes a Service's endpoints from Kubernetes' controllers, and hands them back.
 
-use super::objects::{Manager, ServiceInfo, SliceInfo};
 use super::plan::Write;
 use kube_api::names::{ADOPTED_LABEL, SELECTOR_ANNOTATION};
 use kube_api::resource::Labels;
+use kube_state::objects::{Manager, ServiceInfo, SliceInfo};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The merge patch that moves the selector into an annotation, if there is one.
 /// A removed field has no owner, so the user's server-side apply meets no conflict.
 pub(crate) fn patch(service: &ServiceInfo) -> Option<Value> {
-    Some(save(service, service.selector().and(service.meant_selector.as_ref())?))
+    Some(save(service, service.selector_to_save()?))
 }
 
 /// The merge patch that leaves the Service with only this saved selector.

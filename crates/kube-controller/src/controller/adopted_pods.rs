@@ -3,13 +3,11 @@
 //! Connections from that time still lead straight to the app, and nothing tells whether they are in use. So such a
 //! pod goes only once another can take its clients, whose new connections are then counted.
 
-use super::inputs::Inputs;
-use super::nodes;
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL};
-use super::progress::Latest;
-use k8s_openapi::jiff::Timestamp;
 use kube_api::name::Name;
 use kube_api::resource::status::AdoptedPods;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +28,7 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> 
     scaled.route()?;
     if scaled.status.path.is_some() {
         let stored = scaled.status.adopted_pods.as_ref()?;
-        let pods = among(inputs, Some(stored));
+        let pods = inputs.adopted_pods(Some(stored));
         return (!pods.is_empty() || !is_settled(inputs, latest, &pods)).then(|| stored.clone());
     }
     let named_since = inputs.object.metadata.creation_timestamp.as_ref().map(|time| time.0);
@@ -40,12 +38,6 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> 
     };
     let created: Vec<_> = inputs.pods.all.iter().filter(has_served).filter_map(|pod| pod.created).collect();
     Some(AdoptedPods { count: created.len() as i64, created_until: created.iter().max()?.to_string() })
-}
-
-/// Those that are left, also the terminating ones.
-pub(super) fn among<'a>(inputs: &'a Inputs<'_>, adopted: Option<&AdoptedPods>) -> Vec<&'a Arc<PodInfo>> {
-    let until = adopted.and_then(|adopted| adopted.created_until.parse::<Timestamp>().ok());
-    inputs.pods.all.iter().filter(|pod| pod.created.is_some() && pod.created <= until).collect()
 }
 
 /// Whether the clients of the last one that went have been counted for a whole window.
@@ -59,7 +51,7 @@ fn is_settled(inputs: &Inputs<'_>, latest: &Latest, pods: &[&Arc<PodInfo>]) -> b
 /// Times how long their number has been unchanged.
 pub(super) fn time(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
     let Some(adopted) = next(inputs, latest) else { return };
-    let pods = among(inputs, Some(&adopted));
+    let pods = inputs.adopted_pods(Some(&adopted));
     let count = pods.len();
     plan.remember(move |progress, now| {
         progress.adopted = progress.adopted.filter(|(old, _)| *old == count).or(Some((count, now)));
@@ -77,21 +69,6 @@ fn is_known_as_ready(latest: &Latest, pod: &PodInfo) -> bool {
     pod.is_serving() && latest.age(pod.resources.ready_since()) >= PROXY_DELAY
 }
 
-/// Whether the workload can run one more pod, and then remove the one that we choose.
-fn can_replace(inputs: &Inputs<'_>, pods: &[&Arc<PodInfo>]) -> bool {
-    let may_surge = match &inputs.workload.info {
-        Some(info) => info.may_surge && !inputs.is_stateful(),
-        None => pods.iter().all(|pod| nodes::is_replaceable(pod)),
-    };
-    may_surge && inputs.workload.sets_deletion_cost && pods.iter().all(|pod| !pod.has_own_deletion_cost())
-}
-
-/// Whether some are left that only their owner can replace.
-pub(super) fn needs_restart(inputs: &Inputs<'_>, adopted: Option<&AdoptedPods>) -> bool {
-    let pods = among(inputs, adopted);
-    pods.iter().any(|pod| !pod.terminating) && !can_replace(inputs, &pods)
-}
-
 /// `None` unless the order would leave fewer pods than there were. Each of them is taken to be fully loaded.
 pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: i64) -> Option<Hold> {
     let adopted = next(inputs, latest)?;
@@ -100,9 +77,9 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: 
     if ordered >= adopted.count && !has_spare {
         return None;
     }
-    let pods = among(inputs, Some(&adopted));
+    let pods = inputs.adopted_pods(Some(&adopted));
     let live: Vec<_> = pods.iter().filter(|pod| !pod.terminating).collect();
-    if needs_restart(inputs, Some(&adopted)) {
+    if inputs.needs_restart(Some(&adopted)) {
         return Some(Hold { replicas: adopted.count.min(current).max(ordered), removed: None });
     }
     // One pod is spare, for the clients of the next that goes.

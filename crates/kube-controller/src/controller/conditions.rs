@@ -1,18 +1,18 @@
 //! The status, reason and message of each condition. No I/O.
 
 use super::fallback::Symptoms;
-use super::inputs::Inputs;
-use super::progress::Latest;
 use super::template::CREATE_WAIT;
-use super::{checks, nodes, replicas, stateful};
+use super::{nodes, replicas};
 use kube_api::inject;
 use kube_api::resource::condition::ConditionStatus::{self, False, True, Unknown};
 use kube_api::resource::condition::{ConditionType, Reason};
 use kube_api::resource::status::{Route, Status};
 use kube_api::resource::{Invalid, Pause};
-use kube_api::vendors::row::Setting;
 use kube_api::workload::trial::Trial;
 use kube_api::workload::trial::trial;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
+use kube_state::{checks, stateful};
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::doze::Dozing;
 use kube_watch::signals::Health;
@@ -86,7 +86,7 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
                 true => "Requests are held and counted; KEDA scales the workload",
                 false => "Requests to the Service scale the workload",
             };
-            let parts: Vec<_> = [summary.to_owned()].into_iter().chain(adaptations(inputs)).collect();
+            let parts: Vec<_> = [summary.to_owned()].into_iter().chain(checks::adaptations(inputs)).collect();
             (True, Reason::Managed, parts.join("; "))
         }
     }
@@ -108,17 +108,6 @@ pub(super) fn summary(status: &Status) -> &'static str {
         Some(Reason::Paused) => "Paused",
         Some(_) => "Starting",
     }
-}
-
-/// What is done differently because of other objects.
-pub(super) fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
-    let cause = |setting| inputs.services.bound.iter().find_map(|service| service.cause_of(setting));
-    let policy = inputs.network.access.pins_path.then_some("a NetworkPolicy");
-    let pinned = policy.or(cause(Setting::PinnedPath)).map(|it| format!("{it} keeps the activators in the path"));
-    let reader = if inputs.scaled.spec.endpoints.is_none() { cause(Setting::EndpointsLeadToActivators) } else { None };
-    let endpoints = reader.map(|it| format!("the Endpoints object leads to the activators, for {it}"));
-    let unnamed = cause(Setting::SlicesNameNoPods).map(|it| format!("the EndpointSlices name no pods, for {it}"));
-    [pinned, endpoints, unnamed].into_iter().flatten().collect()
 }
 
 fn active(observed: Observed<'_>, next: &Status) -> State {

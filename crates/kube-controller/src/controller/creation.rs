@@ -2,11 +2,11 @@
 //!
 //! Only a Deployment has a condition for it. Other controllers publish an Event.
 
-use super::inputs::Inputs;
 use super::plan::{Plan, SLOW_POLL};
-use super::progress::Latest;
 use k8s_openapi::api::core::v1::Event;
 use kube_api::resource::spec::TargetRef;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 
 /// Keeps the time since which pods have been missing.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> Plan {

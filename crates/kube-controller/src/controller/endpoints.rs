@@ -4,10 +4,8 @@
 //! ingress may read it, the activators are the ready addresses on either path. The pods are then listed as not ready,
 //! which an ingress skips and Prometheus does not.
 
-use super::inputs::{BoundService, Inputs};
-use super::objects::{HASH_LABEL, ServiceInfo};
 use super::plan::Write;
-use super::{adopt, ports, slices};
+use super::{adopt, slices};
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints, ServicePort};
 use kube::api::ObjectMeta;
 use kube_api::hash::hash;
@@ -15,6 +13,9 @@ use kube_api::names::NO_BACKUP_LABEL;
 use kube_api::resource::spec::EndpointsTarget;
 use kube_api::resource::status::ScaledPort;
 use kube_api::vendors::row::Setting;
+use kube_state::inputs::{BoundService, Inputs};
+use kube_state::objects::{HASH_LABEL, ServiceInfo};
+use kube_state::ports;
 use kube_watch::cluster::pod::PodInfo;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! The Events that the controller publishes.
 
-use super::context::Context;
 use super::plan::Write;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::{Event, EventType};
 use kube_api::client::calls::code;
 use kube_api::client::errors;
 use kube_api::resource::condition::Reason;
+use kube_state::context::Context;
 
 /// The API's limits for an Event.
 const ACTION_BYTES_MAX: usize = 128;

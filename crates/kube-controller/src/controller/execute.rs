@@ -1,7 +1,5 @@
 //! Carries out the writes of a plan.
 
-use super::context::Context;
-use super::inputs::Inputs;
 use super::plan::{Plan, Write};
 use super::{events, scale};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
@@ -12,6 +10,8 @@ use kube_api::client::calls::{code, found, patch_params, post_params};
 use kube_api::client::errors::message;
 use kube_api::pod::Pod;
 use kube_api::resource::spec::ScaledService;
+use kube_state::context::Context;
+use kube_state::inputs::Inputs;
 use kube_watch::cluster::pod::DELETION_COST;
 use serde_json::json;
 use std::time::Instant;

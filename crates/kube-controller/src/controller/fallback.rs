@@ -1,15 +1,16 @@
 //! Decides when pods go without the sidecar because those with it do not start. No I/O.
 
-use super::inputs::Inputs;
 use super::plan::{Plan, Write};
-use super::progress::Latest;
-use super::{ports, template};
+use super::template;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_api::inject;
 use kube_api::name::Name;
 use kube_api::names::SIDECAR;
 use kube_api::resource::status::{SidecarFallback, Status};
 use kube_api::workload::Rollout;
+use kube_state::inputs::Inputs;
+use kube_state::ports;
+use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::sidecar::Starting;
 use std::sync::Arc;

@@ -3,12 +3,8 @@
 use super::conditions::Observed;
 use super::events::{EventReason, publish};
 use super::fallback::Symptoms;
-use super::inputs::{BoundService, Inputs};
-use super::objects::ServiceInfo;
 use super::plan::{FAST_POLL, PROXY_DELAY, Plan, Write};
-use super::progress::{Latest, Progress};
-use super::resolution::{Resolution, Resolved};
-use super::{adopt, overruled, route, saved_selector, slices, stateful, status};
+use super::{adopt, overruled, route, saved_selector, slices, status};
 use kube::ResourceExt;
 use kube::runtime::events::EventType;
 use kube_api::names::FINALIZER;
@@ -16,6 +12,11 @@ use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::ScaledService;
 use kube_api::resource::status::{Binding, Status};
+use kube_state::inputs::{BoundService, Inputs};
+use kube_state::objects::ServiceInfo;
+use kube_state::progress::{Latest, Progress};
+use kube_state::resolution::{Resolution, Resolved};
+use kube_state::stateful;
 use kube_watch::cluster::scaled::Scaled;
 use kube_watch::view::Stall;
 use serde_json::json;
@@ -49,12 +50,6 @@ fn with_new_selector(scaled: &Scaled, resolution: &Resolution) -> Option<Binding
     Some(Binding { selector: scale.selector.clone(), ..stored.clone() })
 }
 
-/// With the default of `appAddress`, which could not be derived once the binding has changed.
-pub(super) fn stored_status(Inputs { object, scaled, .. }: &Inputs<'_>) -> Status {
-    let stored = object.status.clone().unwrap_or_default().for_object(object.uid());
-    Status { app_address: scaled.status.app_address, ..stored }
-}
-
 pub(super) struct Handover<'a> {
     pub(super) inputs: &'a Inputs<'a>,
     pub(super) latest: &'a Latest,
@@ -70,7 +65,7 @@ impl Handover<'_> {
             Resolution::Valid(new) => self.bind(new),
             other if must_release(object, scaled, other.refusals()) => self.unbind(),
             other => {
-                let status = Status { binding: with_new_selector(scaled, other), ..stored_status(self.inputs) };
+                let status = Status { binding: with_new_selector(scaled, other), ..self.inputs.stored_status() };
                 Plan { writes: vec![Write::Status(status.into())], recheck_after: Some(FAST_POLL), ..Plan::default() }
             }
         }
@@ -83,7 +78,7 @@ impl Handover<'_> {
             plan.writes.push(set_finalizer(object, true));
             return plan;
         }
-        let mut status = stored_status(self.inputs);
+        let mut status = self.inputs.stored_status();
         if let Some(old) = &scaled.status.binding {
             let stays = |name: &str| binding.route.iter().chain(additional_routes).any(|route| route.service == name);
             let dropped: Vec<_> =
@@ -119,7 +114,7 @@ impl Handover<'_> {
             if !scaled.deleting {
                 let Status {
                     observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, ..
-                } = stored_status(self.inputs);
+                } = self.inputs.stored_status();
                 let status = Status {
                     observed_generation,
                     uid,

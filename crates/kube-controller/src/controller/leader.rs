@@ -1,11 +1,11 @@
 //! Leader election among the autoscaler replicas.
 
-use super::context::Context;
-use super::queue::Due;
 use crate::lease::Candidate;
 use knative::config::ElectionConfig;
 use kube::Api;
 use kube_api::names::AUTOSCALER;
+use kube_state::context::Context;
+use kube_state::queue::Due;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;

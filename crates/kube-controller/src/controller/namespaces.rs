@@ -3,7 +3,6 @@
 //! Kubernetes waits for half of the longest grace period before it looks at the namespace again, and injection has
 //! extended that period to minutes. Any change of the Namespace object ends the wait.
 
-use super::context::Context;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::api::Patch;
@@ -12,6 +11,7 @@ use kube_api::client::calls::{found, patch_params};
 use kube_api::client::errors::message;
 use kube_api::names::DRAINED_ANNOTATION;
 use kube_ingress::objects::NamespaceInfo;
+use kube_state::context::Context;
 use serde_json::json;
 use std::collections::HashSet;
 use std::sync::Arc;

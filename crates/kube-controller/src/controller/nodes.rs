@@ -1,49 +1,16 @@
 //! Pods on nodes that are lost. Kubernetes would leave them for five minutes before it evicts them.
 
-use super::context::Context;
 use super::events::{EventReason, publish};
-use super::inputs::{Cause, Inputs, Stranded};
-use super::objects::unreachable_key;
 use super::plan::{Plan, Write};
-use super::progress::Latest;
 use kube::runtime::events::EventType;
-use kube_api::name::Name;
+use kube_state::inputs::{Cause, Inputs, Stranded};
+use kube_state::progress::Latest;
+use kube_state::stranded::is_replaceable;
 use kube_watch::cluster::pod::PodInfo;
-use std::sync::Arc;
 use std::time::Duration;
 
-/// A sidecar reports every second.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
 /// A kubelet takes a pod on well within this time. Creation times are whole seconds.
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
-/// Above this share of unreachable nodes, the control plane is more likely at fault. It is Kubernetes' own threshold.
-const UNREACHABLE_SHARE_MAX: f64 = 0.55;
-
-pub(super) fn stranded(context: &Context, pods: &[Arc<PodInfo>]) -> Vec<Stranded> {
-    let cause = |pod: &PodInfo| {
-        if pod.ready {
-            return None;
-        }
-        let node = pod.node.as_ref()?;
-        let count = || context.caches.nodes.names().len();
-        if !context.caches.nodes.get(&Name::new("", node.as_str()))?.is_unreachable {
-            let suspects = pod.started.is_none().then(|| context.cluster.suspect_nodes())?;
-            (suspects.contains(node) && suspects.len() < count()).then_some(Cause::Suspect)
-        } else if context.caches.nodes.find(unreachable_key()).len() as f64 > UNREACHABLE_SHARE_MAX * count() as f64 {
-            Some(Cause::Outage)
-        } else if context.cluster.heard.get(&pod.name).is_some_and(|at| at.elapsed() < HEARD_WITHIN) {
-            Some(Cause::CutOff)
-        } else {
-            Some(Cause::Unreachable)
-        }
-    };
-    pods.iter().filter_map(|pod| Some(Stranded { cause: cause(pod)?, pod: pod.clone() })).collect()
-}
-
-/// A ReplicaSet replaces a pod as soon as its deletion begins. Other owners may wait until it is gone.
-pub(super) fn is_replaceable(pod: &PodInfo) -> bool {
-    pod.workload.as_ref().is_some_and(|(kind, _)| matches!(kind.as_str(), "Deployment" | "ReplicaSet"))
-}
 
 /// Why the pod is left where it is, if it is.
 fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&'static str> {

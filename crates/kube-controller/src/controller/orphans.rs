@@ -3,13 +3,13 @@
 //! Such a slice leads to another service's activator port, or to pods that are gone.
 
 use super::adopt;
-use super::context::Context;
-use super::objects::{ServiceInfo, adopted_key, own_key};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube_api::cache::Key;
 use kube_api::client::errors::message;
 use kube_api::name::Name;
+use kube_state::context::Context;
+use kube_state::objects::{ServiceInfo, adopted_key, own_key};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,22 +28,14 @@ pub(super) enum Orphan {
     Endpoints(Name),
 }
 
-/// Whether a ScaledService writes the endpoints of the Service with this key.
-pub(super) fn is_held(context: &Context, service: Key) -> bool {
-    context.cluster.scaled.find(service).iter().any(|scaled| {
-        let mut unbound = scaled.status.unbound.iter().flat_map(|unbound| &unbound.services);
-        scaled.holds(service) || unbound.any(|name| scaled.service_key(name) == service)
-    })
-}
-
 pub(super) fn find(context: &Context) -> BTreeSet<Orphan> {
     let caches = &context.caches;
     let is_forgotten = |it: &Arc<ServiceInfo>| it.lacks_selector() && !context.cluster.scaled.has(it.key());
     let services = caches.services.find(adopted_key()).into_iter().filter(is_forgotten);
-    let slices = caches.slices.find(own_key()).into_iter().filter(|slice| !is_held(context, slice.service));
+    let slices = caches.slices.find(own_key()).into_iter().filter(|slice| !context.is_held(slice.service));
     // Kubernetes overwrites the Endpoints object of a Service with a selector.
     let is_stale = |name: &Name| {
-        !is_held(context, Key::service(&name.namespace, &name.name))
+        !context.is_held(Key::service(&name.namespace, &name.name))
             && caches.services.get(name).is_none_or(|service| service.selector().is_none())
     };
     (services.map(|service| Orphan::Service(service.name.clone())))

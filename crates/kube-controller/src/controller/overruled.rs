@@ -3,9 +3,9 @@
 //! A release writes its objects one by one. If it sets the replicas and then pauses or deletes the ScaledService, the
 //! result must be that of the other order.
 
-use super::inputs::Inputs;
-use super::progress::Latest;
 use kube_api::workload::Overruled;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 use std::time::Duration;
 
 /// Writes this far apart still count as one release.

@@ -1,12 +1,12 @@
 //! The writes that one ScaledService needs now, as its plans return them.
 
-use super::progress::Progress;
 use k8s_openapi::api::core::v1::Endpoints;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::events::Event;
 use kube_api::name::Name;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::status::{RequestPath, Status};
+use kube_state::progress::Progress;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

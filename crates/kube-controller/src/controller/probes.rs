@@ -1,14 +1,14 @@
 //! What the controller finds out by connecting, because the API does not tell it.
 
-use super::context::Context;
 use super::fallback;
-use super::inputs::Inputs;
-use super::progress::Latest;
 use futures::future::{join_all, try_join_all};
 use http::{Request, StatusCode};
 use http_proxy::client::simple::{SimpleClient, read_body};
 use kube_api::name::Name;
 use kube_api::names::{ACTIVATOR, WEBHOOK_PORT};
+use kube_state::context::Context;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use std::collections::HashSet;
 use std::net::SocketAddr;

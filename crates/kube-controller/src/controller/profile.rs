@@ -1,7 +1,7 @@
 //! Plans when the learned request duration and start time are stored. No I/O.
 
-use super::inputs::Inputs;
-use super::progress::Latest;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 
 /// The patch that stores what the autoscaler has learned. It waits while pods start, which need the API server more.
 pub(super) fn patch(inputs: &Inputs<'_>, latest: &Latest) -> Option<serde_json::Value> {

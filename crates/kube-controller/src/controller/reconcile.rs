@@ -5,17 +5,11 @@
 //! follow the latest order and the real path. A plan writes only what differs, and every write triggers the next pass.
 
 use super::conditions::Observed;
-use super::context::Context;
 use super::execute::{execute, try_each};
 use super::fallback::{self, Symptoms};
 use super::handover::{self, Handover};
-use super::inputs::Inputs;
 use super::plan::Plan;
-use super::progress::Latest;
-use super::resolution::Resolution;
-use super::{
-    bind, creation, endpoints, nodes, probes, profile, read, refusals, replicas, route, scale, status, unbound,
-};
+use super::{creation, endpoints, nodes, probes, profile, replicas, route, scale, status, unbound};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube_api::cache::Entry;
@@ -23,6 +17,11 @@ use kube_api::client::calls::code;
 use kube_api::client::errors::message;
 use kube_api::name::name_of;
 use kube_api::resource::spec::ScaledService;
+use kube_state::context::Context;
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
+use kube_state::resolution::Resolution;
+use kube_state::{bind, read, refusals, subresource};
 use kube_watch::cluster::scaled::Scaled;
 
 /// Returns the last plan that it has carried out.
@@ -134,7 +133,7 @@ async fn read_replicas(
     if known.is_some() || !is_needed {
         return Ok(known);
     }
-    let scale = scale::read(context, &scaled.name, &binding.target, &binding.resource).await?;
+    let scale = subresource::read(context, &scaled.name, &binding.target, &binding.resource).await?;
     Ok(scale.map(|(replicas, _)| replicas))
 }
 

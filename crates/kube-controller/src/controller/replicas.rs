@@ -1,14 +1,15 @@
 //! Plans the replicas: the autoscaler's order, unless something holds them. No I/O.
 
 use super::events::{EventReason, publish};
-use super::inputs::Inputs;
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL, Write};
-use super::progress::{Latest, Progress};
-use super::selection::Selection;
-use super::{adopted_pods, overruled, ports, stateful, template};
+use super::{adopted_pods, overruled, template};
 use kube::runtime::events::EventType;
 use kube_api::resource::Pause;
 use kube_api::workload::Overruled;
+use kube_state::inputs::Inputs;
+use kube_state::progress::{Latest, Progress};
+use kube_state::selection::Selection;
+use kube_state::{ports, stateful};
 use kube_watch::cluster::pod::{IDLE_COST, PodInfo};
 use kube_watch::doze::Record;
 use model::service::Order;
@@ -102,7 +103,7 @@ fn deletion_costs(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Vec<Wri
     let order = latest.progress.order.as_ref();
     let own = order.map(|order| with_doze(inputs, order, current).0 - i64::from(order.for_needs));
     let hold = own.and_then(|own| adopted_pods::hold(inputs, latest, own, current));
-    let adopted = adopted_pods::among(inputs, adopted_pods::next(inputs, latest).as_ref());
+    let adopted = inputs.adopted_pods(adopted_pods::next(inputs, latest).as_ref());
     let goes_first = |pod: &PodInfo| match hold.as_ref().and_then(|hold| hold.removed.as_ref()) {
         Some(removed) => pod.name == *removed,
         // These seem idle, whatever they do.

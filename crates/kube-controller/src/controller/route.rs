@@ -1,11 +1,11 @@
 //! Plans where a workload's Services lead. No I/O.
 
-use super::inputs::{BoundService, Inputs};
 use super::plan::{PROXY_DELAY, Plan, Write};
-use super::progress::Latest;
 use super::{adopt, endpoints, saved_selector, slices};
 use kube_api::resource::Pause;
 use kube_api::resource::status::RequestPath;
+use kube_state::inputs::{BoundService, Inputs};
+use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use model::world::Path;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //! Its owner cannot see it, and may have left it out of the manifest or removed a key by a patch that changed nothing.
 
 use super::adopt;
-use super::inputs::Inputs;
-use super::objects::ServiceInfo;
 use super::plan::Write;
 use kube_api::resource::Labels;
+use kube_state::inputs::Inputs;
+use kube_state::objects::ServiceInfo;
 
 /// The selector that the Service's owner means, with the labels that the pod template has changed since.
 pub(super) fn current(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {

@@ -1,12 +1,10 @@
 //! Orders, and the writes to the scale subresource.
 
-use super::context::Context;
-use kube::Api;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch};
+use kube::api::Patch;
 use kube_api::client::calls::{found, patch_params};
 use kube_api::client::errors::message;
-use kube_api::name::Name;
-use kube_api::resource::spec::TargetRef;
+use kube_state::context::Context;
+use kube_state::subresource;
 use kube_watch::cluster::scaled::Scaled;
 use model::service::Order;
 use serde_json::{Value, json};
@@ -72,27 +70,6 @@ async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
     context.queue.passes.add(&scaled.name);
 }
 
-fn api(context: &Context, service: &Name, target: &TargetRef, resource: &str) -> Api<DynamicObject> {
-    let (group, version) = target.api_version.split_once('/').unwrap_or(("", &target.api_version));
-    let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, &target.kind), resource);
-    Api::namespaced_with(context.cluster.client.clone(), &service.namespace, &resource)
-}
-
-/// The workload's replicas and selector, or `None` if it does not exist.
-/// Workloads are not watched: a change of their replicas shows in their pods.
-pub(super) async fn read(
-    context: &Context,
-    service: &Name,
-    target: &TargetRef,
-    resource: &str,
-) -> kube::Result<Option<(i64, String)>> {
-    let scale = found(api(context, service, target, resource).get_scale(&target.name).await)?;
-    Ok(scale.map(|scale| {
-        let replicas = scale.spec.and_then(|spec| spec.replicas).unwrap_or(0);
-        (replicas.into(), scale.status.and_then(|status| status.selector).unwrap_or_default())
-    }))
-}
-
 /// Sets the replicas of the bound workload, if it exists.
 pub(super) async fn write(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
     patch(context, scaled, Patch::Merge(json!({"spec": {"replicas": replicas}}))).await
@@ -107,6 +84,6 @@ pub(super) async fn share(context: &Context, scaled: &Scaled, replicas: i64) -> 
 
 async fn patch(context: &Context, scaled: &Scaled, patch: Patch<Value>) -> kube::Result<()> {
     let Some(binding) = &scaled.status.binding else { return Ok(()) };
-    let api = api(context, &scaled.name, &binding.target, &binding.resource);
+    let api = subresource::api(context, &scaled.name, &binding.target, &binding.resource);
     found(api.patch_scale(&binding.target.name, &patch_params(), &patch).await).map(drop)
 }

@@ -1,9 +1,6 @@
 //! The EndpointSlices of a Service.
 
-use super::inputs::{BoundService, Inputs};
-use super::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, is_ready, listed_key};
 use super::plan::Write;
-use super::ports;
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort, EndpointSlice};
 use kube::ResourceExt;
@@ -11,6 +8,9 @@ use kube::api::ObjectMeta;
 use kube_api::names::{self, MANAGER_LABEL, SERVICE_LABEL};
 use kube_api::resource::status::{RequestPath, ScaledPort};
 use kube_api::vendors::row::Setting;
+use kube_state::inputs::{BoundService, Inputs};
+use kube_state::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, is_ready, listed_key};
+use kube_state::ports;
 use kube_watch::cluster::pod::PodInfo;
 use model::world::Path;
 use std::collections::BTreeMap;

@@ -1,8 +1,6 @@
 //! Starts the controller's tasks.
 
-use super::context::{Context, Setup};
-use super::network::copies;
-use super::options::Options;
+use super::policy_copies;
 use super::webhook::{self, Webhook};
 use super::{
     Config, ORDERS_MAX, doze, ingress, leader, liveness, namespaces, orphans, probes, scale, sweep, unknown_needs,
@@ -13,6 +11,8 @@ use kube_api::client::calls::ERRORS;
 use kube_api::hash::hash;
 use kube_api::names;
 use kube_ingress::sources::Sources;
+use kube_state::context::{Context, Setup};
+use kube_state::options::Options;
 use kube_watch::cluster::Cluster;
 use kube_watch::publish::{self, Reader};
 use kube_watch::signals;
@@ -57,7 +57,7 @@ pub fn start(
     tasks.spawn(liveness::run(context.clone(), config.pod.clone()));
     tasks.spawn(sweep::follow(context.clone()));
     tasks.spawn(sweep::release(context.clone()));
-    tasks.spawn(copies::run(context.clone()));
+    tasks.spawn(policy_copies::run(context.clone()));
     tasks.spawn(orphans::run(context.clone()));
     tasks.spawn(namespaces::run(context.clone()));
     tasks.spawn(unknown_needs::run(context.clone()));

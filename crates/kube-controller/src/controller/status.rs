@@ -3,9 +3,7 @@
 use super::conditions::{self, Observed, State};
 use super::events::{EventReason, publish};
 use super::plan::{FAST_POLL, Plan, SLOW_POLL, Write};
-use super::resolution::Resolution;
-use super::selection::Selection;
-use super::{adopted_pods, fallback, replicas, saved_selector, stateful, template};
+use super::{adopted_pods, fallback, replicas, saved_selector, template};
 use kube::runtime::events::EventType;
 use kube_api::client::calls::code;
 use kube_api::client::errors;
@@ -14,6 +12,9 @@ use kube_api::resource::Invalid;
 use kube_api::resource::condition::ConditionStatus::False;
 use kube_api::resource::condition::{Condition, ConditionType, Reason};
 use kube_api::resource::status::{Decision, DozeStatus, RequestPath, Status};
+use kube_state::resolution::Resolution;
+use kube_state::selection::Selection;
+use kube_state::stateful;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::doze::{CPU, Dozing, MEMORY};
 

@@ -3,11 +3,11 @@
 //! A terminating activator keeps accepting until the leader confirms that no slice lists it. So a planned
 //! change can wait for the next one and share its writes, and only a failure is urgent.
 
-use super::context::{Context, Listed};
 use super::liveness;
-use super::objects::listed_key;
-use super::queue::Due;
 use kube_api::names::{ACTIVATOR, UNLISTED};
+use kube_state::context::{Context, Listed};
+use kube_state::objects::listed_key;
+use kube_state::queue::Due;
 use kube_watch::cluster::activators::Activators;
 use kube_watch::cluster::pod::PodInfo;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! Whether the workload's current pod template works. No I/O.
 
 use super::fallback::Symptoms;
-use super::inputs::Inputs;
 use super::plan::SLOW_POLL;
-use super::progress::Latest;
 use kube_api::resource::status::{Status, TriedTemplate};
 use kube_api::workload::trial::{GivenUp, Trial, trial};
 use kube_api::workload::{Rollout, WorkloadInfo};
+use kube_state::inputs::Inputs;
+use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::view::Stall;
 use model::duration;

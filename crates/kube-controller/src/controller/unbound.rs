@@ -3,13 +3,13 @@
 //! They lead straight to the pods, and nothing is scaled. The status lists them first, so that none is forgotten.
 
 use super::handover::{self, has_finalizer, set_finalizer};
-use super::inputs::{BoundService, Inputs};
-use super::objects::Manager;
 use super::plan::{FAST_POLL, Plan, Write};
-use super::resolution::Resolution;
 use super::{adopt, endpoints, slices};
 use kube_api::resource::condition::Reason;
 use kube_api::resource::status::{Status, Unbound};
+use kube_state::inputs::{BoundService, Inputs};
+use kube_state::objects::Manager;
+use kube_state::resolution::Resolution;
 use kube_watch::cluster::pod_filter::PodFilter;
 
 /// The plan has a `recheck_after` if it changes the ScaledService, which must end the pass.
@@ -45,7 +45,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
         _ => None,
     };
     if next.as_ref() != stored {
-        plan.writes.push(Write::Status(Status { unbound: next, ..handover::stored_status(inputs) }.into()));
+        plan.writes.push(Write::Status(Status { unbound: next, ..inputs.stored_status() }.into()));
         plan.recheck_after = Some(FAST_POLL);
     } else if stored.is_some() && !is_leaving && !has_finalizer(object) {
         plan.writes.insert(0, set_finalizer(object, true));

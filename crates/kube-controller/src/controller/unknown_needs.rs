@@ -1,12 +1,12 @@
 //! Warns the pods whose annotation names a ScaledService that does not exist, or too many.
 
-use super::context::Context;
 use super::events::{event, record};
 use super::slices::reference;
 use kube::runtime::events::EventType;
 use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_api::names::NEEDS_ANNOTATION;
+use kube_state::context::Context;
 use kube_watch::cluster::pod::PodInfo;
 use policy::scaling::needs::NEEDS_MAX;
 use std::collections::HashSet;

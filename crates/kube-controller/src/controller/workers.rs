@@ -1,9 +1,7 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
 //! the tasks share slots in such a way that slow or failing services do not delay the others.
 
-use super::context::Context;
 use super::plan::Plan;
-use super::queue::Due;
 use super::{CONCURRENCY, backoff, reconcile};
 use kube_api::client::calls::{ERRORS, PASS_DEADLINE, code};
 use kube_api::client::errors::message;
@@ -11,6 +9,8 @@ use kube_api::client::transport::within;
 use kube_api::name::Name;
 use kube_api::resource::condition::Reason;
 use kube_api::watch::RETRY;
+use kube_state::context::Context;
+use kube_state::queue::Due;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

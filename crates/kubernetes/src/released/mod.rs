@@ -20,14 +20,8 @@ pub fn start_controller(
     tasks: JoinSet<()>,
     stop: CancellationToken,
 ) -> Platform {
-    kube_controller::controller::start::start(
-        cluster,
-        config,
-        kube_controller::controller::options::Options::default(),
-        tasks,
-        stop,
-    )
-    .into()
+    kube_controller::controller::start::start(cluster, config, kube_state::options::Options::default(), tasks, stop)
+        .into()
 }
 
 /// Starts publishing routes in `tasks`. Without `ingress`, they hold only the services' own rules.

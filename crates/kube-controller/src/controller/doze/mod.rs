@@ -8,11 +8,11 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use super::context::Context;
 use k8s_openapi::jiff::Timestamp;
 use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_api::names::DOZE_ANNOTATION;
+use kube_state::context::Context;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::doze::{Dozing, MEMORY};
 use plan::{Goal, Step};

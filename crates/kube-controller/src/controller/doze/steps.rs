@@ -2,8 +2,6 @@
 
 use super::annotations;
 use super::plan::{self, Goal, Lowering, Step};
-use crate::controller::context::Context;
-use crate::controller::nodes;
 use http::Request;
 use http_proxy::client::simple::{SimpleClient, read_body};
 use http_proxy::client::warm_up::WarmUp;
@@ -17,6 +15,8 @@ use kube_api::client::errors::message;
 use kube_api::names::{DOZE_AGENT, DOZE_AGENT_PORT};
 use kube_api::pod::Pod;
 use kube_api::resource::spec::PortRef;
+use kube_state::context::Context;
+use kube_state::stranded;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use kube_watch::doze::{self, Dozing, Record, Report, Requests};
@@ -214,7 +214,7 @@ impl Steps<'_> {
         let target = &scaled.status.binding.as_ref()?.target;
         let cause = if fresh.status.as_ref()?.qos_class.as_deref() == Some("Guaranteed") {
             "the pod's QoS class is Guaranteed, and cannot change"
-        } else if !nodes::is_replaceable(self.pod) {
+        } else if !stranded::is_replaceable(self.pod) {
             "only a ReplicaSet can replace a pod that wakes on a full node"
         } else if self.context.caches.workload(&scaled.name, target).is_some_and(|workload| !workload.may_surge) {
             "the Deployment's strategy allows no second pod to replace one that wakes on a full node"

@@ -4,7 +4,6 @@ mod merge;
 mod services;
 mod status;
 
-use super::context::Context;
 use super::events::{event, record};
 use super::{CONCURRENCY, backoff};
 use futures::{StreamExt, stream};
@@ -23,6 +22,7 @@ use kube_ingress::id::{Id, Kind};
 use kube_ingress::sources::Sources;
 use kube_ingress::table::{Table, Update};
 use kube_ingress::{ListenerId, Problem, fingerprint};
+use kube_state::context::Context;
 use serde_json::json;
 use status::Report;
 use std::collections::{HashMap, HashSet};

@@ -1,7 +1,6 @@
 //! The Service of each Gateway, and the activator ports behind it.
 
 use super::{failed, shared_service};
-use crate::controller::context::Context;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::Patch;
 use kube_api::cache::Key;
@@ -14,6 +13,7 @@ use kube_ingress::objects::{Entrance, ServiceInfo};
 use kube_ingress::sources::Sources;
 use kube_ingress::table::Table;
 use kube_ingress::{Problem, Reason};
+use kube_state::context::Context;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};

@@ -5,8 +5,7 @@
 
 mod verdict;
 
-use super::context::Context;
-use super::network::copies;
+use super::policy_copies;
 use super::probes;
 use futures::future::join_all;
 use k8s_openapi::jiff::Timestamp;
@@ -15,6 +14,7 @@ use kube_api::client::calls::{found, patch_params};
 use kube_api::client::errors::message;
 use kube_api::names::{ACTIVATOR, AUTOSCALER, IN_SERVICE};
 use kube_api::pod::Pod;
+use kube_state::context::Context;
 use kube_watch::cluster::pod::PodInfo;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -100,7 +100,7 @@ async fn evaluate(context: &Context, own: &str, heartbeats: &Mutex<HashMap<Strin
         }
         // The activators of an earlier release keep serving until the new ones' ports are open.
         let may_admit =
-            || replicas.iter().all(|it| it.pod.has_gate || !it.is_activator) || copies::are_complete(context);
+            || replicas.iter().all(|it| it.pod.has_gate || !it.is_activator) || policy_copies::are_complete(context);
         let new = replicas.iter().filter(|it| it.pod.has_gate && it.pod.in_service.is_none() && may_admit());
         changes.extend(new.map(|it| (it.pod.clone(), None)));
         // A replica that has won the Lease and hears the others is no longer silent.

@@ -28,14 +28,7 @@ mod vendors;
 use super::conditions::Observed;
 use super::fallback::{self, Symptoms};
 use super::handover::{self, Handover};
-use super::inputs::{
-    BoundService, Cause, Inputs, ListedActivators, Network, Pods, Services, Stranded, Workload, selection,
-};
-use super::network::Access;
-use super::objects::{EndpointsInfo, ServiceInfo, SliceInfo};
 use super::plan::{Plan, Write};
-use super::progress::{Latest, Progress};
-use super::resolution::{Refused, Resolution, Resolved};
 use super::{creation, endpoints, replicas, route, status};
 use k8s_openapi::api::discovery::v1::Endpoint;
 use k8s_openapi::jiff::Timestamp;
@@ -50,6 +43,13 @@ use kube_api::resource::spec::ScaledService;
 use kube_api::resource::status::Binding;
 use kube_api::vendors::Finding;
 use kube_api::workload::WorkloadInfo;
+use kube_state::inputs::{
+    BoundService, Cause, Inputs, ListedActivators, Network, Pods, Services, Stranded, Workload, selection,
+};
+use kube_state::network::Access;
+use kube_state::objects::{EndpointsInfo, ServiceInfo, SliceInfo};
+use kube_state::progress::{Latest, Progress};
+use kube_state::resolution::{Refused, Resolution, Resolved};
 use kube_watch::cluster::activators::Activators;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;

@@ -4,14 +4,15 @@
 //! Deployment's and the EndpointSlices' controllers once, and one pass over each ScaledService.
 
 use super::*;
-use crate::controller::context::{Context, Setup};
-use crate::controller::resolution::Scale;
+use crate::controller::unbound;
 use crate::controller::webhook::Webhook;
-use crate::controller::{bind, read, unbound};
 use kube_api::cache::{Cache, Key};
 use kube_api::client::Clients;
 use kube_api::hash::hash;
 use kube_api::names::{ADOPTED_LABEL, FINALIZER};
+use kube_state::context::{Context, Setup};
+use kube_state::resolution::Scale;
+use kube_state::{bind, read};
 use kube_watch::cluster::Cluster;
 use kube_watch::cluster::pod::DELETION_COST;
 use kube_watch::signals::{Sink, Sources};

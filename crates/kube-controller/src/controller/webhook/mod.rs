@@ -3,9 +3,7 @@
 
 mod certificate;
 
-use super::context::Context;
-use super::objects::ServiceInfo;
-use super::{adopt, ports, refusals};
+use super::adopt;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response, StatusCode};
@@ -27,6 +25,9 @@ use kube_api::resource::Labels;
 use kube_api::resource::status::ScaledPort;
 use kube_api::workload::Overruled;
 use kube_api::workload::storage::Storage;
+use kube_state::context::Context;
+use kube_state::objects::ServiceInfo;
+use kube_state::{ports, refusals};
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use runtime::net::accept::{self, Limits};

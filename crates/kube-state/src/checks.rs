@@ -1,0 +1,171 @@
+//! What adoption would break: causes to refuse a Service, and causes for a warning. No I/O.
+
+use crate::inputs::Inputs;
+use crate::objects::ServiceInfo;
+use crate::selection::Selection;
+use crate::{ports, stateful};
+use kube_api::names::GUARDS_ANNOTATION;
+use kube_api::resource::condition::Reason;
+use kube_api::resource::status::{Binding, ScaledPort, Status};
+use kube_api::resource::{self, Invalid};
+use kube_api::vendors;
+use kube_api::vendors::row::Setting;
+use kube_ingress::annotations::own;
+use kube_watch::cluster::scaled::Scaled;
+
+/// A reason and a message.
+pub type Warning = (Reason, String);
+
+/// Refuses a Service whose selector another controller keeps writing.
+pub(crate) fn foreign_manager(service: &ServiceInfo) -> Option<Invalid> {
+    let problem = || format!("Argo Rollouts manages the selector of Service {}", service.name.name);
+    service.is_of_argo_rollouts.then(|| Invalid::new(Reason::ManagedService, "spec.service", problem()))
+}
+
+/// Refuses a port that seems not to speak clear-text HTTP.
+pub(crate) fn other_protocol(service: &ServiceInfo, port: &ScaledPort) -> Option<Invalid> {
+    let port = resource::followed_port(port, &service.spec)?;
+    let problem = format!(
+        "port {} of Service {} {}; only clear-text HTTP can be counted, so set `appProtocol: http` if it is that",
+        port.port,
+        service.name.name,
+        resource::other_protocol(port)?
+    );
+    Some(Invalid::new(Reason::InvalidPort, "spec.service.port", problem))
+}
+
+/// What does not work as it did without Zeroscale. `next` is the status that is about to be written.
+pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
+    let mut warnings = vendors::conflicts(inputs.services.bound.iter().flat_map(|service| &service.findings));
+    for service in inputs.services.bound.iter().map(|service| &*service.info) {
+        let routes = inputs.scaled.routes().filter(|route| *route.service == *service.name.name);
+        // A binding that is older than these checks, or than the cause, stays.
+        let protocols = routes.filter_map(|route| other_protocol(service, &route.port));
+        warnings.extend(foreign_manager(service).into_iter().chain(protocols).map(|it| (it.reason, it.problem)));
+        warnings.extend(of_service(inputs.scaled, service));
+    }
+    let name = inputs.scaled.route().map_or("", |route| &route.service);
+    match inputs.services.selection {
+        Selection::All | Selection::Ordinal(_) => {}
+        Selection::Labelled => warnings.push((
+            Reason::NarrowSelector,
+            format!("Service {name} selects by a label that new pods lack, so the workload is not scaled in"),
+        )),
+        Selection::None => warnings.push((
+            Reason::SelectorMismatch,
+            format!("the selector of Service {name} picks no pod and is ignored; requests go to the workload"),
+        )),
+    }
+    if !inputs.scaled.settings.revision.doze.is_zero() && !inputs.workload.sets_deletion_cost {
+        let problem = "the last pod is kept but does not doze, because the chart value deletionCost.enabled is false";
+        warnings.push((Reason::CannotDoze, problem.to_owned()));
+    }
+    if inputs.services.is_shared {
+        warnings
+            .push((Reason::SharedService, format!("Service {name} also selects other pods, which get no requests")));
+    }
+    warnings.extend(inputs.services.others.iter().map(|other| {
+        let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
+        (Reason::OtherService, format!("Service {} {problem}", other.name.name))
+    }));
+    warnings.extend(misplaced_guards(inputs));
+    warnings.extend(of_workload(inputs, next));
+    warnings.dedup();
+    // The first warning names the condition's reason, and lost claims matter most.
+    let (claims, of_state): (Vec<_>, Vec<_>) =
+        stateful::warnings(inputs).into_iter().partition(|(reason, _)| *reason == Reason::DeletesClaims);
+    claims.into_iter().chain(of_policies(inputs)).chain(warnings).chain(of_state).collect()
+}
+
+/// What is done differently because of other objects.
+pub fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
+    let cause = |setting| inputs.services.bound.iter().find_map(|service| service.cause_of(setting));
+    let policy = inputs.network.access.pins_path.then_some("a NetworkPolicy");
+    let pinned = policy.or(cause(Setting::PinnedPath)).map(|it| format!("{it} keeps the activators in the path"));
+    let reader = if inputs.scaled.spec.endpoints.is_none() { cause(Setting::EndpointsLeadToActivators) } else { None };
+    let endpoints = reader.map(|it| format!("the Endpoints object leads to the activators, for {it}"));
+    let unnamed = cause(Setting::SlicesNameNoPods).map(|it| format!("the EndpointSlices name no pods, for {it}"));
+    [pinned, endpoints, unnamed].into_iter().flatten().collect()
+}
+
+fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    let Some(Binding { target, .. }) = &inputs.scaled.status.binding else { return warnings };
+    for budget in &inputs.workload.pinning_budgets {
+        let problem =
+            "allows no eviction at the lowest scale, which blocks node drains; give it maxUnavailable instead";
+        warnings.push((Reason::DisruptionBudget, format!("PodDisruptionBudget {} {problem}", budget.name)));
+    }
+    if inputs.scaled.spec.is_scaled_by_keda() {
+        return warnings;
+    }
+    if let Some(applier) = inputs.workload.info.as_ref().and_then(|info| info.replicas_applier.as_ref()) {
+        let manager = &applier.manager;
+        let problem = "and conflicts with scaling; leave the field out of the manifest";
+        let hint = if manager == "helm" { ", which in a chart from `helm create` is the line `replicas:`" } else { "" };
+        warnings
+            .push((Reason::ReplicasApplied, format!("{manager} applies spec.replicas of {target} {problem}{hint}")));
+    }
+    if inputs.needs_restart(next.adopted_pods.as_ref()) {
+        let problem = "pods from before the adoption may have connections that are not counted, so they are kept";
+        let remedy = format!("kubectl rollout restart {}/{}", target.kind.to_ascii_lowercase(), target.name);
+        warnings.push((Reason::UncountedPods, format!("{problem} until you replace them, as with `{remedy}`")));
+    }
+    warnings
+}
+
+fn misplaced_guards(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
+    let own = inputs.scaled.has_guards.then(|| own::ignored_on("the ScaledService", GUARDS_ANNOTATION));
+    let of_services = inputs.services.bound.iter().filter_map(|service| {
+        Some(own::ignored_on(
+            format_args!("Service {}", service.info.name.name),
+            service.info.misplaced_guards.as_ref()?,
+        ))
+    });
+    own.into_iter().chain(of_services).map(|problem| (Reason::GuardsIgnored, problem.message))
+}
+
+fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
+    let access = &inputs.network.access;
+    let bypassed = "a NetworkPolicy restricts the callers, but the activators admit all of theirs; \
+                    set the chart values networkPolicy.enabled and networkPolicy.perService";
+    let egress = access.blocked_egress.as_ref().zip(inputs.scaled.route()).map(|(policy, route)| {
+        let name = &policy.name;
+        let port = route.activator_port;
+        format!("NetworkPolicy {name} lets its pods call this workload, but not the activators on port {port}")
+    });
+    let is_bypassed = access.is_restricted() && inputs.network.copies_policies == Ok(false);
+    let warnings = [
+        (Reason::PolicyBlocksActivators, access.blocked.clone()),
+        (Reason::PolicyBypassed, is_bypassed.then(|| bypassed.to_owned())),
+        (Reason::PolicyBlocksCallers, egress),
+    ];
+    warnings.into_iter().filter_map(|(reason, text)| Some((reason, text?)))
+}
+
+fn of_service(scaled: &Scaled, service: &ServiceInfo) -> Vec<Warning> {
+    let name = &service.name.name;
+    let spec = &service.spec;
+    let mut warnings = Vec::new();
+    let policies = [
+        ("externalTrafficPolicy", &spec.external_traffic_policy),
+        ("internalTrafficPolicy", &spec.internal_traffic_policy),
+    ];
+    for (field, _) in policies.iter().filter(|(_, policy)| policy.as_deref() == Some("Local")) {
+        let problem = "so only nodes with an activator respond while the activators are in the path";
+        warnings.push((Reason::LocalTrafficPolicy, format!("Service {name} has {field}: Local, {problem}")));
+    }
+    if service.has_client_affinity() && scaled.spec.affinity.is_some() {
+        let problem = "but spec.affinity takes its place";
+        warnings.push((Reason::SessionAffinity, format!("Service {name} has sessionAffinity: ClientIP, {problem}")));
+    }
+    let may_sleep = scaled.settings.revision.bounds.min_scale == 0;
+    let others = service.ports().filter(|port| may_sleep && ports::route_of(scaled, service, port).is_none());
+    let numbers: Vec<_> = others.map(|port| port.port.to_string()).collect();
+    if !numbers.is_empty() {
+        let problem = "list those that speak HTTP in spec.additionalPorts, or set scaling.minScale";
+        let ports = numbers.join(", ");
+        warnings.push((Reason::OtherPort, format!("Service {name} has ports that wake nothing ({ports}); {problem}")));
+    }
+    warnings
+}

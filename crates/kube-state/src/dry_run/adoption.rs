@@ -1,0 +1,183 @@
+//! The refusals, warnings and changes that one ScaledService would get.
+
+use super::files::Files;
+use super::{REFUSED, Section, WARNING};
+use crate::context::Context;
+use crate::inputs::Inputs;
+use crate::resolution::{Resolution, Resolved};
+use crate::{bind, checks, read};
+use kube_api::cache::{Entry, Key};
+use kube_api::client::errors::message;
+use kube_api::name::{Name, name_of};
+use kube_api::names::{self, INJECT_LABEL, SELECTOR_ANNOTATION};
+use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::ScaledService;
+use kube_api::resource::status::Status;
+use kube_api::workload::WorkloadInfo;
+use kube_watch::cluster::scaled::Scaled;
+use serde_json::json;
+
+const CHANGE: &str = "change";
+
+/// The files' ScaledServices, in their order.
+pub(super) async fn of_files(context: &Context, files: &Files) -> Result<Vec<Section>, String> {
+    files.assume(context)?;
+    let objects =
+        Vec::from_iter(files.scaled_services().map(|(name, it)| (name, it.map(|it| as_applied(context, it)))));
+    if objects.is_empty() {
+        return Err("the files have no ScaledService; without files, the namespace's workloads are checked".to_owned());
+    }
+    // One may need another that comes later.
+    objects.iter().flat_map(|(_, object)| object).for_each(|object| drop(assume(context, object)));
+    let mut sections = Vec::new();
+    for (name, object) in objects {
+        let lines = match object {
+            Ok(object) => check(context, files, object).await?,
+            Err(error) => vec![(REFUSED, error)],
+        };
+        sections.push(Section { heading: format!("ScaledService {name}"), lines });
+    }
+    Ok(sections)
+}
+
+/// Each Deployment and StatefulSet with its ScaledService, or else with the shortest one.
+pub(super) async fn of_namespace(context: &Context, namespace: &str) -> Result<Vec<Section>, String> {
+    let no_files = Files::new(Vec::new(), namespace);
+    let mut sections = Vec::new();
+    for (resource, cache) in &context.caches.workloads {
+        let mut names = cache.names();
+        names.retain(|name| *name.namespace == *namespace);
+        names.sort();
+        for workload in names.iter().filter_map(|name| cache.get(name)) {
+            let heading = format!("{} {}", resource.kind, workload.name);
+            let targeting = context.cluster.scaled.find(Key::workload(namespace, &resource.kind, &workload.name.name));
+            let existing = targeting.first().and_then(|scaled| context.caches.objects.get(&scaled.name));
+            let (heading, lines) = if let Some(object) = existing {
+                let heading = format!("{heading}, with ScaledService {}", name_of(&*object).name);
+                (heading, check(context, &no_files, ScaledService::clone(&object)).await?)
+            } else if let Some(object) = propose(context, &resource.kind, &workload) {
+                let heading = format!("{heading}, with Service {}", object.spec.service_name().unwrap_or_default());
+                let name = name_of(&object);
+                let lines = check(context, &no_files, object).await?;
+                // Each proposal stands alone.
+                context.cluster.assume(&name, None);
+                (heading, lines)
+            } else {
+                (heading, vec![("skipped", "no Service selects its pods, so only triggers could scale it".to_owned())])
+            };
+            sections.push(Section { heading, lines });
+        }
+    }
+    if sections.is_empty() {
+        let lines = vec![("skipped", "it has no Deployment or StatefulSet that you may read".to_owned())];
+        sections.push(Section { heading: format!("Namespace {namespace}"), lines });
+    }
+    Ok(sections)
+}
+
+/// Of several Services it takes one that has an address, and then the one with the workload's name.
+fn propose(context: &Context, kind: &str, workload: &WorkloadInfo) -> Option<ScaledService> {
+    let Name { namespace, name } = &workload.name;
+    let services = context.caches.services_selecting(&workload.name, &workload.labels);
+    let service =
+        services.iter().min_by_key(|it| (it.spec.cluster_ip.as_deref() == Some("None"), it.name.name != *name))?;
+    let spec = json!({"scaleTargetRef": {"kind": kind, "name": name}, "service": {"name": service.name.name}});
+    let is_taken = context.cluster.scaled.get(&workload.name).is_some();
+    let name = if is_taken { format!("{name}-{}", kind.to_ascii_lowercase()) } else { name.to_string() };
+    let mut object = ScaledService::new(&name, serde_json::from_value(spec).ok()?);
+    object.metadata.namespace = Some(namespace.to_string());
+    Some(object)
+}
+
+/// An object that exists keeps what the controller has stored in it.
+fn as_applied(context: &Context, mut object: ScaledService) -> ScaledService {
+    let live = context.caches.objects.get(&name_of(&object));
+    object.status = live.as_ref().and_then(|live| live.status.clone());
+    object.metadata.uid = live.as_ref().and_then(|live| live.metadata.uid.clone());
+    object.metadata.finalizers = live.and_then(|live| live.metadata.finalizers.clone());
+    object
+}
+
+fn assume(context: &Context, object: &ScaledService) -> Scaled {
+    let scaled = Scaled::new(name_of(object), object.clone(), None);
+    context.cluster.assume(&scaled.name, Some(scaled.clone()));
+    scaled
+}
+
+async fn check(
+    context: &Context,
+    files: &Files,
+    mut object: ScaledService,
+) -> Result<Vec<(&'static str, String)>, String> {
+    let before = assume(context, &object);
+    let resolution = match files.scale(context, &before) {
+        Some(scale) => bind::resolve_with(context, &before, Ok(scale)),
+        None => bind::resolve(context, &before).await.map_err(|error| message(&error))?,
+    };
+    if resolution.is_refused_for(&Reason::TargetForbidden) {
+        return Err(format!("you may not read the scale of {}", object.spec.scale_target_ref));
+    }
+    let resolved = match resolution {
+        Resolution::Valid(resolved) => resolved,
+        Resolution::Deleting => return Ok(vec![("skipped", "it is being deleted".to_owned())]),
+        Resolution::Refused(refused) => {
+            return Ok(refused.causes.iter().map(|cause| (REFUSED, format!("{}: {cause}", cause.reason))).collect());
+        }
+    };
+    // The status as the first pass stores it.
+    let stored = read::inputs(context, &object, &before).stored_status();
+    let additional_routes = resolved.additional_routes.clone();
+    let status = Status { binding: Some(resolved.binding.clone()), additional_routes, ..stored };
+    object.status = Some(status.clone());
+    let after = assume(context, &object);
+    let inputs = read::inputs(context, &object, &after);
+    let warnings = checks::warnings(&inputs, &status).into_iter().map(|(reason, text)| format!("{reason}: {text}"));
+    let mut lines = Vec::from_iter(warnings.chain(missing_label(context, &after)).map(|text| (WARNING, text)));
+    lines.extend(changes(&before, &inputs, &resolved).into_iter().map(|text| (CHANGE, text)));
+    lines.insert(
+        0,
+        ("ok", format!("it {} accepted", if before.status.binding.is_some() { "stays" } else { "would be" })),
+    );
+    Ok(lines)
+}
+
+fn wants_sidecar(scaled: &Scaled) -> bool {
+    scaled.spec.sidecar && scaled.route().is_some() && !scaled.bypasses_sidecar()
+}
+
+fn missing_label(context: &Context, scaled: &Scaled) -> Option<String> {
+    let name = &scaled.name.namespace;
+    let namespace = context.caches.namespaces.get(&Name::new("", name.clone()))?;
+    (wants_sidecar(scaled) && !names::injects(&namespace.labels))
+        .then(|| format!("new pods get no sidecar until namespace {name} has the label {INJECT_LABEL}=enabled"))
+}
+
+fn changes(before: &Scaled, inputs: &Inputs<'_>, resolved: &Resolved) -> Vec<String> {
+    let scaled = inputs.scaled;
+    let mut changes = Vec::new();
+    for service in inputs.services.bound.iter().map(|service| &service.info) {
+        let name = &service.name.name;
+        if service.selector_to_save().is_some() && before.routes().all(|route| *route.service != **name) {
+            let slices = "and Zeroscale writes its EndpointSlices";
+            changes.push(format!(
+                "the selector of Service {name} moves to the annotation {SELECTOR_ANNOTATION}, {slices}"
+            ));
+        }
+    }
+    if before.status.binding.as_ref().is_some_and(|old| old.target == resolved.binding.target) {
+        return changes;
+    }
+    let target = &resolved.binding.target;
+    let bounds = &scaled.settings.revision.bounds;
+    let most = if bounds.max_scale > 0 { bounds.max_scale.to_string() } else { "any number".to_owned() };
+    if !scaled.spec.is_scaled_by_keda() && scaled.pause.is_none() {
+        let now = resolved.replicas;
+        changes
+            .push(format!("the replicas of {target}, now {now}, follow the load from {} to {most}", bounds.min_scale));
+    }
+    if wants_sidecar(scaled) {
+        changes.push("new pods get the sidecar queue-proxy, and no running pod is restarted for that".to_owned());
+    }
+    changes.extend(checks::adaptations(inputs));
+    changes
+}

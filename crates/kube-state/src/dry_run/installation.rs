@@ -1,0 +1,40 @@
+//! Zeroscale's own Deployments, which have the chart's values.
+
+use super::reader::Reader;
+use crate::options::Options;
+use kube_api::names;
+use model::compat::Compat;
+use runtime::config::env::Env;
+use serde_json::Value;
+
+pub(super) struct Installation {
+    pub(super) namespace: String,
+    /// `None` if the user may not read them.
+    pub(super) deployments: Option<Vec<Value>>,
+}
+
+impl Installation {
+    pub(super) async fn read(reader: &Reader, namespace: &str) -> Result<Installation, String> {
+        let deployments = reader.list(&format!("/apis/apps/v1/namespaces/{namespace}/deployments")).await?;
+        Ok(Installation { namespace: namespace.to_owned(), deployments })
+    }
+
+    pub(super) fn deployment(&self, name: &str) -> Option<&Value> {
+        self.deployments.iter().flatten().find(|deployment| deployment["metadata"]["name"] == name)
+    }
+
+    /// The autoscaler's variables. There are none before the install, which gives the chart's defaults.
+    pub(super) fn env(&self) -> Env {
+        let pod = self.deployment(names::AUTOSCALER).map(|deployment| &deployment["spec"]["template"]["spec"]);
+        let variables = pod.and_then(|pod| pod["containers"][0]["env"].as_array()).into_iter().flatten();
+        Env::new(variables.filter_map(|it| Some((it["name"].as_str()?.into(), it["value"].as_str()?.into()))))
+    }
+
+    pub(super) fn options(&self) -> Options {
+        Options::read(&mut self.env())
+    }
+
+    pub(super) fn compat(&self) -> Compat {
+        if self.env().text("ZEROSCALE_COMPAT").eq_ignore_ascii_case("strict") { Compat::Strict } else { Compat::Better }
+    }
+}

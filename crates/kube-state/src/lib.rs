@@ -1,0 +1,36 @@
+//! What the controller knows of a cluster, and the checks over that. `kube-controller` plans and writes from it, and
+//! `zeroscale check --kube` only reports it.
+//!
+//! | job | module |
+//! | --- | --- |
+//! | the caches, and what the controller's tasks remember | [`context`] |
+//! | whether a spec is accepted, and what it is bound to | [`bind`] |
+//! | what one pass knows, and its warnings | [`read`], [`checks`] |
+//! | all of that for files that are not applied yet | [`dry_run`] |
+//!
+//! This crate is no API, and may change in any release.
+#![doc(hidden)]
+
+pub mod bind;
+pub mod budgets;
+pub mod caches;
+pub mod checks;
+mod claims;
+pub mod context;
+pub mod dry_run;
+pub mod inputs;
+pub mod network;
+pub mod objects;
+pub mod options;
+pub mod ports;
+pub mod progress;
+pub mod queue;
+pub mod read;
+pub mod refusals;
+pub mod resolution;
+mod routers;
+pub mod selection;
+pub mod stateful;
+pub mod stranded;
+pub mod subresource;
+mod watches;

@@ -1,0 +1,179 @@
+//! What a namespace's NetworkPolicies mean for one scaled workload. No I/O.
+
+use super::labels_of;
+use super::rules::{self, PolicyInfo, Rule, Subject, selects};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer as Peer;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube_api::inject::ports::first_free;
+use kube_api::name::Name;
+use kube_api::names::{SERVICE_PORTS, SIDECAR_PORT, SIDECAR_PORT_NAME, STATS_PORT};
+use kube_api::resource::spec::PortRef;
+use kube_api::resource::status::PodTraits;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Who may connect. `None` is everybody.
+pub(super) type Peers = Option<Vec<Peer>>;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Access {
+    /// For each route in turn.
+    pub callers: Vec<Peers>,
+    /// Why the activators cannot reach the pods, and the rule to add.
+    pub blocked: Option<String>,
+    /// The direct path would block a caller, or leave its requests uncounted.
+    pub pins_path: bool,
+    /// A policy that lets its pods call the workload, but not the activators.
+    pub(crate) blocked_egress: Option<Name>,
+    pub last_pod: Option<PodTraits>,
+    /// Only a pod can show which policies apply.
+    pub needs_pod: bool,
+}
+
+impl Access {
+    pub fn is_restricted(&self) -> bool {
+        self.callers.iter().any(Option::is_some)
+    }
+}
+
+pub struct Workload<'a> {
+    /// Its namespace.
+    pub(super) tenant: Subject,
+    /// Each kind of pod that it has, or else what the next one will look like.
+    pub pods: Vec<PodTraits>,
+    pub is_running: bool,
+    /// Whether requests pass the sidecar of a pod that has one, and whether new pods get one.
+    pub(super) uses_sidecar: bool,
+    pub(super) gets_sidecar: bool,
+    /// The app's port for each route. A sidecar serves the first.
+    pub targets: &'a [&'a PortRef],
+}
+
+pub fn decide(
+    policies: &[Arc<PolicyInfo>],
+    workload: &Workload<'_>,
+    activator: &Subject,
+    autoscaler: &Subject,
+) -> Access {
+    let mut access = Access { callers: vec![None; workload.targets.len()], ..Access::default() };
+    let mut closed = BTreeSet::new();
+    let mut closing = BTreeSet::new();
+    for pod in &workload.pods {
+        let applying = || policies.iter().filter(|policy| selects(&policy.pods, &pod.labels));
+        let egress = rules_of(applying().map(|policy| &policy.egress));
+        let reports = |rule: &&Rule| rule.covers(STATS_PORT.into(), &BTreeMap::new()) && rule.admits(autoscaler);
+        access.pins_path |= egress.is_some_and(|rules| !rules.iter().any(reports));
+        let Some(rules) = rules_of(applying().map(|policy| &policy.ingress)) else { continue };
+        for (target, callers) in workload.targets.iter().zip(&mut access.callers) {
+            let ports = Ports::new(workload, pod, target);
+            let peers_at = |numbers: &[Option<i64>]| {
+                peers(
+                    rules
+                        .iter()
+                        .copied()
+                        .filter(|rule| numbers.iter().flatten().any(|it| rule.covers(*it, &ports.named))),
+                )
+            };
+            let is_open =
+                |number: i64| rules.iter().any(|rule| rule.covers(number, &ports.named) && rule.admits(activator));
+            for number in ports.needed.into_iter().flatten().filter(|number| !is_open(*number)) {
+                closed.insert(number);
+                closing.extend(applying().filter(|policy| policy.ingress.is_some()).map(|policy| &*policy.name.name));
+            }
+            let all = peers_at(&[ports.app, ports.sidecar]);
+            // Whoever admits only the activators leaves the choice of callers to the installation.
+            let is_delegated =
+                all.as_ref().is_some_and(|all| !all.is_empty() && all.iter().all(|it| activator.is_named_by(it)));
+            let direct = ports.sidecar.and_then(|number| peers_at(&[Some(number)]));
+            let is_kept_out =
+                |peer: &Peer| direct.as_ref().is_some_and(|it| !it.contains(peer)) && !activator.is_named_by(peer);
+            access.pins_path |=
+                is_delegated || all.as_ref().map_or(direct.is_some(), |all| all.iter().any(is_kept_out));
+            // While pods differ, as in a rollout, a caller of any restricted pod may call.
+            if !is_delegated && let Some(all) = all {
+                extend(callers.get_or_insert_default(), all);
+            }
+        }
+    }
+    access.blocked = (!closed.is_empty()).then(|| advice(&closing, &closed, activator));
+    access.blocked_egress = blocked_egress(policies, workload, activator);
+    access
+}
+
+/// The ports of one pod that a route's requests may arrive at.
+struct Ports {
+    named: BTreeMap<String, i64>,
+    app: Option<i64>,
+    sidecar: Option<i64>,
+    /// Those that the activators connect to, now or once the pod is replaced.
+    needed: [Option<i64>; 2],
+}
+
+impl Ports {
+    fn new(workload: &Workload<'_>, pod: &PodTraits, target: &PortRef) -> Ports {
+        let mut named = pod.ports.clone();
+        let app = match target {
+            PortRef::Number(number) => Some(*number),
+            PortRef::Name(name) => named.get(name).copied(),
+        };
+        let is_served = workload.uses_sidecar && workload.targets.first() == Some(&target);
+        let present = if is_served { named.get(SIDECAR_PORT_NAME).copied() } else { None };
+        let is_taken = |number| app == Some(number) || named.values().any(|own| *own == number);
+        let expected = if is_served && workload.gets_sidecar { first_free(SIDECAR_PORT, is_taken) } else { None };
+        let sidecar = present.or(expected.map(i64::from));
+        named.extend(sidecar.map(|number| (SIDECAR_PORT_NAME.to_owned(), number)));
+        let is_app_needed = sidecar.is_none() || (present.is_none() && workload.is_running);
+        Ports { named, app, sidecar, needed: [sidecar, if is_app_needed { app } else { None }] }
+    }
+}
+
+/// The rules of all policies for one direction, or `None` if none restricts it.
+fn rules_of<'a>(directions: impl Iterator<Item = &'a Option<Vec<Rule>>>) -> Option<Vec<&'a Rule>> {
+    let restricting: Vec<_> = directions.flatten().collect();
+    (!restricting.is_empty()).then(|| restricting.into_iter().flatten().collect())
+}
+
+fn peers<'a>(mut rules: impl Iterator<Item = &'a Rule>) -> Peers {
+    rules.try_fold(Vec::new(), |mut all, rule| {
+        extend(&mut all, rule.peers.iter().cloned());
+        (!rule.peers.is_empty()).then_some(all)
+    })
+}
+
+fn extend(all: &mut Vec<Peer>, more: impl IntoIterator<Item = Peer>) {
+    for peer in more {
+        if !all.contains(&peer) {
+            all.push(peer);
+        }
+    }
+}
+
+fn advice(policies: &BTreeSet<&str>, ports: &BTreeSet<i64>, activator: &Subject) -> String {
+    let namespace = rules::of_namespace(&activator.namespace);
+    let pods = rules::with_labels(labels_of("activator"));
+    let ports: Vec<_> = ports.iter().map(|number| json!({"port": number})).collect();
+    let rule = json!({"from": [{"namespaceSelector": namespace, "podSelector": pods}], "ports": ports});
+    let names = policies.iter().take(3).copied().collect::<Vec<_>>().join(", ");
+    format!(
+        "NetworkPolicy {names} keeps the activators from reaching the pods; add the ingress rule {rule} beside \
+         those for the callers, because a policy that admits only the activators lets every caller through them"
+    )
+}
+
+/// Only the workload's own namespace is searched for callers.
+fn blocked_egress(policies: &[Arc<PolicyInfo>], workload: &Workload<'_>, activator: &Subject) -> Option<Name> {
+    let pod = workload.pods.first()?;
+    let app = Ports::new(workload, pod, workload.targets.first()?).app?;
+    let callee = Subject { labels: pod.labels.clone(), ..workload.tenant.clone() };
+    let has = |policy: &PolicyInfo, is: &dyn Fn(&Rule) -> bool| policy.egress.iter().flatten().any(is);
+    let to_activators = |rule: &Rule| {
+        let is_ours = |number: i32| u16::try_from(number).is_ok_and(|number| SERVICE_PORTS.contains(&number));
+        let names_one =
+            rule.ports.iter().any(|it| matches!(it.port, Some(IntOrString::Int(number)) if is_ours(number)));
+        rule.admits(activator) && (names_one || rule.covers((*SERVICE_PORTS.start()).into(), &BTreeMap::new()))
+    };
+    let calling =
+        policies.iter().find(|policy| has(policy, &|rule| rule.covers(app, &pod.ports) && rule.admits(&callee)))?;
+    (!policies.iter().any(|policy| has(policy, &to_activators))).then(|| calling.name.clone())
+}

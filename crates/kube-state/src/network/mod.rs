@@ -1,0 +1,125 @@
+//! Keeps a workload's NetworkPolicies in force, by copying them onto its activator ports.
+//!
+//! The network plugin enforces the copies, so there is no second policy engine to disagree with it.
+//! `rules` reads a policy, `access` decides who may call, `wanted` makes policies of that, and the controller writes them.
+
+mod access;
+pub mod copies;
+pub mod ranges;
+mod rules;
+#[cfg(test)]
+mod tests;
+pub mod wanted;
+
+pub use access::Access;
+pub(crate) use rules::PolicyInfo;
+pub(crate) use wanted::Ledger;
+
+use super::context::Context;
+use super::objects::ServiceInfo;
+use access::Workload;
+use kube_api::cache::Key;
+use kube_api::name::Name;
+use kube_api::names;
+use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::PortRef;
+use kube_api::resource::status::PodTraits;
+use kube_api::resource::{Invalid, Labels};
+use kube_watch::cluster::pod::PodInfo;
+use kube_watch::cluster::scaled::Scaled;
+use rules::Subject;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// What the policies mean for a bound service.
+pub fn access(context: &Context, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Access {
+    let targets: Vec<_> = scaled.routes().map(|route| &route.port.target_port).collect();
+    evaluate(context, scaled, pods, &targets, || scaled.match_labels())
+}
+
+/// Refuses to take over a Service whose pods the activators could not reach. The main target comes first.
+pub fn check(context: &Context, scaled: &Scaled, service: &ServiceInfo, targets: &[&PortRef]) -> Result<(), Invalid> {
+    let blocked = before_binding(context, scaled, service, targets).blocked;
+    blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
+}
+
+/// The activator ports that new routes to these targets may get, in the order in which to try them.
+pub(crate) fn usable_ports(context: &Context, scaled: &Scaled, targets: &[&PortRef]) -> Vec<u16> {
+    let main = scaled.spec.service_name().and_then(|name| context.caches.service(&scaled.name, name));
+    let access = main.map(|service| before_binding(context, scaled, &service, targets)).unwrap_or_default();
+    let may_be_restricted = access.is_restricted() || access.needs_pod || !context.caches.policies.is_synced();
+    let ledger = context.findings.ports.lock();
+    let mut ports = match may_be_restricted && context.setup.options.callers.is_some() {
+        true => ranges::for_callers(scaled, &access.callers, &ledger.foreign_to(&scaled.name.namespace)),
+        false => ranges::for_everybody(scaled),
+    };
+    let now = Instant::now();
+    ports.retain(|port| !ledger.is_retired(*port, now));
+    ports
+}
+
+fn before_binding(context: &Context, scaled: &Scaled, service: &ServiceInfo, targets: &[&PortRef]) -> Access {
+    let mut pods = context.pods_behind(service);
+    let target = &scaled.spec.scale_target_ref;
+    pods.retain(|pod| {
+        context.caches.workload(&scaled.name, target).is_none() || pod.workload_key() == Some(scaled.target_key(target))
+    });
+    evaluate(context, scaled, &pods, targets, || service.meant_selector.clone().unwrap_or_default())
+}
+
+/// `selector` gives the labels that are known of a workload that has shown neither a pod nor a template.
+fn evaluate(
+    context: &Context,
+    scaled: &Scaled,
+    pods: &[Arc<PodInfo>],
+    targets: &[&PortRef],
+    selector: impl FnOnce() -> Labels,
+) -> Access {
+    let policies = context.caches.policies.find(Key::namespace(&scaled.name.namespace));
+    if policies.is_empty() || targets.is_empty() {
+        return Access { callers: vec![None; targets.len()], ..Access::default() };
+    }
+    let traits = |pod: &Arc<PodInfo>| PodTraits {
+        labels: pod.labels.clone(),
+        ports: pod.named_ports.iter().map(|(name, number)| (name.clone(), i64::from(*number))).collect(),
+    };
+    let mut known: Vec<_> = pods.iter().filter(|pod| !pod.terminating).map(traits).collect();
+    known.dedup();
+    let is_running = !known.is_empty();
+    let last_pod = known.first().or(scaled.status.last_pod.as_ref()).cloned();
+    let template = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
+    let template = template.map(|it| PodTraits { labels: it.labels.clone(), ports: it.ports.clone() });
+    let needs_pod = last_pod.is_none() && template.is_none();
+    if !is_running {
+        known.push(
+            last_pod.clone().or(template).unwrap_or_else(|| PodTraits { labels: selector(), ..Default::default() }),
+        );
+    }
+    let tenant = in_namespace(context, &scaled.name.namespace);
+    let injects = names::injects(&tenant.namespace_labels);
+    let uses_sidecar = !scaled.bypasses_sidecar();
+    let gets_sidecar = uses_sidecar && injects && scaled.spec.sidecar;
+    let workload = Workload { tenant, pods: known, is_running, uses_sidecar, gets_sidecar, targets };
+    let [activator, autoscaler] =
+        [("activator", names::ACTIVATOR), ("autoscaler", names::AUTOSCALER)].map(|(component, account)| {
+            let replicas = context.cluster.replicas(account);
+            Subject {
+                labels: replicas.first().map_or_else(|| labels_of(component), |pod| pod.labels.clone()),
+                ips: replicas.iter().filter_map(|pod| pod.ips.first().copied()).collect(),
+                ..in_namespace(context, &context.cluster.namespace)
+            }
+        });
+    Access { last_pod, needs_pod, ..access::decide(&policies, &workload, &activator, &autoscaler) }
+}
+
+fn in_namespace(context: &Context, namespace: &str) -> Subject {
+    let known = context.caches.namespaces.get(&Name::new("", namespace)).map(|it| it.labels.clone());
+    let mut namespace_labels = known.unwrap_or_default();
+    namespace_labels.insert(rules::NAMESPACE_LABEL.to_owned(), namespace.to_owned());
+    Subject { namespace: namespace.to_owned(), namespace_labels, ..Subject::default() }
+}
+
+/// The labels that select one of our programs.
+fn labels_of(component: &str) -> Labels {
+    [names::NAME_LABEL, (names::COMPONENT_LABEL, component)].map(|(key, value)| (key.into(), value.into())).into()
+}

@@ -1,0 +1,130 @@
+//! What is kept of a NetworkPolicy, and what its rules match. No I/O.
+
+use http_proxy::message::trust::Ranges;
+use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer as Peer, NetworkPolicyPort};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::core::{Selector, SelectorExt};
+use kube_api::cache::{Entry, Key};
+use kube_api::name::Name;
+use kube_api::names;
+use kube_api::resource::Labels;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+pub(super) const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct PolicyInfo {
+    pub name: Name,
+    pub uid: String,
+    pub pods: LabelSelector,
+    /// `None` if it does not restrict that direction.
+    pub ingress: Option<Vec<Rule>>,
+    pub(super) egress: Option<Vec<Rule>>,
+}
+
+/// An empty list matches everything.
+#[derive(Debug, PartialEq)]
+pub struct Rule {
+    /// Each names its namespace, so that it means the same in ours.
+    pub(super) peers: Vec<Peer>,
+    pub ports: Vec<NetworkPolicyPort>,
+}
+
+/// Pods that a peer may match.
+#[derive(Clone, Default)]
+pub(super) struct Subject {
+    pub namespace: String,
+    pub(super) namespace_labels: Labels,
+    pub labels: Labels,
+    pub ips: Vec<IpAddr>,
+}
+
+impl Entry for PolicyInfo {
+    type Object = NetworkPolicy;
+
+    fn new(name: Name, policy: NetworkPolicy, _: Option<&PolicyInfo>) -> PolicyInfo {
+        let spec = policy.spec.unwrap_or_default();
+        let rule = |peers: Option<Vec<Peer>>, ports: Option<Vec<_>>| {
+            let mut peers = peers.unwrap_or_default();
+            for peer in peers.iter_mut().filter(|peer| peer.ip_block.is_none()) {
+                peer.namespace_selector.get_or_insert_with(|| of_namespace(&name.namespace));
+            }
+            Rule { peers, ports: ports.unwrap_or_default() }
+        };
+        // The API server fills in the types.
+        let restricts = |kind: &str| spec.policy_types.iter().flatten().any(|own| own == kind);
+        let ingress = spec.ingress.into_iter().flatten().map(|it| rule(it.from, it.ports));
+        let egress = spec.egress.into_iter().flatten().map(|it| rule(it.to, it.ports));
+        PolicyInfo {
+            uid: policy.metadata.uid.unwrap_or_default(),
+            pods: spec.pod_selector.unwrap_or_default(),
+            ingress: restricts("Ingress").then(|| ingress.collect()),
+            egress: restricts("Egress").then(|| egress.collect()),
+            name,
+        }
+    }
+
+    fn keys(&self) -> Vec<Key> {
+        vec![Key::namespace(&self.name.namespace)]
+    }
+}
+
+pub fn of_namespace(name: &str) -> LabelSelector {
+    with_labels([(NAMESPACE_LABEL.to_owned(), name.to_owned())].into())
+}
+
+pub(super) fn with_labels(labels: Labels) -> LabelSelector {
+    LabelSelector { match_labels: Some(labels), match_expressions: None }
+}
+
+pub fn selects(selector: &LabelSelector, labels: &Labels) -> bool {
+    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(labels))
+}
+
+impl Rule {
+    /// Whether it covers this TCP port of a pod with these named ports.
+    pub fn covers(&self, number: i64, named: &BTreeMap<String, i64>) -> bool {
+        let covers = |port: &NetworkPolicyPort| match &port.port {
+            _ if port.protocol.as_ref().is_some_and(|protocol| protocol != "TCP") => false,
+            None => true,
+            Some(IntOrString::String(name)) => named.get(name) == Some(&number),
+            Some(IntOrString::Int(first)) => {
+                (i64::from(*first)..=port.end_port.unwrap_or(*first).into()).contains(&number)
+            }
+        };
+        self.ports.is_empty() || self.ports.iter().any(covers)
+    }
+
+    pub(super) fn admits(&self, subject: &Subject) -> bool {
+        self.peers.is_empty() || self.peers.iter().any(|peer| subject.is(peer))
+    }
+}
+
+impl Subject {
+    pub fn is(&self, peer: &Peer) -> bool {
+        if let Some(block) = &peer.ip_block {
+            let has = |range: &String, ip: &IpAddr| range.parse::<Ranges>().is_ok_and(|range| range.contains(*ip));
+            let is_in = |ip| has(&block.cidr, ip) && !block.except.iter().flatten().any(|range| has(range, ip));
+            return !self.ips.is_empty() && self.ips.iter().all(is_in);
+        }
+        let matches = |selector: &Option<_>, labels| selector.as_ref().is_none_or(|it| selects(it, labels));
+        matches(&peer.namespace_selector, &self.namespace_labels) && matches(&peer.pod_selector, &self.labels)
+    }
+
+    /// Whether the peer was written for these pods of ours, rather than for a group that includes them.
+    pub(super) fn is_named_by(&self, peer: &Peer) -> bool {
+        let demands = |selector: &Option<LabelSelector>, value: &str| {
+            selector.iter().any(|selector| {
+                let mut expressions = selector.match_expressions.iter().flatten();
+                selector.match_labels.iter().flatten().any(|(_, own)| own == value)
+                    || expressions.any(|it| it.operator == "In" && it.values.iter().flatten().eq([value]))
+            })
+        };
+        self.is(peer)
+            && (demands(&peer.namespace_selector, &self.namespace)
+                || demands(&peer.pod_selector, names::NAME_LABEL.1)
+                || demands(&peer.pod_selector, "activator"))
+    }
+}

@@ -1,0 +1,242 @@
+//! Policies as people write them, for a workload `app: web` with the port `http`, 8080.
+
+use super::access::{self, Access, Workload};
+use super::rules::{NAMESPACE_LABEL, PolicyInfo, Subject};
+use super::wanted::{self, Form, Ledger};
+use super::{labels_of, ranges};
+use kube_api::cache::Entry;
+use kube_api::cache::Entry;
+use kube_api::name::Name;
+use kube_api::resource::spec::PortRef;
+use kube_watch::cluster::scaled::Scaled;
+use serde_json::{Value, from_value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+const RANGES: Form<'_> = Form { default: &[], has_ranges: true };
+
+fn subject(namespace: &str, labels: Value, ip: &str) -> Subject {
+    let namespace_labels = from_value(json!({NAMESPACE_LABEL: namespace, "team": "any"})).unwrap();
+    Subject {
+        namespace: namespace.into(),
+        namespace_labels,
+        labels: from_value(labels).unwrap(),
+        ips: vec![ip.parse().unwrap()],
+    }
+}
+
+fn ours(component: &str) -> Subject {
+    subject("system", json!(labels_of(component)), "10.0.9.9")
+}
+
+/// `is_running`: a pod without a sidecar runs. New ones get one.
+fn decide(specs: &[Value], is_running: bool) -> Access {
+    let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
+    let pods = vec![from_value(json!({"labels": {"app": "web"}, "ports": {"http": 8080}})).unwrap()];
+    let tenant = subject("shop", json!({}), "10.0.0.9");
+    let targets = &[&PortRef::Name("http".into())];
+    let workload = Workload { tenant, pods, is_running, uses_sidecar: true, gets_sidecar: true, targets };
+    access::decide(&policies, &workload, &ours("activator"), &ours("autoscaler"))
+}
+
+fn ingress(rules: Value) -> Value {
+    json!({"podSelector": {"matchLabels": {"app": "web"}}, "policyTypes": ["Ingress"], "ingress": rules})
+}
+
+fn activators() -> Value {
+    json!({"namespaceSelector": {}, "podSelector": {"matchLabels": labels_of("activator")}})
+}
+
+/// Those whom the copy admits on the activator port.
+fn admitted(access: &Access) -> String {
+    let mut ledger = Ledger::default();
+    ledger.set(&Name::new("shop", "web"), vec![(20_000, access.callers[0].clone())], Instant::now());
+    let spec = ledger.of_namespace("shop", RANGES, false).unwrap();
+    let copy = entry::<PolicyInfo>("copy", json!({"spec": spec}));
+    let callers = [
+        ("front", subject("shop", json!({"role": "front"}), "10.0.0.1")),
+        ("neighbour", subject("shop", json!({}), "10.0.0.2")),
+        ("lookalike", subject("other", json!({"role": "front"}), "10.0.1.1")),
+    ];
+    let [rule] = copy.ingress.as_deref().unwrap() else { panic!("{spec}") };
+    assert!(rule.covers(20_000, &Default::default()) && !rule.covers(20_001, &Default::default()));
+    assert!(rule.admits(&Subject { namespace_labels: callers[0].1.namespace_labels.clone(), ..ours("autoscaler") }));
+    callers.iter().filter(|(_, caller)| rule.admits(caller)).map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn the_copy_admits_the_callers_that_the_policy_does() {
+    let front = json!({"podSelector": {"matchLabels": {"role": "front"}}});
+    let all = "front neighbour lookalike";
+    let other = json!({"namespaceSelector": {"matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "In", "values": ["other"]}]}});
+    let block = json!({"ipBlock": {"cidr": "10.0.0.0/24", "except": ["10.0.0.1/32"]}});
+    for (rule, expected, pins_path) in [
+        (json!({"from": [front]}), "front", false),
+        (json!({"from": [{"podSelector": {}}]}), "front neighbour", false),
+        (json!({"from": [other]}), "lookalike", false),
+        (json!({"from": [block]}), "neighbour", false),
+        (json!({"from": [front], "ports": [{"port": 8000, "endPort": 8100}]}), "front", false),
+        (json!({"from": [front], "ports": [{"port": "http"}, {"port": "zeroscale"}]}), "front", false),
+        (json!({"from": [front], "ports": [{"port": "http"}]}), "front", true),
+        (json!({"from": [front], "ports": [{"port": 8012}]}), "front", false),
+        (json!({"ports": [{"port": 8080}]}), all, true),
+        (json!({}), all, false),
+        // Only the activators are admitted on the service's ports.
+        (json!({"from": [front], "ports": [{"port": 9090}, {"port": 8080, "protocol": "UDP"}]}), all, true),
+    ] {
+        let access = decide(&[ingress(json!([rule])), ingress(json!([{"from": [activators()]}]))], true);
+        assert_eq!((&*admitted(&access), access.pins_path, &access.blocked), (expected, pins_path, &None), "{rule}");
+    }
+    let of_others = json!({"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]});
+    assert!(!decide(&[of_others], true).is_restricted());
+    assert_eq!(admitted(&decide(&[json!({"podSelector": {}, "policyTypes": ["Ingress"]})], false)), "");
+    // A group that includes the activators is no licence for everybody else.
+    let team = json!({"namespaceSelector": {"matchLabels": {"team": "any"}}, "podSelector": {"matchExpressions": [{"key": "role", "operator": "DoesNotExist"}]}});
+    assert_eq!(admitted(&decide(&[ingress(json!([{"from": [team]}]))], true)), "neighbour");
+}
+
+#[test]
+fn a_policy_that_keeps_the_activators_out_is_given_a_rule_that_lets_them_in() {
+    let from = |peer: Value, port: u16| json!([{"from": [peer], "ports": [{"port": port}]}]);
+    let in_own_namespace = json!({"podSelector": {"matchLabels": labels_of("activator")}});
+    for (rules, is_running, closed) in [
+        (json!([]), true, json!([{"port": 8012}, {"port": 8080}])),
+        (from(in_own_namespace, 8012), false, json!([{"port": 8012}])),
+        (from(activators(), 8080), true, json!([{"port": 8012}])),
+        (from(activators(), 8012), true, json!([{"port": 8080}])),
+        (from(activators(), 8012), false, Value::Null),
+        (from(json!({"ipBlock": {"cidr": "10.0.0.0/8"}}), 8012), false, Value::Null),
+    ] {
+        let advice = decide(&[ingress(rules.clone())], is_running).blocked.unwrap_or("{}".to_owned());
+        let rule: Value =
+            serde_json::from_str(&advice[advice.find('{').unwrap()..=advice.rfind('}').unwrap()]).unwrap();
+        assert_eq!(rule["ports"], closed, "{rules}");
+        assert_eq!(decide(&[ingress(rules), ingress(json!([rule]))], is_running).blocked, None);
+    }
+}
+
+#[test]
+fn egress_policies_pin_the_path_and_name_callers_that_would_be_cut_off() {
+    let egress = |peers: Value| json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"to": peers}]});
+    for (peers, pins_path, blocks_callers) in [
+        (json!([{"podSelector": {}}]), true, true),
+        (json!([{"podSelector": {}}, activators()]), true, false),
+        (json!([{"namespaceSelector": {}}]), false, false),
+    ] {
+        let access = decide(&[egress(peers.clone())], true);
+        assert_eq!((access.pins_path, access.blocked_egress.is_some()), (pins_path, blocks_callers), "{peers}");
+        assert!(!access.is_restricted());
+    }
+}
+
+/// All the policies that should exist.
+fn policies(ledger: &Ledger, form: Form<'_>, now: Instant) -> Vec<std::sync::Arc<PolicyInfo>> {
+    let shared = wanted::of_shared(&ledger.closed(now), form);
+    let own: Vec<_> = ledger.namespaces().filter_map(|it| ledger.of_namespace(&it, form, shared.is_some())).collect();
+    shared.into_iter().chain(own).map(|spec| entry("copy", json!({"spec": spec}))).collect()
+}
+
+#[test]
+fn with_or_without_ranges_each_port_is_open_to_its_own_callers_and_a_retired_one_to_nobody() {
+    let front = decide(&[ingress(json!([{"from": [{"podSelector": {"matchLabels": {"role": "front"}}}]}]))], true);
+    let callers = [subject("other", json!({}), "10.0.1.1"), subject("shop", json!({"role": "front"}), "10.0.0.1")];
+    let now = Instant::now();
+    for seed in 0..40 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let form = Form { has_ranges: seed % 4 > 0, ..RANGES };
+        let mut ledger = Ledger::default();
+        // Whether a stranger and the front may call each port. It is unknown for one that was open and is gone.
+        let mut expected = BTreeMap::new();
+        for _ in 0..30 {
+            let port = random.choice([20_000, 29_995, 32_758]).unwrap() + random.u16(0..10);
+            let name = Name::new(format!("team{}", port % 3), port.to_string());
+            let (ports, admitted) = match random.u8(0..3) {
+                0 => (vec![(port, None)], Some([true, true])),
+                1 => (vec![(port, front.callers[0].clone())], Some([false, true])),
+                _ => (Vec::new(), expected.get(&port).is_some_and(|[any, _]: &[bool; 2]| !any).then_some([false; 2])),
+            };
+            ledger.set(&name, ports, now);
+            expected.remove(&port);
+            expected.extend(admitted.map(|admitted| (port, admitted)));
+        }
+        let policies = policies(&ledger, form, now);
+        let rules = || policies.iter().flat_map(|policy| policy.ingress.iter().flatten());
+        assert!(form.has_ranges || rules().flat_map(|rule| &rule.ports).all(|port| port.end_port.is_none()));
+        for (port, expected) in expected {
+            let admits = |caller| rules().any(|rule| rule.covers(port.into(), &BTreeMap::new()) && rule.admits(caller));
+            assert_eq!(callers.each_ref().map(admits), expected, "seed {seed}, port {port}");
+        }
+    }
+}
+
+fn scaled_in(namespace: &str, name: &str) -> Scaled {
+    let object = json!({"metadata": {"uid": name}, "spec": {"scaleTargetRef": {"name": name}}});
+    Scaled::new(Name::new(namespace, name), from_value(object).unwrap(), None)
+}
+
+#[test]
+fn two_namespaces_whose_port_ranges_meet_do_not_take_turns() {
+    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
+    let usable = |scaled: &Scaled, ledger: &Ledger| {
+        ranges::for_callers(scaled, &restricted, &ledger.foreign_to(&scaled.name.namespace))
+    };
+    for seed in 0..3 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut ledger = Ledger::default();
+        let names = (0..40).map(|_| format!("team{}", random.u32(..)));
+        let mut starts: Vec<_> = names.map(|name| (usable(&scaled_in(&name, "web"), &ledger)[0], name)).collect();
+        starts.sort();
+        let closest = starts.windows(2).min_by_key(|pair| pair[1].0 - pair[0].0).unwrap();
+        assert!(closest[1].0 - closest[0].0 < 10, "seed {seed}: the ranges would not meet");
+
+        let mut used = BTreeSet::new();
+        for index in 0..50 {
+            let scaled = scaled_in(&random.choice(closest).unwrap().1, &format!("web{index}"));
+            let port = usable(&scaled, &ledger).into_iter().find(|port| !used.contains(port)).unwrap();
+            used.insert(port);
+            ledger.set(&scaled.name, vec![(port, restricted[0].clone())], Instant::now());
+        }
+        for (_, namespace) in closest {
+            let entries = &ledger.of_namespace(namespace, RANGES, true).unwrap()["ingress"][0]["ports"];
+            assert!(entries.as_array().unwrap().len() <= 2, "seed {seed}: {entries}");
+        }
+    }
+}
+
+#[test]
+fn a_restricted_service_gets_the_last_free_port() {
+    let scaled = scaled_in("shop", "web");
+    let foreign = (30_000..=32_767).filter(|port| *port != 31_234).collect();
+    let usable = ranges::for_callers(&scaled, &[], &foreign);
+    assert_eq!(usable.len(), 2768);
+    assert_eq!(usable.into_iter().find(|port| !foreign.contains(port)), Some(31_234));
+}
+
+#[test]
+fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_was_closed() {
+    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
+    let now = Instant::now();
+    let mut ledger = Ledger::default();
+    let mut used = Vec::new();
+    for index in 0..300 {
+        let scaled = scaled_in("shop", &format!("web{index}"));
+        let (usable, callers) = match index % 10 {
+            0 => (ranges::for_callers(&scaled, &restricted, &ledger.foreign_to("shop")), restricted[0].clone()),
+            _ => (ranges::for_everybody(&scaled), None),
+        };
+        let port = usable.into_iter().find(|port| !used.contains(port)).unwrap();
+        assert_eq!(ranges::SHARED.contains(&port), callers.is_none());
+        used.push(port);
+        ledger.set(&scaled.name, vec![(port, callers)], now);
+    }
+    let policies = policies(&ledger, RANGES, now);
+    let entries: usize = policies.iter().flat_map(|it| it.ingress.iter().flatten()).map(|rule| rule.ports.len()).sum();
+    // The restricted ports may wrap around the end of their range.
+    assert!(entries <= 3, "{entries}");
+    ledger.set(&Name::new("shop", "web0"), Vec::new(), now);
+    assert_eq!([599, 600].map(|it| ledger.is_retired(used[0], now + Duration::from_secs(it))), [true, false]);
+}
+
+fn entry<T: Entry>(name: &str, object: serde_json::Value) -> std::sync::Arc<T> {
+    T::new(kube_api::name::Name::new("shop", name), serde_json::from_value(object).unwrap(), None).into()
+}

@@ -1,0 +1,71 @@
+//! Which of a workload's pods its Service selects. No I/O.
+
+use crate::objects::ServiceInfo;
+use kube_api::resource::Labels;
+use kube_api::resource::spec::AppAddress;
+use kube_api::selector::selects;
+use kube_api::workload::WorkloadInfo;
+use kube_watch::cluster::pod::PodInfo;
+use kube_watch::cluster::scaled::Scaled;
+use std::sync::Arc;
+
+/// Labels that a StatefulSet gives to each pod, which end in its ordinal.
+const ORDINAL_LABELS: [&str; 2] = ["statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"];
+
+/// Which of a workload's pods a Service's selector picks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    All,
+    /// One pod of a StatefulSet, which needs this many replicas.
+    Ordinal(i64),
+    /// Those with a label that the template lacks, so that new pods may never get it.
+    Labelled,
+    /// It contradicts the template, and picks none of the pods.
+    None,
+}
+
+impl Selection {
+    /// `labels` are those that every new pod has.
+    pub fn of(selector: &Labels, labels: &Labels, pods: &[Arc<PodInfo>]) -> Selection {
+        let further: Vec<_> = selector.iter().filter(|(key, value)| labels.get(*key) != Some(value)).collect();
+        let ordinal = |value: &str| value.rsplit('-').next()?.parse::<u32>().ok();
+        match further[..] {
+            [] => Selection::All,
+            [(key, value)] if ORDINAL_LABELS.contains(&key.as_str()) => {
+                ordinal(value).map_or(Selection::None, |ordinal| Selection::Ordinal(i64::from(ordinal) + 1))
+            }
+            _ if pods.iter().any(|pod| !pod.terminating && selects(selector, &pod.labels)) => Selection::Labelled,
+            _ if further.iter().any(|(key, _)| labels.contains_key(*key)) => Selection::None,
+            _ => Selection::Labelled,
+        }
+    }
+
+    /// For the main Service of a binding. `workload` is `None` for a kind that is not watched.
+    pub(crate) fn of_bound(
+        scaled: &Scaled,
+        service: &ServiceInfo,
+        workload: Option<&WorkloadInfo>,
+        pods: &[Arc<PodInfo>],
+    ) -> Selection {
+        let Some(selector) = &service.meant_selector else { return Selection::All };
+        // Argo Rollouts cannot keep the selector of an adopted Service current.
+        if service.is_of_argo_rollouts {
+            return Selection::All;
+        }
+        let live = || pods.iter().filter(|pod| !pod.terminating);
+        let is_picked = |pod: &Arc<PodInfo>| service.selects(&pod.labels);
+        let selection = match workload {
+            Some(workload) => Selection::of(selector, &workload.labels, pods),
+            // Without the template, the pods show which labels it has.
+            None if live().all(is_picked) => Selection::All,
+            None => Selection::of(selector, &scaled.match_labels(), pods),
+        };
+        // Earlier releases ignored the selector, so their services may work with one that has never picked a pod.
+        let status = &scaled.status;
+        let was_ignored = status.app_address == Some(AppAddress::Loopback) && status.service_selector.is_none();
+        match selection {
+            Selection::Labelled if was_ignored && !live().any(is_picked) => Selection::None,
+            selection => selection,
+        }
+    }
+}
