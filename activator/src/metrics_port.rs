@@ -1,6 +1,7 @@
 //! The program's metrics port: metrics, status and health.
 
 use activator::Activator;
+use activator::traffic::Status;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
@@ -54,7 +55,7 @@ fn traffic(activator: &Activator, peer: Option<&SocketAddr>) -> Response<Body> {
     if !peer.is_some_and(|peer| own.contains(&peer.ip().to_canonical())) {
         traffic.iter_mut().for_each(|traffic| traffic.outcomes.last_request = None);
     }
-    let status = serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "traffic": traffic});
+    let status = serde_json::json!(Status { traffic, version: env!("CARGO_PKG_VERSION").to_owned() });
     let mut response = Response::new(Body::full(Bytes::from(format!("{status}\n"))));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response

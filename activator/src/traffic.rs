@@ -11,6 +11,7 @@ use crate::revision::Revision;
 use http_proxy::message::reason_code::ReasonCode;
 use last_request::Sample;
 use model::moment::Moment;
+use parking_lot::MutexGuard;
 use responses::Responses;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,14 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 const COLD_STARTS_MAX: usize = 8;
 /// A revision's last request is noted at most this often.
 const SAMPLE_EVERY_NANOS: i64 = 500_000_000;
+
+/// `/status` of the activator's program.
+#[doc(hidden)]
+#[derive(Serialize, Deserialize)]
+pub struct Status {
+    pub traffic: Vec<Traffic>,
+    pub version: String,
+}
 
 /// One revision's requests at one activator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -126,18 +135,23 @@ impl Revision {
     /// Counts a request that was refused, or whose client has left.
     #[cold]
     pub(crate) fn note_failure(&self, reason: ReasonCode) {
+        let mut events = self.events.lock();
         match reason {
-            ReasonCode::ClientGone => self.events.lock().responses.count_abandoned(clock::now()),
-            _ => self.events.lock().responses.count(reason.status().as_u16(), false, clock::now()),
+            ReasonCode::ClientGone => events.responses.count_abandoned(clock::now()),
+            _ => events.responses.count(reason.status().as_u16(), false, clock::now()),
         }
-        self.note_reason(reason);
+        self.count_reason(events, reason);
     }
 
-    /// Counts why a request was refused or its response cut off. It also logs a failure that is not the client's.
+    /// Counts why a response was cut off.
     #[cold]
     pub(crate) fn note_reason(&self, reason: ReasonCode) {
+        self.count_reason(self.events.lock(), reason);
+    }
+
+    /// It also logs a failure that is not the client's.
+    fn count_reason(&self, mut events: MutexGuard<'_, Events>, reason: ReasonCode) {
         let now = clock::now();
-        let mut events = self.events.lock();
         let rejections = events.rejections.entry(reason.name()).or_default();
         rejections.count += 1;
         if !reason.status().is_server_error() || rejections.logged_at.is_some_and(|at| now.since(at) < LOG_EVERY) {
@@ -188,7 +202,9 @@ impl Traffic {
 }
 
 impl Outcomes {
-    fn add(&mut self, other: Outcomes) {
+    /// Adds those of another activator or revision.
+    #[doc(hidden)]
+    pub fn add(&mut self, other: Outcomes) {
         other.rejections.into_iter().for_each(|(code, count)| *self.rejections.entry(code).or_default() += count);
         self.cold_start_count += other.cold_start_count;
         self.cold_starts.extend(other.cold_starts);

@@ -8,7 +8,6 @@ pub(crate) mod flags;
 pub(crate) mod give_up;
 pub(crate) mod holds;
 pub(crate) mod logs;
-pub(crate) mod overview;
 pub(crate) mod rest;
 pub(crate) mod room;
 pub(crate) mod setting_flags;

@@ -9,12 +9,12 @@ mod table;
 mod units;
 
 use crate::admin::folder;
-use crate::admin::report::Instance;
 use crate::cli::StatusFlags;
 use crate::client::{self, Port, Reply};
 use crate::run;
 use autoscaler::diagnostics::status::RevisionStatus;
 use http::StatusCode;
+use status::Instance;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -11,7 +11,7 @@ use model::service::ServiceSpec;
 use model::settings::DOZE;
 use policy::limit::{LimitKind, Step};
 use policy::scaling::doze;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Decisions in a status; `why` has more.
 pub(crate) const DECISIONS_SHOWN: usize = 32;
@@ -33,12 +33,15 @@ pub struct RevisionStatus {
     /// What load is measured in: `concurrency` or `rps`.
     pub metric: String,
     /// Target load per pod.
+    #[serde(deserialize_with = "number_or_null")]
     pub target: f64,
     /// Average load over the stable window.
+    #[serde(deserialize_with = "number_or_null")]
     pub stable: f64,
     /// Length of the stable window, in seconds.
     pub stable_window_seconds: f64,
     /// Average load over the panic window.
+    #[serde(deserialize_with = "number_or_null")]
     pub panic: f64,
     /// Length of the panic window, in seconds.
     pub panic_window_seconds: f64,
@@ -92,6 +95,11 @@ pub struct DecisionStatus {
     pub limits: Vec<LimitStatus>,
     /// The calculation and the limits in one sentence.
     pub why: String,
+}
+
+/// JSON has `null` for a number that is not finite.
+fn number_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or(f64::NAN))
 }
 
 pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) -> RevisionStatus {

@@ -8,9 +8,9 @@
 
 mod history;
 mod model;
+mod report;
 mod server;
 mod service;
-mod status;
 #[doc(hidden)]
 pub mod summary;
 mod viewers;
@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use ring::rand::{SecureRandom, SystemRandom};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
+use status::Document;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -85,8 +86,8 @@ impl Dashboard {
 
     /// Takes the body of a source's `/status`, or the reason why there is none.
     pub fn report(&self, source: &str, body: Result<&[u8], String>) {
-        let status = body.and_then(status::parse);
-        self.0.model.lock().report(source, status);
+        let document = body.and_then(Document::parse);
+        self.0.model.lock().report(source, document);
         self.0.reported.notify_one();
     }
 
@@ -121,12 +122,12 @@ fn now() -> f64 {
     clock::now().unix_millis() as f64 / 1000.0
 }
 
-/// One line for each service in these bodies of `/status`.
+/// One line for each service in these documents.
 #[doc(hidden)]
-pub fn summaries(statuses: &[Vec<u8>]) -> Vec<summary::Summary> {
+pub fn summaries(documents: impl IntoIterator<Item = Document>) -> Vec<summary::Summary> {
     let mut model = Model::new(None);
-    for (number, body) in statuses.iter().enumerate() {
-        model.report(&number.to_string(), status::parse(body));
+    for (number, document) in documents.into_iter().enumerate() {
+        model.report(&number.to_string(), Ok(document));
     }
     model.summaries()
 }

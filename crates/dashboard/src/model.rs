@@ -1,10 +1,12 @@
 //! The last status of each source, and the services that they add up to.
 
 use crate::history::History;
+use crate::report::Report;
 use crate::service::{Details, Row, Service};
-use crate::status::{Status, Traffic};
 use crate::summary::Summary;
+use activator::traffic::Traffic;
 use serde::Serialize;
+use status::Document;
 use std::collections::{BTreeMap, HashMap};
 
 /// How long a source that has gone stays on the page, and a service that has gone keeps its history.
@@ -26,7 +28,7 @@ pub(crate) struct Model {
 #[derive(Default)]
 struct Source {
     /// The last good one, which stays while there is an error.
-    status: Option<Status>,
+    status: Option<Report>,
     error: Option<String>,
     removed_at: Option<f64>,
 }
@@ -63,12 +65,12 @@ impl Model {
         Model { namespace: namespace.map(str::to_owned), ..Model::default() }
     }
 
-    pub(crate) fn report(&mut self, name: &str, status: Result<Status, String>) {
+    pub(crate) fn report(&mut self, name: &str, status: Result<Document, String>) {
         let source = self.sources.entry(name.to_owned()).or_default();
         source.removed_at = None;
         match status {
             Ok(status) => {
-                source.status = Some(status);
+                source.status = Some(status.into());
                 source.error = None;
             }
             Err(error) => source.error = Some(error),
@@ -91,7 +93,7 @@ impl Model {
         lost.retain(|id, _| !self.services.contains_key(id));
         // A source that has gone is worth showing only while no other one has its services.
         self.sources.retain(|_, source| {
-            let is_missed = |status: &Status| ids(status).any(|id| lost.contains_key(&id));
+            let is_missed = |status: &Report| ids(status).any(|id| lost.contains_key(&id));
             source
                 .removed_at
                 .is_none_or(|at| now - at < LINGER_SECONDS && source.status.as_ref().is_some_and(is_missed))
@@ -115,32 +117,35 @@ impl Model {
         let sources = self.sources.values().filter(|source| source.error.is_some() == is_lost);
         let statuses = sources.filter_map(|source| source.status.as_ref());
         let mut at_activators = HashMap::<&str, Vec<&Traffic>>::new();
-        for of in statuses.clone().flat_map(|status| status.traffic.iter().flatten()) {
-            at_activators.entry(&of.revision).or_default().push(&of.traffic);
+        for of in statuses.clone().flat_map(|status| &status.traffic) {
+            at_activators.entry(&of.revision).or_default().push(of);
         }
         let mut services = BTreeMap::<String, Service>::new();
         for status in statuses {
-            for (id, revision) in ids(status).zip(status.revisions.iter().flatten()) {
+            for (id, revision) in ids(status).zip(&status.revisions) {
                 if self.namespace.as_deref().is_some_and(|namespace| namespace != revision.namespace()) {
                     continue;
                 }
+                let name = &revision.status.revision;
                 let service = services.entry(id).or_insert_with(|| Service {
-                    place: status.listen.as_deref().unwrap_or(revision.namespace()).to_owned(),
-                    url: status.url(&revision.service),
-                    hosts: status.hosts(&revision.service),
-                    failed_edit: status.failed_edit(&revision.service),
-                    is_local: status.listen.is_some(),
+                    place: status.place.as_deref().unwrap_or(revision.namespace()).to_owned(),
+                    url: status.url(&revision.status.service),
+                    hosts: status.hosts(&revision.status.service),
+                    failed_edit: status.failed_edit(&revision.status.service),
+                    is_local: status.place.is_some(),
                     is_lost,
                     ..Service::default()
                 });
                 // Two autoscalers list a revision while it moves from one to the other.
-                let Err(place) = service.revisions.binary_search_by(|of| of.revision.cmp(&revision.revision)) else {
+                let Err(place) = service.revisions.binary_search_by(|of| of.status.revision.cmp(name)) else {
                     continue;
                 };
                 service.revisions.insert(place, revision.clone());
-                match (&revision.traffic, at_activators.get(revision.revision.as_str())) {
-                    (Some(own), _) => service.traffic.push(own.clone()),
-                    (None, others) => service.traffic.extend(others.into_iter().flatten().copied().cloned()),
+                if service.is_local || revision.outcomes.is_some() {
+                    service.add_requests(revision.held, revision.in_flight, revision.outcomes.as_ref());
+                }
+                for traffic in at_activators.get(name.as_str()).into_iter().flatten() {
+                    service.add_requests(traffic.held, traffic.in_flight, Some(&traffic.outcomes));
                 }
             }
         }
@@ -161,7 +166,7 @@ impl Model {
 
     /// The name by which the status API knows a service.
     pub(crate) fn service_name(&self, id: &str) -> Option<String> {
-        Some(self.services.get(id)?.revisions.first()?.service.clone())
+        Some(self.services.get(id)?.revisions.first()?.status.service.clone())
     }
 
     /// All rows, as JSON.
@@ -177,15 +182,11 @@ impl Model {
 
     fn json(&self, data: impl Serialize) -> Vec<u8> {
         let sources = self.sources.iter().map(|(name, source)| SourceState {
-            name: source.status.as_ref().and_then(|status| status.listen.as_deref()).unwrap_or(name),
-            kind: source.status.as_ref().map(|status| match status {
-                Status { listen: Some(_), .. } => "instance",
-                Status { traffic: Some(_), .. } => "activator",
-                _ => "autoscaler",
-            }),
+            name: source.status.as_ref().and_then(|status| status.place.as_deref()).unwrap_or(name),
+            kind: source.status.as_ref().map(|status| status.kind),
             error: source.error.as_deref(),
-            notices: source.status.as_ref().map_or(&[], |status| &status.errors),
-            has_problem: source.error.is_none() && source.status.as_ref().is_some_and(Status::has_own_error),
+            notices: source.status.as_ref().map_or(&[], |status| &status.overview.errors),
+            has_problem: source.error.is_none() && source.status.as_ref().is_some_and(Report::has_own_error),
         });
         let update = Update { version: self.version, now: self.now, sources: sources.collect(), data };
         serde_json::to_vec(&update).expect("all maps have string keys")
@@ -193,9 +194,9 @@ impl Model {
 }
 
 /// The key of each revision's service.
-fn ids(status: &Status) -> impl Iterator<Item = String> {
-    let instance = status.listen.as_ref().map(|listen| format!("{listen}/")).unwrap_or_default();
-    let revisions = status.revisions.iter().flatten();
+fn ids(status: &Report) -> impl Iterator<Item = String> {
+    let instance = status.place.as_ref().map(|place| format!("{place}/")).unwrap_or_default();
+    let revisions = status.revisions.iter();
     revisions.map(move |revision| format!("{instance}{}/{}", revision.namespace(), revision.service_name()))
 }
 

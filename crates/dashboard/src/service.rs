@@ -1,17 +1,18 @@
 //! Folds the revisions of a service into the figures that the page shows.
 
 use crate::history::Figures;
-use crate::status::{
-    ColdStart, Decision, LastExit, LastRequest, Percentiles, Recent, Revision, Signal, Traffic, Woken,
-};
 use crate::summary::{State, Summary, Usage};
 use crate::warnings;
+use activator::traffic::{ColdStartTimes, LastRequest, Outcomes, Percentiles, Recent};
+use autoscaler::diagnostics::report::RevisionReport;
+use autoscaler::diagnostics::signals::SignalReport;
+use autoscaler::diagnostics::sleep::WakeReport;
+use autoscaler::diagnostics::status::{DecisionStatus, RevisionStatus};
 use serde::Serialize;
+use status::{LastExit, Revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Cold starts in the service view.
-const COLD_STARTS_MAX: usize = 8;
 /// Signals that have a chart.
 const SIGNALS_MAX: usize = 6;
 
@@ -31,8 +32,17 @@ pub(crate) struct Service {
     pub(crate) is_lost: bool,
     /// Sorted by name; never empty.
     pub(crate) revisions: Vec<Arc<Revision>>,
-    /// One entry per revision and activator.
-    pub(crate) traffic: Vec<Traffic>,
+    pub(crate) requests: Requests,
+}
+
+/// The sums over all revisions and activators. A figure that none supplies is `None`.
+#[derive(Default)]
+pub(crate) struct Requests {
+    held: Option<usize>,
+    in_flight: Option<usize>,
+    outcomes: Option<Outcomes>,
+    /// How many of them have measured a latency.
+    latencies: usize,
 }
 
 /// A row of the overview. A figure that no source supplies is `None`.
@@ -50,9 +60,9 @@ pub(crate) struct Row<'a> {
     in_flight: Option<f64>,
     /// `in_flight` is the autoscaler's recent average, not an activator's count.
     in_flight_is_average: bool,
-    held: Option<u64>,
+    held: Option<usize>,
     rate: Option<f64>,
-    decision: Option<&'a Decision>,
+    decision: Option<&'a DecisionStatus>,
     trouble: Option<&'a str>,
     /// Its last exit, while it keeps crashing.
     crash: Option<&'a str>,
@@ -63,7 +73,7 @@ pub(crate) struct Row<'a> {
     /// The memory of a dozing pod, and any problems.
     doze: Option<&'a str>,
     /// The dependencies that its first pod waits for.
-    waiting_for: &'a [String],
+    waiting_for: &'a [Arc<str>],
     /// The service that keeps it from zero.
     needed_by: Option<&'a str>,
     failed_edit: Option<&'a str>,
@@ -83,12 +93,12 @@ pub(crate) struct Details<'a> {
     restarts: Option<u32>,
     last_exit: Option<&'a LastExit>,
     /// Its dependencies.
-    needs: &'a [String],
-    revisions: &'a [Arc<Revision>],
-    rejections: Option<BTreeMap<&'a str, u64>>,
+    needs: &'a [Arc<str>],
+    revisions: Vec<&'a RevisionReport>,
+    rejections: Option<&'a BTreeMap<String, u64>>,
     cold_start_count: Option<u64>,
-    cold_starts: Vec<&'a ColdStart>,
-    woken: Option<&'a Woken>,
+    cold_starts: &'a [ColdStartTimes],
+    woken: Option<&'a WakeReport>,
     last_request: Option<&'a LastRequest>,
     recent: Option<Recent>,
     request_latency: Option<Percentiles>,
@@ -98,6 +108,19 @@ pub(crate) struct Details<'a> {
 }
 
 impl Service {
+    /// Adds what one activator knows of one revision.
+    pub(crate) fn add_requests(&mut self, held: usize, in_flight: usize, outcomes: Option<&Outcomes>) {
+        let sums = &mut self.requests;
+        *sums.held.get_or_insert(0) += held;
+        *sums.in_flight.get_or_insert(0) += in_flight;
+        let Some(outcomes) = outcomes.cloned() else { return };
+        sums.latencies += usize::from(outcomes.request_latency.is_some());
+        match &mut sums.outcomes {
+            Some(sum) => sum.add(outcomes),
+            none => *none = Some(outcomes),
+        }
+    }
+
     pub(crate) fn row<'a>(&'a self, id: &'a str) -> Row<'a> {
         let lead = self.lead();
         let (in_flight, in_flight_is_average) = self.in_flight();
@@ -134,18 +157,18 @@ impl Service {
             url: self.url.as_deref(),
             wanted: self.wanted(),
             ready: Some(self.ready()),
-            path: Some(lead.path.as_str()),
+            path: Some(lead.status.path.as_str()),
             in_flight,
-            held: self.sum_traffic(|traffic| Some(traffic.held)),
+            held: self.requests.held,
             rate: self.sum(|revision| revision.request_rate),
             decision: self.last_decision(),
             trouble: self.trouble(),
             crash: self.crash(),
             obstacle: self.revisions.iter().find_map(|revision| revision.obstacle.as_deref()),
             failing_triggers: self.failing_triggers().collect(),
-            doze: self.revisions.iter().find_map(|it| Some(it.doze.as_ref()?.summary.as_str())),
-            waiting_for: lead.needs.as_ref().map_or(&[], |needs| &needs.waiting_for),
-            needed_by: lead.needs.as_ref().and_then(|needs| needs.needed_by.as_deref()),
+            doze: self.revisions.iter().find_map(|it| Some(it.doze()?.summary.as_str())),
+            waiting_for: lead.needs().map_or(&[], |needs| &needs.waiting_for),
+            needed_by: lead.needs().and_then(|needs| needs.needed_by.as_deref()),
             failed_edit: self.failed_edit.as_deref(),
             warnings: self.warnings(),
             usage: self.usage(),
@@ -172,12 +195,12 @@ impl Service {
 
     /// The requests of a service that cannot start fail too, which is no news.
     fn warnings(&self) -> Vec<String> {
-        let of_requests = if self.trouble().is_some() { Vec::new() } else { warnings::of_requests(&self.traffic) };
-        [of_requests, warnings::of_pods(self.lead(), &self.traffic)].concat()
+        let of_requests = if self.trouble().is_some() { Vec::new() } else { warnings::of_requests(self.outcomes()) };
+        [of_requests, warnings::of_pods(self.lead(), self.outcomes())].concat()
     }
 
     fn usage(&self) -> Usage {
-        let all = || self.revisions.iter().filter_map(|revision| revision.sleep.as_ref());
+        let all = || self.revisions.iter().filter_map(|revision| revision.sleep());
         let kept_by = all().find_map(|sleep| sleep.kept_by.clone());
         let holds = self.revisions.iter().filter_map(|revision| revision.awake_for_seconds);
         let sleeps_in = all().filter_map(|sleep| sleep.sleeps_in_seconds).chain(holds).reduce(f64::max);
@@ -190,69 +213,60 @@ impl Service {
                 .iter()
                 .filter_map(|revision| revision.memory_bytes)
                 .reduce(u64::saturating_add),
-            share_asleep: all().filter_map(|sleep| sleep.share_asleep).reduce(f64::min),
+            share_asleep: all().map(|sleep| sleep.share_asleep).reduce(f64::min),
         }
     }
 
     pub(crate) fn details<'a>(&'a self, id: &'a str) -> Details<'a> {
-        let mut rejections = None::<BTreeMap<&str, u64>>;
-        for counts in self.traffic.iter().filter_map(|traffic| traffic.rejections.as_ref()) {
-            let sums = rejections.get_or_insert_default();
-            counts.iter().for_each(|(reason, count)| *sums.entry(reason).or_default() += count);
-        }
-        let mut cold_starts: Vec<_> = self.traffic.iter().flat_map(|traffic| &traffic.cold_starts).collect();
-        cold_starts.sort_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
-        cold_starts.truncate(COLD_STARTS_MAX);
-        let wakes = self.revisions.iter().filter_map(|revision| revision.sleep.as_ref()?.woken.as_ref());
-        let requests = || self.traffic.iter().filter_map(|traffic| traffic.request_latency);
+        let outcomes = self.outcomes();
+        let wakes = self.revisions.iter().filter_map(|revision| revision.sleep()?.woken.as_ref());
         let exits = self.revisions.iter().filter_map(|revision| revision.last_exit.as_ref());
-        let last_requests = self.traffic.iter().filter_map(|traffic| traffic.last_request.as_ref());
         Details {
             row: self.row(id),
-            lead: &self.lead().revision,
+            lead: &self.lead().status.revision,
             hosts: &self.hosts,
             restarts: self.revisions.iter().filter_map(|revision| revision.restarts).reduce(u32::saturating_add),
             last_exit: exits.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
-            needs: self.lead().needs.as_ref().map_or(&[], |needs| &needs.services),
-            revisions: &self.revisions,
-            rejections,
-            cold_start_count: self.sum_traffic(|traffic| traffic.cold_start_count),
-            cold_starts,
+            needs: self.lead().needs().map_or(&[], |needs| &needs.services),
+            revisions: self.revisions.iter().map(|revision| &revision.report).collect(),
+            rejections: outcomes.map(|it| &it.rejections),
+            cold_start_count: outcomes.map(|it| it.cold_start_count),
+            cold_starts: outcomes.map_or(&[], |it| &it.cold_starts),
             woken: wakes.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
-            last_request: last_requests.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
-            recent: warnings::recent(&self.traffic),
-            request_latency: requests().reduce(Percentiles::with),
-            cold_start_latency: self.traffic.iter().filter_map(|it| it.cold_start_latency).reduce(Percentiles::with),
-            latency_is_bound: requests().count() > 1,
+            last_request: outcomes.and_then(|it| it.last_request.as_ref()),
+            recent: outcomes.and_then(|it| it.recent),
+            request_latency: outcomes.and_then(|it| it.request_latency),
+            cold_start_latency: outcomes.and_then(|it| it.cold_start_latency),
+            latency_is_bound: self.requests.latencies > 1,
         }
     }
 
     /// What the charts show of this moment; `None` while the source is lost.
     pub(crate) fn figures(&self) -> Option<Figures> {
         // Loads in different units cannot be added.
-        let metric = &self.lead().metric;
-        let load = |of: fn(&Revision) -> Option<f64>| -> Option<f32> {
-            let alike = self.revisions.iter().filter(|revision| revision.metric == *metric);
-            alike.map(|revision| of(revision).map(|load| load as f32)).sum()
+        let metric = &self.lead().status.metric;
+        let load = |of: fn(&RevisionStatus) -> f64| -> Option<f32> {
+            let alike = self.revisions.iter().filter(|revision| revision.status.metric == *metric);
+            Some(alike.map(|revision| of(&revision.status) as f32).sum()).filter(|load: &f32| load.is_finite())
         };
-        let signal = |signal: &Signal| {
+        let signal = |signal: &SignalReport| {
             let pods = if signal.unit == "per-pod" { self.ready() as f64 } else { 1.0 };
             [signal.value, signal.target.map(|target| target * pods)].map(|value| value.map(|value| value as f32))
         };
         (!self.is_lost).then(|| Figures {
-            stable: load(|revision| revision.stable),
-            panic: load(|revision| revision.panic),
-            target: load(|revision| Some(revision.target? * f64::from(revision.ready))),
+            stable: load(|status| status.stable),
+            panic: load(|status| status.panic),
+            target: load(|status| status.target * f64::from(status.ready)),
             wanted: self.wanted().map(|pods| pods as f32),
             ready: self.ready() as f32,
-            pods: self.revisions.iter().map(|revision| revision.pods.len() as f32).sum(),
-            signals: self.lead().signals().take(SIGNALS_MAX).map(signal).collect(),
+            pods: self.revisions.iter().map(|revision| revision.status.pods.len() as f32).sum(),
+            signals: self.lead().signal_sources().take(SIGNALS_MAX).map(signal).collect(),
         })
     }
 
     /// The revision with the most ready pods; among equals an active one, then the last by name.
     fn lead(&self) -> &Revision {
-        let lead = self.revisions.iter().max_by_key(|revision| (revision.ready, revision.is_active()));
+        let lead = self.revisions.iter().max_by_key(|revision| (revision.status.ready, revision.is_active()));
         lead.expect("a service has a revision")
     }
 
@@ -260,63 +274,59 @@ impl Service {
         let any = |holds: fn(&Revision) -> bool| self.revisions.iter().any(|revision| holds(revision));
         let wanted = self.wanted().unwrap_or(self.ready());
         let ready = self.ready();
-        let is_held = self.traffic.iter().any(|traffic| traffic.held > 0);
+        let is_held = self.requests.held > Some(0);
         match ready {
             _ if self.is_lost => State::Unknown,
             _ if self.trouble().or(self.crash()).is_some() => State::Failing,
             _ if self.failing_triggers().next().is_some() => State::TriggerFailing,
             _ if self.failed_edit.is_some() => State::EditFailed,
-            _ if any(|revision| revision.no_room > 0) => State::Blocked,
+            _ if any(|revision| revision.status.no_room > 0) => State::Blocked,
             0 if wanted > 0 || is_held => State::Waking,
-            1.. if wanted > 0 && !warnings::of_requests(&self.traffic).is_empty() => State::Degraded,
-            1.. if any(|revision| revision.mode == "panic") => State::Panic,
+            1.. if wanted > 0 && !warnings::of_requests(self.outcomes()).is_empty() => State::Degraded,
+            1.. if any(|revision| revision.status.mode == "panic") => State::Panic,
             _ if wanted > ready => State::ScalingUp,
             _ if wanted < ready || any(is_terminating) => State::ScalingDown,
             0 => State::Asleep,
-            _ if !any(|revision| revision.ready > 0 && revision.doze.is_none()) => State::Dozing,
+            _ if !any(|revision| revision.status.ready > 0 && revision.doze().is_none()) => State::Dozing,
             _ => State::Running,
         }
     }
 
     fn trouble(&self) -> Option<&str> {
-        self.revisions.iter().rev().find_map(|revision| revision.trouble.as_deref())
+        self.revisions.iter().rev().find_map(|revision| revision.status.trouble.as_deref())
     }
 
     fn crash(&self) -> Option<&str> {
-        let running = self.revisions.iter().filter(|revision| !revision.pods.is_empty());
-        running.filter_map(|revision| revision.last_exit.as_ref()).find(|exit| exit.is_crashing).map(|exit| &*exit.text)
+        self.revisions.iter().find_map(|revision| revision.crash()).map(|exit| &*exit.text)
     }
 
     /// The service's revisions have the same triggers. Usage cannot be read while a pod starts, which is no failure.
     fn failing_triggers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let triggers = self.lead().signals().filter(|signal| matches!(signal.unit.as_str(), "per-pod" | "total"));
+        let triggers =
+            self.lead().signal_sources().filter(|signal| matches!(signal.unit.as_str(), "per-pod" | "total"));
         let failing = triggers.filter(|signal| matches!(signal.state.as_str(), "failing" | "fallback" | "stale"));
         failing.map(|signal| (signal.name.as_str(), signal.error.as_deref().unwrap_or("it has no recent value")))
     }
 
     fn wanted(&self) -> Option<u64> {
-        // Nothing is ordered for a revision that has never had a pod.
-        self.revisions
-            .iter()
-            .map(|revision| revision.wanted.or(revision.pods.is_empty().then_some(0)).map(u64::from))
-            .sum()
+        self.revisions.iter().map(|revision| revision.wanted().map(u64::from)).sum()
     }
 
     fn ready(&self) -> u64 {
-        self.revisions.iter().map(|revision| u64::from(revision.ready)).sum()
+        self.revisions.iter().map(|revision| u64::from(revision.status.ready)).sum()
     }
 
     /// In a cluster, requests on the direct path pass no activator, so only the autoscaler knows of them.
     fn in_flight(&self) -> (Option<f64>, bool) {
-        let bypassed = !self.is_local && self.revisions.iter().any(|revision| revision.path == "direct");
-        match self.sum_traffic(|traffic| Some(traffic.in_flight)) {
+        let bypassed = !self.is_local && self.revisions.iter().any(|revision| revision.status.path == "direct");
+        match self.requests.in_flight {
             Some(count) if !bypassed => (Some(count as f64), false),
             _ => (self.sum(|revision| revision.concurrency), true),
         }
     }
 
-    fn last_decision(&self) -> Option<&Decision> {
-        let newest = self.revisions.iter().filter_map(|revision| revision.decisions.first());
+    fn last_decision(&self) -> Option<&DecisionStatus> {
+        let newest = self.revisions.iter().filter_map(|revision| revision.status.decisions.first());
         newest.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds))
     }
 
@@ -325,12 +335,11 @@ impl Service {
         self.revisions.iter().map(|revision| of(revision)).sum()
     }
 
-    /// `None` if no activator has the figure.
-    fn sum_traffic(&self, of: fn(&Traffic) -> Option<u64>) -> Option<u64> {
-        self.traffic.iter().filter_map(of).reduce(u64::saturating_add)
+    fn outcomes(&self) -> Option<&Outcomes> {
+        self.requests.outcomes.as_ref()
     }
 }
 
 fn is_terminating(revision: &Revision) -> bool {
-    revision.pods.iter().any(|pod| pod.phase == "terminating")
+    revision.status.pods.iter().any(|pod| pod.phase == "terminating")
 }

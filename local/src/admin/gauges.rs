@@ -1,7 +1,7 @@
 //! Gauges that are computed when `/metrics` is scraped.
 
-use super::report::Instance;
 use metrics::gauge;
+use status::Instance;
 
 /// Pods by phase.
 const PODS: &str = "zeroscale_pods";

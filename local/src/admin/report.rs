@@ -3,18 +3,16 @@
 use super::memory::Memory;
 use crate::assemble::{Components, Part};
 use crate::instance::holds::Holds;
-use crate::instance::overview::Overview;
 use activator::Activator;
-use activator::traffic::{Outcomes, Traffic};
+use activator::traffic::Traffic;
 use autoscaler::Autoscaler;
-use autoscaler::diagnostics::report::RevisionReport;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Snapshot;
-use policy::scaling::limit::LimitKind;
 use runtime::clock;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use status::{Instance, LastExit, Overview, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -23,148 +21,9 @@ use supervisor::history::History;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Instance {
-    pub(crate) version: String,
-    pub(crate) pid: u32,
-    /// When it started, in seconds since the Unix epoch.
-    pub(crate) started_unix_seconds: f64,
-    /// How long ago that was.
-    pub(crate) up_seconds: f64,
-    /// Where it takes requests.
-    pub(crate) listen: SocketAddr,
-    /// The routes and errors of `up`.
-    #[serde(flatten)]
-    pub(crate) overview: Overview,
-    pub(crate) revisions: Vec<Revision>,
-}
-
-/// One revision: what was decided, and what waits.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Revision {
-    #[serde(flatten)]
-    pub(crate) report: RevisionReport,
-    /// Requests that wait for a pod.
-    pub(crate) held: usize,
-    /// How long the oldest of them has waited.
-    pub(crate) oldest_held_seconds: Option<f64>,
-    /// Requests that are at pods.
-    pub(crate) in_flight: usize,
-    /// The limit that keeps a desired pod from starting.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) blocked_by: Option<String>,
-    /// The memory of its ready pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) memory_bytes: Option<u64>,
-    /// Why its pods' CPU and memory cannot be measured.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) not_measured: Option<String>,
-    /// What its container waits for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) obstacle: Option<String>,
-    /// How often a process has crashed or has failed to start.
-    #[serde(default)]
-    pub(crate) restarts: u32,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) last_exit: Option<LastExit>,
-    /// How long `zeroscale wake` still keeps it awake.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) awake_for_seconds: Option<f64>,
-    /// `None` from an instance of release 0.1.
-    #[serde(flatten)]
-    pub(crate) outcomes: Option<Outcomes>,
-}
-
-/// A crash, a failed start, or a kill after the stop timeout.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct LastExit {
-    pub(crate) since_seconds: f64,
-    pub(crate) text: String,
-    /// It is one of several crashes in a row.
-    pub(crate) is_crashing: bool,
-}
-
-impl LastExit {
-    fn of(history: &History) -> Option<LastExit> {
-        let (at, text) = history.last_exit.clone()?;
-        Some(LastExit {
-            since_seconds: at.elapsed().as_secs_f64(),
-            text,
-            is_crashing: history.is_crashing(Instant::now()),
-        })
-    }
-}
-
-impl std::ops::Deref for Revision {
-    type Target = RevisionReport;
-
-    fn deref(&self) -> &RevisionReport {
-        &self.report
-    }
-}
-
-impl Revision {
-    pub(crate) fn new(report: RevisionReport, traffic: Option<Traffic>) -> Revision {
-        Revision {
-            report,
-            held: traffic.as_ref().map_or(0, |traffic| traffic.held),
-            oldest_held_seconds: traffic.as_ref().and_then(|traffic| traffic.oldest_held_seconds),
-            in_flight: traffic.as_ref().map_or(0, |traffic| traffic.in_flight),
-            blocked_by: None,
-            memory_bytes: None,
-            not_measured: None,
-            obstacle: None,
-            restarts: 0,
-            last_exit: None,
-            awake_for_seconds: None,
-            outcomes: traffic.map(|traffic| traffic.outcomes),
-        }
-    }
-
-    /// Such as `2 wanted, 1 ready, 1 starting`.
-    pub(crate) fn pod_counts(&self) -> String {
-        let count = |phase: &str| self.status.pods.iter().filter(|pod| pod.phase == phase).count();
-        // Nothing is ordered for a revision that has never had a pod.
-        let wanted = self.status.wanted.or(self.status.pods.is_empty().then_some(0));
-        let wanted = wanted.map_or("?".to_owned(), |wanted| wanted.to_string());
-        let mut text = format!("{wanted} wanted, {} ready", self.status.ready);
-        let staying = self.status.pods.len() - count("terminating");
-        let blocked = match &self.blocked_by {
-            Some(limit) => ((self.status.wanted.unwrap_or(0) as usize).saturating_sub(staying), limit.as_str()),
-            None => (self.status.no_room as usize, "--max-pods"),
-        };
-        let others = [
-            (count("starting"), "starting"),
-            (count("terminating"), "terminating"),
-            (blocked.0, &format!("blocked by {}", blocked.1)),
-        ];
-        for (pods, phase) in others.into_iter().filter(|(pods, _)| *pods > 0) {
-            text.push_str(&format!(", {pods} {phase}"));
-        }
-        let limits = self.status.decisions.first().into_iter().flat_map(|decision| &decision.limits);
-        for limit in limits.filter(|limit| limit.limit == LimitKind::MaxScale.as_str()) {
-            text.push_str(&format!("; the load asks for {}, but max-scale is {}", limit.from, limit.to));
-        }
-        text
-    }
-
-    pub(crate) fn path(&self) -> String {
-        let path = autoscaler::diagnostics::text::path(self.status.path == "direct");
-        format!("{path} (excess burst capacity {})", self.status.excess_burst_capacity)
-    }
-
-    /// The average load over both windows, and the target.
-    pub(crate) fn load_averages(&self) -> String {
-        let status = &self.status;
-        format!(
-            "{:.1} stable ({:.0} s), {:.1} panic ({:.0} s), target {} per pod",
-            status.stable,
-            status.stable_window_seconds,
-            status.panic,
-            status.panic_window_seconds,
-            (status.target * 1e6).round() / 1e6,
-        )
-    }
+fn last_exit(history: &History) -> Option<LastExit> {
+    let (at, text) = history.last_exit.clone()?;
+    Some(LastExit { since_seconds: at.elapsed().as_secs_f64(), text, is_crashing: history.is_crashing(Instant::now()) })
 }
 
 /// Whether all parts run.
@@ -248,7 +107,7 @@ impl Source {
             Revision {
                 blocked_by: limits.remove(&report.status.revision),
                 restarts: history.restarts,
-                last_exit: LastExit::of(&history),
+                last_exit: last_exit(&history),
                 obstacle: history.obstacle,
                 awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
                 ..Revision::new(report, traffic)

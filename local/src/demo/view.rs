@@ -1,7 +1,6 @@
 //! Lays out one moment of the demo, as a ratatui widget or as a plain line. Both fit 80 columns.
 
 use super::tally::Counts;
-use crate::admin::report::Revision;
 use autoscaler::diagnostics::status::DecisionStatus;
 use autoscaler::diagnostics::text;
 use ratatui::buffer::Buffer;
@@ -10,6 +9,7 @@ use ratatui::layout::{Layout, Rect};
 use ratatui::style::{Color, Stylize};
 use ratatui::text::{Line, Text};
 use ratatui::widgets::{Block, Row, Sparkline, Table, Widget};
+use status::Revision;
 use std::time::Duration;
 
 /// Rows of the full view. On a shorter terminal the charts shrink, and then the decisions are left out.

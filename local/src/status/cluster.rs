@@ -1,12 +1,12 @@
 //! `status --kube`: the autoscalers' decisions, with what the activators have seen of each revision.
 
-use crate::admin::report::Revision;
 use crate::client::Port;
 use crate::cluster::{self, KubeFlags};
 use crate::ui::poll::Endpoint;
-use activator::traffic::Traffic;
+use activator::traffic::{self, Traffic};
 use autoscaler::diagnostics::admin::Status;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use status::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Serialize)]
@@ -14,12 +14,6 @@ pub(super) struct Cluster {
     #[serde(flatten)]
     status: Status,
     /// The sum over the activators, sorted by revision.
-    traffic: Vec<Traffic>,
-}
-
-/// `/status` of an activator.
-#[derive(Deserialize)]
-struct OfActivator {
     traffic: Vec<Traffic>,
 }
 
@@ -64,5 +58,5 @@ async fn ask_activators(autoscalers: &[Port]) -> Vec<Traffic> {
 
 async fn ask_activator(activator: &Endpoint) -> anyhow::Result<Vec<Traffic>> {
     let body = tokio::time::timeout(cluster::TIMEOUT, activator.get(&mut None, "/status")).await??;
-    Ok(serde_json::from_slice::<OfActivator>(&body)?.traffic)
+    Ok(serde_json::from_slice::<traffic::Status>(&body)?.traffic)
 }

@@ -2,12 +2,11 @@
 
 use super::cluster::Cluster;
 use super::units::{ago, percentiles, rough_span, size, span};
-use crate::admin::report::{Instance, Revision};
-use crate::instance::overview::{ServiceRoute, Share};
 use activator::traffic::Recent;
 use autoscaler::diagnostics::status::{DecisionStatus, PodStatus};
 use autoscaler::diagnostics::text::Rows;
 use policy::signal::Requests;
+use status::{Instance, Revision, ServiceRoute, Share};
 use std::fmt::Write;
 
 pub(super) fn text(instances: &[Instance]) -> String {

@@ -3,9 +3,9 @@
 use super::cluster::Cluster;
 use super::layout;
 use super::units::{ago, rough_span, size};
-use crate::admin::report::{Instance, LastExit};
 use dashboard::summaries;
 use dashboard::summary::{State, Summary};
+use status::{Document, Instance};
 use std::fmt::Write;
 
 /// How long the table mentions an exit. The details keep it.
@@ -13,8 +13,8 @@ const NOTE_SECONDS: f64 = 3600.0;
 const HEADINGS: [&str; 6] = ["SERVICE", "STATE", "PODS", "LAST USED", "SLEEPS IN", "MEMORY"];
 
 pub(super) fn instances(all: &[Instance]) -> String {
-    let of_instance = |instance| {
-        let rows = summarize(std::slice::from_ref(instance));
+    let of_instance = |instance: &Instance| {
+        let rows = summaries([Document::Instance(instance.clone())]);
         format!("{}\n{}{}", layout::heading(instance), table(&rows, |row| row.name.clone()), notes(instance))
     };
     with_hint(all.iter().map(of_instance).collect::<Vec<_>>().join("\n"), "zeroscale status NAME")
@@ -28,10 +28,8 @@ fn notes(instance: &Instance) -> String {
             let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
         }
         // A service that fails now has its error above.
-        let is_failing =
-            |exit: &LastExit| revision.status.trouble.is_some() || exit.is_crashing && !revision.status.pods.is_empty();
-        if let Some(exit) =
-            revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS && !is_failing(exit))
+        let is_failing = revision.status.trouble.is_some() || revision.crash().is_some();
+        if !is_failing && let Some(exit) = revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS)
         {
             let _ = writeln!(
                 text,
@@ -49,18 +47,14 @@ pub(super) fn clusters(all: &[Cluster]) -> String {
     let text = if all.is_empty() {
         String::new()
     } else {
-        table(&summarize(all), |row| format!("{}/{}", row.namespace, row.name))
+        let documents = all.iter().map(|cluster| Document::Autoscaler(cluster.revisions().collect()));
+        table(&summaries(documents), |row| format!("{}/{}", row.namespace, row.name))
     };
     with_hint(text, "zeroscale status --kube NAME")
 }
 
 fn with_hint(text: String, command: &str) -> String {
     if text.is_empty() { text } else { format!("{text}\nFor details: {command}\n") }
-}
-
-/// The dashboard reads the statuses, so that both show a service alike.
-fn summarize(statuses: &[impl serde::Serialize]) -> Vec<Summary> {
-    summaries(&Vec::from_iter(statuses.iter().flat_map(serde_json::to_vec)))
 }
 
 fn table(services: &[Summary], name: impl Fn(&Summary) -> String) -> String {

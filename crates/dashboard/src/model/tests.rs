@@ -1,24 +1,39 @@
 use super::*;
 use serde_json::{Value, json};
 
+fn pod(phase: &str) -> Value {
+    json!({"name": "web-1-0", "phase": phase, "address": "127.0.0.1:8012", "for_seconds": 1.0})
+}
+
+fn instance(listen: &str, pid: u32, revision: Value) -> Value {
+    json!({"listen": listen, "pid": pid, "started_unix_seconds": 0, "up_seconds": 1, "revisions": [revision]})
+}
+
 /// A revision of `shop/web` with one ready pod, changed by `changes`.
 fn revision(name: &str, changes: Value) -> Value {
     let mut revision = json!({
-        "revision": format!("shop/{name}"), "service": "web", "wanted": 1, "ready": 1, "pods": [{"phase": "ready"}],
+        "revision": format!("shop/{name}"), "service": "web", "wanted": 1, "ready": 1, "pods": [pod("ready")],
         "mode": "stable", "path": "activator", "metric": "concurrency", "target": 7.0, "stable": 2.0, "panic": 3.0,
         "stable_window_seconds": 60.0, "panic_window_seconds": 6.0, "no_room": 0, "trouble": null, "decisions": [],
-        "request_rate": 10.0, "concurrency": 2.5,
+        "request_rate": 10.0, "concurrency": 2.5, "excess_burst_capacity": -1, "dropped_stats": 0,
+        "held": 0, "in_flight": 0,
     });
     revision.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     revision
 }
 
-fn report(model: &mut Model, source: &str, status: Value) {
-    model.report(source, crate::status::parse(status.to_string().as_bytes()));
+fn report(model: &mut Model, source: &str, mut status: Value) {
+    status["version"] = json!("0.1.0");
+    model.report(source, Document::parse(status.to_string().as_bytes()));
 }
 
 fn activator(held: u64) -> Value {
-    let traffic = |name| json!({"revision": name, "held": held, "in_flight": 1, "rejections": {"queue_full": 2}});
+    let traffic = |name| {
+        json!({
+            "revision": name, "held": held, "in_flight": 1, "rejections": {"queue_full": 2},
+            "cold_start_count": 0, "cold_starts": [],
+        })
+    };
     json!({"traffic": [traffic("shop/web-1"), traffic("shop/web-2"), traffic("other/web-1")]})
 }
 
@@ -63,25 +78,26 @@ fn a_figure_that_no_source_has_is_null() {
 fn each_state_follows_from_the_status() {
     for (changes, state) in [
         (json!({}), "running"),
+        (json!({"target": null, "stable": null, "panic": null}), "running"),
         (json!({"wanted": 0, "ready": 0, "pods": [], "mode": "panic"}), "asleep"),
         (json!({"wanted": null, "ready": 0, "pods": []}), "asleep"),
         (json!({"wanted": 0, "ready": 0, "pods": [], "held": 1, "in_flight": 0}), "waking"),
         (json!({"ready": 0}), "waking"),
         (json!({"wanted": 3}), "scaling_up"),
         (json!({"wanted": 3, "mode": "panic"}), "panic"),
-        (json!({"wanted": 0, "ready": 0, "pods": [{"phase": "terminating"}]}), "scaling_down"),
+        (json!({"wanted": 0, "ready": 0, "pods": [pod("terminating")]}), "scaling_down"),
         (json!({"wanted": 3, "no_room": 2}), "blocked"),
         (json!({"ready": 0, "trouble": "exited with 1"}), "failing"),
     ] {
         let mut model = Model::new(None);
-        report(&mut model, "a", json!({"revisions": [revision("web-1", changes.clone())]}));
+        report(&mut model, "a", instance("127.0.0.1:8080", 1, revision("web-1", changes.clone())));
         assert_eq!(overview(&mut model, 1.0)["data"][0]["state"], state, "{changes}");
     }
 }
 
 #[test]
 fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed() {
-    let instance = json!({"listen": "127.0.0.1:8080", "revisions": [revision("web-1", json!({}))]});
+    let instance = instance("127.0.0.1:8080", 1, revision("web-1", json!({})));
     let mut model = Model::new(None);
     report(&mut model, "1.sock", instance.clone());
     model.remove("1.sock", 1.0);
@@ -111,7 +127,7 @@ fn a_source_that_has_gone_is_shown_until_it_is_replaced_or_a_minute_has_passed()
 fn workers_of_the_same_name_have_a_row_each() {
     let mut model = Model::new(None);
     for pid in [7, 8] {
-        let worker = json!({"listen": "127.0.0.1:0", "pid": pid, "revisions": [revision("web-1", json!({}))]});
+        let worker = instance("127.0.0.1:0", pid, revision("web-1", json!({})));
         report(&mut model, &format!("{pid}.sock"), worker);
     }
     let rows = &overview(&mut model, 1.0)["data"];

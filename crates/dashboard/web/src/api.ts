@@ -125,7 +125,7 @@ export interface Revision {
   request_rate: number | null;
   trouble: string | null;
   decisions: Decision[];
-  signals: { requests: "scale" | "wake" | "never"; sources: Signal[] } | null;
+  signals?: { requests: "scale" | "wake" | "never"; sources: Signal[] };
 }
 
 export interface Signal {

@@ -6,36 +6,36 @@ use std::collections::BTreeMap;
 /// Empty under `run`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Overview {
+pub struct Overview {
     /// Why edits have not taken effect: errors in the files, and revisions that did not start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) errors: Vec<String>,
+    pub errors: Vec<String>,
     /// By name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) services: BTreeMap<String, ServiceRoute>,
+    pub services: BTreeMap<String, ServiceRoute>,
 }
 
 /// Where a service's requests go.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ServiceRoute {
+pub struct ServiceRoute {
     /// Empty for a worker.
-    pub(crate) url: String,
+    pub url: String,
     /// The names and the port under which other machines reach it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) hosts: Vec<String>,
-    pub(crate) traffic: Vec<Share>,
+    pub hosts: Vec<String>,
+    pub traffic: Vec<Share>,
     /// Revisions that must become ready before the traffic moves.
-    pub(crate) waiting_for: Vec<String>,
+    pub waiting_for: Vec<String>,
     /// Why its last edit has not taken effect. It is one of the instance's errors too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) failed_edit: Option<String>,
+    pub failed_edit: Option<String>,
 }
 
 /// One entry of `traffic`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Share {
+pub struct Share {
     /// Without the namespace.
-    pub(crate) revision: String,
-    pub(crate) percent: u32,
-    pub(crate) tag: Option<String>,
+    pub revision: String,
+    pub percent: u32,
+    pub tag: Option<String>,
 }
