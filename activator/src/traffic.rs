@@ -149,7 +149,7 @@ impl Revision {
         self.count_reason(self.events.lock(), reason);
     }
 
-    /// It also logs a failure that is not the client's.
+    /// Counts the reason, and logs a failure that is not the client's.
     fn count_reason(&self, mut events: MutexGuard<'_, Events>, reason: ReasonCode) {
         let now = clock::now();
         let rejections = events.rejections.entry(reason.name()).or_default();

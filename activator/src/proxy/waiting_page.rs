@@ -42,7 +42,8 @@ pub(super) fn instead_of(session: &Session, revision: &Revision, refusal: Reason
         }
         _ => return None,
     };
-    let cause = revision.start_failure_text().filter(|_| client::is_owner(session)).unwrap_or_default();
+    let cause =
+        if client::is_owner(session) { revision.start_failure_text().unwrap_or_default() } else { String::new() };
     Some(page(session, revision, &Progress { reason, state, cause }))
 }
 

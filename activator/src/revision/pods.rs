@@ -289,9 +289,10 @@ impl Pods {
     /// The names of the pods that are out for failed connections or for their responses.
     pub(crate) fn ejected(&self) -> Vec<String> {
         let state = self.state.read();
-        let is_out =
-            |chosen: &&Chosen| chosen.ejected || self.limiter.read(|admission| admission.is_ejected(chosen.key));
-        state.chosen.iter().filter(is_out).map(|chosen| chosen.pod.name.to_string()).collect()
+        self.limiter.read(|admission| {
+            let out = state.chosen.iter().filter(|chosen| chosen.ejected || admission.is_ejected(chosen.key));
+            out.map(|chosen| chosen.pod.name.to_string()).collect()
+        })
     }
 
     pub(crate) fn not_ejected(&self) -> usize {

@@ -50,7 +50,8 @@ impl Responses {
     }
 
     pub(super) fn recent(&self, now: Moment) -> Option<Recent> {
-        let (total, before) = (self.total(), self.marks[0]);
+        let total = self.total();
+        let before = self.marks[0];
         self.is_remembered(now).then_some(Recent {
             requests: total.requests - before.requests,
             server_errors: total.server_errors - before.server_errors,

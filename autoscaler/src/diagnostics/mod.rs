@@ -11,7 +11,8 @@ pub(crate) mod needs;
 pub mod record;
 pub mod report;
 pub mod signals;
-pub(crate) mod sleep;
+#[doc(hidden)]
+pub mod sleep;
 pub mod status;
 pub mod text;
 pub mod why;

@@ -8,7 +8,9 @@ use super::sleep::SleepReport;
 use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
+use crate::scaler::deciders::Deciders;
 use model::moment::Moment;
+use model::revision::RevisionId;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -42,6 +44,17 @@ pub struct RevisionReport {
 }
 
 impl RevisionReport {
+    fn of(id: &RevisionId, decider: &Decider, deciders: &Deciders, shown: usize, now: Moment) -> RevisionReport {
+        let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
+        let signals = decider.signals_report().cloned();
+        let doze = DozeReport::of(&decider.view, now);
+        let needs = NeedsReport::of(decider, deciders);
+        let status = status::of(id, decider, now, shown);
+        let sleep = Some(SleepReport::of(decider, now));
+        let capacity = CapacityReport::of(decider, now);
+        RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep, capacity }
+    }
+
     /// Set while the revision's last pod dozes.
     #[doc(hidden)]
     pub fn doze(&self) -> Option<&DozeReport> {
@@ -78,16 +91,16 @@ impl Autoscaler {
         let deciders = self.deciders.lock();
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
             let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
-            let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
-            let signals = decider.signals_report().cloned();
-            let doze = DozeReport::of(&decider.view, now);
-            let needs = NeedsReport::of(decider, &deciders);
-            let status = status::of(id, decider, now, shown);
-            let sleep = Some(SleepReport::of(decider, now));
-            let capacity = CapacityReport::of(decider, now);
-            RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep, capacity }
+            RevisionReport::of(id, decider, &deciders, shown, now)
         });
         reports.collect()
+    }
+
+    /// One revision, with only its newest decision.
+    #[doc(hidden)]
+    pub fn report_of(&self, id: &RevisionId) -> Option<RevisionReport> {
+        let deciders = self.deciders.lock();
+        Some(RevisionReport::of(id, deciders.get(id)?, &deciders, 1, clock::now()))
     }
 }
 

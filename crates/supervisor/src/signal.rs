@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use std::fmt;
 use std::str::FromStr;
 
-/// Those that apps are told to stop by.
+/// The signals that can tell an app to stop.
 const KNOWN: [(&str, Signal); 7] = [
     ("TERM", Signal::TERM),
     ("INT", Signal::INT),

@@ -121,7 +121,7 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions, request: Containe
         }
         None => lifecycle.stop(&run, stop_timeout).await,
     };
-    if let Some(output) = output.filter(|_| has_stopped) {
+    if has_stopped && let Some(output) = output {
         let _ = timeout(OUTPUT_TIMEOUT, output).await;
     }
 }

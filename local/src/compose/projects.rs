@@ -150,7 +150,7 @@ impl Watcher {
         let containers = self.lingering.add_to(self.listing(fresh.at).newest().cloned().collect(), fresh.at);
         let mut outages = BTreeSet::from_iter(errors.iter().map(Error::to_string));
         let is_total = errors.len() == self.projects.len();
-        self.outage = errors.pop().filter(|_| is_total);
+        self.outage = if is_total { errors.pop() } else { None };
         for name in self.projects.keys().filter(|name| !is_total && !containers.iter().any(|it| it.project == **name)) {
             outages.insert(no_containers(engine, name).await);
         }

@@ -257,7 +257,10 @@ impl Lifecycle {
         loop {
             sleep(RETRY_PAUSE).await;
             let listing = self.shared.listing.borrow();
-            let Some(current) = listing.current(project, service).filter(|_| listing.at > ended) else { continue };
+            if listing.at <= ended {
+                continue;
+            }
+            let Some(current) = listing.current(project, service) else { continue };
             let is_due = match self.named.is_job {
                 true => !current.state.has_succeeded() && self.shared.claims.is_job_awaited(project, service),
                 false => current.container.id != *id,

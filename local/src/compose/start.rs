@@ -166,7 +166,10 @@ impl Lifecycle {
 
     /// On the host's network, a program that has the app's port would get its requests.
     async fn check_host_port(&self, container: &Container) -> Result<(), Error> {
-        let Some(port) = self.named.port.filter(|_| container.is_on_host_network) else { return Ok(()) };
+        if !container.is_on_host_network {
+            return Ok(());
+        }
+        let Some(port) = self.named.port else { return Ok(()) };
         let addresses = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
         if addresses.into_iter().any(|it| listener(it).is_some())
             && endpoint::shares_host_network(self.engine()).await?

@@ -7,7 +7,6 @@ use super::actions::{Action, Actions};
 use autoscaler::diagnostics::report::RevisionReport;
 use model::service::{ServiceView, Snapshot};
 use model::settings::idle_time;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,11 +27,9 @@ pub(crate) async fn run(actions: Actions) {
     let mut world = actions.world.clone();
     let has_failure = |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| is_failing(view));
     while world.wait_for(has_failure).await.is_ok() {
-        let reports = actions.autoscaler.report("brief");
-        let by_name = BTreeMap::from_iter(reports.iter().map(|report| (&report.status.revision, report)));
         let snapshot = world.borrow().clone();
         for (id, view) in snapshot.revisions.iter().filter(|(_, view)| is_failing(view)) {
-            if by_name.get(&id.to_string()).is_some_and(|report| is_wanted_by_nobody(report, view)) {
+            if actions.autoscaler.report_of(id).is_some_and(|report| is_wanted_by_nobody(&report, view)) {
                 actions.spawn(Action::Sleep, id.clone());
             }
         }

@@ -256,7 +256,10 @@ impl<'a> Containers<'a> {
         for container in self.all {
             let Container { project, service, .. } = &**container;
             let name = self.name_of(container);
-            let Some(&reason) = self.left_alone.get(&name).filter(|_| !all.contains_key(&name)) else { continue };
+            let Some(&reason) = self.left_alone.get(&name) else { continue };
+            if all.contains_key(&name) {
+                continue;
+            }
             let may_start = reason.may_start(container, is_labelled(container));
             let keeps = self.kept_by(container, reason);
             let names = keeps.iter().map(|other| self.name(project, other));

@@ -57,8 +57,8 @@ pub(super) fn find(template: &Template, places: &Places<'_>, is_error: bool) -> 
         all.push(Mistake::doubt(&places.command, problem));
     }
     let has_shell = template.command.iter().any(|word| is_shell(word));
-    let words =
-        template.command.iter().skip(1).filter(|_| !has_shell).map(|word| (&places.command, String::new(), word));
+    let arguments = if has_shell { &[] } else { template.command.get(1..).unwrap_or_default() };
+    let words = arguments.iter().map(|word| (&places.command, String::new(), word));
     let values = template.env.iter().map(|(name, value)| (&places.environment, format!("{name}: "), value));
     for (field, subject, text) in words.chain(values) {
         if let Some(problem) = unexpanded(text, |name| name == "PORT" || name.ends_with("_URL")) {

@@ -36,7 +36,7 @@ fn apps<'a>(lines: &[&'a str]) -> Vec<(&'a str, Range<usize>)> {
             depth_of_names = None;
         } else if is_in_apps && *depth_of_names.get_or_insert(depth) == depth {
             entries.push((content.split([':', ' ']).next().unwrap_or_default(), index..index + 1));
-        } else if let Some((_, range)) = entries.last_mut().filter(|_| is_in_apps) {
+        } else if is_in_apps && let Some((_, range)) = entries.last_mut() {
             range.end = index + 1;
         }
     }

@@ -37,7 +37,10 @@ pub(super) fn read(path: &Path, errors: &Errors, salvages: bool) -> (String, Vec
     match text {
         Ok(text) => {
             let documents = Dialect::Bounded.trees(&text).unwrap_or_else(|error| {
-                let salvaged = error.line.filter(|_| salvages).and_then(|line| salvage::without_one_app(&text, line));
+                let salvaged = match error.line {
+                    Some(line) if salvages => salvage::without_one_app(&text, line),
+                    _ => None,
+                };
                 let error = Error { file, ..error };
                 match &salvaged {
                     Some((app, _)) => errors.add_about(app, error),

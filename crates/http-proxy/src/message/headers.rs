@@ -186,7 +186,8 @@ fn strip_all(fields: &mut HeaderMap) {
     }
     let upgrade = if has_connection { upgrade_protocol(fields) } else { None };
     let trailers = has_te && fields.get_all(header::TE).iter().any(|value| has_token(value, "trailers"));
-    if has_connection && let Some(named) = named_in_connection(fields) {
+    if has_connection {
+        let named = named_in_connection(fields);
         // Without its host or its length it would be another request.
         let removable = named.iter().filter(|name| **name != header::HOST && **name != header::CONTENT_LENGTH);
         removable.for_each(|name| drop(fields.remove(name)));
@@ -221,11 +222,9 @@ pub(crate) fn timeout_in(value: &[u8]) -> Option<Duration> {
     text.split(',').find_map(of_timeout).map(Duration::from_secs)
 }
 
-/// Headers that `Connection` names; `None` in the common case of none.
-fn named_in_connection(fields: &HeaderMap) -> Option<Vec<HeaderName>> {
-    fields.get(header::CONNECTION)?;
+fn named_in_connection(fields: &HeaderMap) -> Vec<HeaderName> {
     let lines = fields.get_all(header::CONNECTION).iter().filter_map(|value| value.to_str().ok());
-    Some(lines.flat_map(|line| line.split(',')).filter_map(|name| name.trim().parse().ok()).collect())
+    lines.flat_map(|line| line.split(',')).filter_map(|name| name.trim().parse().ok()).collect()
 }
 
 fn has_token(value: &HeaderValue, token: &str) -> bool {

@@ -161,7 +161,9 @@ impl Zeroscale {
         let average_concurrency = load + ended.abandoned * share;
         let of_pod = |pod: &cluster::Pod| Stat { average_concurrency, ..stat(&pod.name, load, arrived, proxied) };
         stats.extend(ready.map(|pod| (self.id.clone(), of_pod(pod))));
-        if let Some(autoscaler) = self.autoscaler.as_ref().filter(|_| self.scenario.overload.is_some()) {
+        if self.scenario.overload.is_some()
+            && let Some(autoscaler) = &self.autoscaler
+        {
             // Only the sum matters, and the number of reports.
             let reports = std::iter::once(ended.responses).chain(std::iter::repeat(Responses::default()));
             for responses in reports.take(cluster.counts.ready as usize) {

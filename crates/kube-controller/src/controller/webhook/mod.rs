@@ -248,7 +248,9 @@ impl Webhook {
         }
         let mut mutated = object.clone();
         mutated["spec"]["replicas"] = kept.into();
-        if let Some(time) = time.filter(|_| asked_for < running) {
+        if asked_for < running
+            && let Some(time) = time
+        {
             let overruled = Overruled { replicas: asked_for.try_into().ok()?, time };
             mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = json!(overruled).to_string().into();
         }

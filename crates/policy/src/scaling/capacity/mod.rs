@@ -257,7 +257,9 @@ impl Capacity {
 
     /// What to tell the owner, given the requests in flight at all pods.
     pub fn finding(&self, concurrency: f64, now: Moment) -> Option<Finding> {
-        if let Some((rate, _)) = self.learned.filter(|_| self.needed.largest() > Some(1)) {
+        if self.needed.largest() > Some(1)
+            && let Some((rate, _)) = self.learned
+        {
             let workers = self.unloaded_time(rate).map_or(1.0, |time| rate * time);
             return Some(Finding { rate, is_learned: true, suggested: workers.round().max(1.0) as u32 });
         }

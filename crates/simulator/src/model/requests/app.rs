@@ -109,7 +109,9 @@ impl Requests {
     pub(super) fn finish(&mut self, key: Key) {
         self.release(key);
         let Some(request) = self.requests.remove(key) else { return };
-        if let Some((pod, _)) = request.at_pod.filter(|_| request.has_worker) {
+        if request.has_worker
+            && let Some((pod, _)) = request.at_pod
+        {
             self.pods[pod].busy_workers -= 1;
             self.start_work(pod);
         }

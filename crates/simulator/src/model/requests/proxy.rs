@@ -132,7 +132,9 @@ impl Requests {
     pub(super) fn release(&mut self, key: Key) {
         let Some(request) = self.requests.get_mut(key) else { return };
         let Some(slot) = request.slot.take() else { return };
-        if let Some((pod, _)) = request.at_pod.filter(|_| !request.has_client) {
+        if !request.has_client
+            && let Some((pod, _)) = request.at_pod
+        {
             self.pods[pod].abandoned -= 1;
             self.abandoned -= 1;
         }
