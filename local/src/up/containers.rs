@@ -278,7 +278,13 @@ impl<'a> Containers<'a> {
                 Phase::Created | Phase::Exited => "; zeroscale does not start it",
                 _ => "",
             };
-            let summary = format!("container {project}/{service}, because {reason}{outlook}");
+            let advice = match reason {
+                Reason::Unneeded if container.exposed.iter().any(|port| !ports::NOT_HTTP.contains(port)) => {
+                    format!("; if it serves HTTP, give it the label zeroscale.dev/{}", ports::CONTAINER_PORT)
+                }
+                _ => String::new(),
+            };
+            let summary = format!("container {project}/{service}, because {reason}{outlook}{advice}");
             let bystander = Bystander { project: project.clone(), service: service.clone(), may_start, keeps };
             all.insert(name, LeftAlone { bystander, summary });
         }
