@@ -569,6 +569,7 @@ impl Decider {
                 reason,
                 go_first,
                 doze,
+                is_used: self.last_used.is_some_and(|at| now.since(at) < view.spec.windows.stable),
                 profile: self.backlog.profile(),
             }
         });

@@ -118,6 +118,12 @@ impl Context {
         with(self.progress.lock().entry(service.clone()).or_default())
     }
 
+    /// Whether the service has been used lately. Without an order that is not known, so it may have been.
+    pub fn is_used(&self, service: &Name) -> bool {
+        let all = self.progress.lock();
+        all.get(service).and_then(|progress| progress.order.as_ref()).is_none_or(|order| order.is_used)
+    }
+
     pub fn latest(&self, service: &Name) -> Latest {
         let progress = self.progress(service, |progress| progress.clone());
         Latest { progress, now: Instant::now(), time: Timestamp::now() }

@@ -278,6 +278,8 @@ pub struct Order {
     pub go_first: Vec<PodName>,
     /// Whether the last pod should doze.
     pub doze: bool,
+    /// Whether it has been used within its stable window.
+    pub is_used: bool,
     /// What the autoscaler has learned, for a platform that stores it.
     pub profile: Profile,
 }

@@ -320,6 +320,7 @@ mod tests {
                 reason: "",
                 go_first: Vec::new(),
                 doze: false,
+                is_used: false,
                 profile: Default::default(),
             });
             let written = writer.write().unwrap().await.unwrap();

@@ -60,6 +60,7 @@ impl From<Order> for current::Order {
             reason,
             go_first,
             doze: false,
+            is_used: false,
             profile: Default::default(),
         }
     }

@@ -137,6 +137,7 @@ fn order() -> Order {
         reason: "test",
         go_first: Vec::new(),
         doze: false,
+        is_used: false,
         profile: Default::default(),
     }
 }

@@ -1,7 +1,7 @@
 //! Activators that come and go, and pods on lost nodes.
 
 use super::*;
-use crate::controller::sweep::settle;
+use crate::controller::sweep::{restarting, settle};
 
 fn gated(mut change: Value) -> Value {
     json_patch::merge(
@@ -75,6 +75,30 @@ fn only_a_change_that_would_lose_requests_is_written_at_once() {
         assert_eq!(settle(&listed, &activators(&now)).as_secs(), seconds, "{case}");
     }
     assert_eq!(settle(&Activators::default(), &listed), Duration::ZERO);
+}
+
+#[test]
+fn only_an_activator_that_restarts_at_once_is_waited_for() {
+    let exited = |restarts: u32, mut change: Value| {
+        let state = json!({"terminated": {"exitCode": 137, "finishedAt": "1970-01-01T00:00:00Z"}});
+        let container = json!({"name": "activator", "restartCount": restarts, "state": state});
+        json_patch::merge(&mut change, &json!({"status": {"conditions": [], "containerStatuses": [container]}}));
+        change
+    };
+    let up = |name| pod(name, "10.0.1.1", &json!({}));
+    let listed = Activators::of(&[up("a"), up("b")]);
+    for (case, change, is_waited_for) in [
+        ("a crash", Some(exited(0, json!({}))), true),
+        ("a crash loop", Some(exited(1, json!({}))), false),
+        ("a crash while it terminates", Some(exited(0, terminating(920))), false),
+        ("a failed probe", Some(json!({"status": {"conditions": []}})), false),
+        ("a silent one", Some(silent()), false),
+        ("a deleted one", None, false),
+        ("no failure", Some(json!({})), false),
+    ] {
+        let pods = Vec::from_iter(change.map(|it| pod("a", "10.0.1.1", &it)).into_iter().chain([up("b")]));
+        assert_eq!(restarting(&listed, &pods), is_waited_for.then(|| vec!["a".to_owned()]), "{case}");
+    }
 }
 
 #[test]
