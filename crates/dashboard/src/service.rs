@@ -225,7 +225,7 @@ impl Service {
             row: self.row(id),
             lead: &self.lead().status.revision,
             hosts: &self.hosts,
-            restarts: self.revisions.iter().filter_map(|revision| revision.restarts).reduce(u32::saturating_add),
+            restarts: self.is_local.then(|| self.revisions.iter().map(|revision| revision.restarts).sum()),
             last_exit: exits.min_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds)),
             needs: self.lead().needs().map_or(&[], |needs| &needs.services),
             revisions: self.revisions.iter().map(|revision| &revision.report).collect(),

@@ -8,7 +8,7 @@ use kube_api::name::Name;
 use kube_api::resource::Labels;
 
 #[derive(Debug, PartialEq)]
-pub(crate) struct BudgetInfo {
+pub struct BudgetInfo {
     pub name: Name,
     /// `None` selects no pod.
     selector: Option<Selector>,

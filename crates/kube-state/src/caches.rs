@@ -16,7 +16,7 @@ use kube_ingress::objects::NamespaceInfo;
 use kube_watch::cluster::scaled::Scaled;
 use std::sync::Arc;
 
-pub(crate) struct Caches {
+pub struct Caches {
     /// Whole, because a status write sends the object back.
     pub objects: Cache<ScaledService>,
     pub services: Cache<ServiceInfo>,

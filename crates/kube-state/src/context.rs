@@ -53,14 +53,14 @@ pub struct Setup {
 }
 
 #[derive(Default)]
-pub(crate) struct Leadership {
+pub struct Leadership {
     pub leading: AtomicBool,
     /// Signals that another replica may be the better leader.
     pub cut_off: Notify,
 }
 
 /// What the background tasks have found out for the passes. Each field has one task that writes it.
-pub(crate) struct Findings {
+pub struct Findings {
     /// Why a namespace's NetworkPolicies cannot be copied.
     pub denied_copies: Mutex<HashMap<Arc<str>, String>>,
     /// The callers of each activator port.
@@ -170,7 +170,7 @@ impl Context {
     }
 }
 
-pub(crate) trait Namespaced:
+pub trait Namespaced:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug
 {
 }

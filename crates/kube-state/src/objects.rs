@@ -232,7 +232,7 @@ pub fn fingerprint(slice: &EndpointSlice) -> Key {
 }
 
 #[derive(Debug, PartialEq)]
-pub(crate) struct HpaInfo {
+pub struct HpaInfo {
     pub name: Name,
     pub target: Key,
 }
@@ -251,7 +251,7 @@ impl Entry for HpaInfo {
 }
 
 #[derive(PartialEq)]
-pub(crate) struct NodeInfo {
+pub struct NodeInfo {
     pub name: Name,
     /// Its kubelet has stopped reporting.
     pub(crate) is_unreachable: bool,
@@ -298,7 +298,7 @@ impl Entry for EndpointsInfo {
 }
 
 #[derive(PartialEq)]
-pub(crate) struct IngressClassInfo {
+pub struct IngressClassInfo {
     pub controller: Option<String>,
 }
 
@@ -312,7 +312,7 @@ impl Entry for IngressClassInfo {
 
 /// The [`hash`] of the spec and owner of a NetworkPolicy that `network::copies` has written.
 #[derive(PartialEq)]
-pub(crate) struct CopyInfo(pub String);
+pub struct CopyInfo(pub String);
 
 impl Entry for CopyInfo {
     type Object = NetworkPolicy;

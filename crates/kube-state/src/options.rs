@@ -38,7 +38,7 @@ impl Options {
 
 /// Those for dozing.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DozeOptions {
+pub struct DozeOptions {
     /// `None` if there are no agents.
     pub agent_namespace: Option<String>,
     pub node_percentage: Option<f64>,

@@ -5,7 +5,7 @@ use kube_api::name::Name;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-pub(crate) struct Queue {
+pub struct Queue {
     /// The services that need a pass.
     pub passes: Arc<Changes>,
     /// Those that need less, or need it later.

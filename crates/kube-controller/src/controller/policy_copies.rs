@@ -111,7 +111,7 @@ pub(super) async fn run(context: Arc<Context>) {
 /// Evaluated apart from the passes: a copy must follow its policy also while the service's pass fails or waits.
 fn ports(context: &Context, name: &Name) -> Ports {
     let Some(scaled) = context.cluster.scaled.get(name).filter(|it| it.route().is_some()) else { return Ports::new() };
-    let callers = super::access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;
+    let callers = kube_state::network::access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;
     scaled.routes().map(|route| route.activator_port).zip(callers).collect()
 }
 

@@ -9,7 +9,7 @@ use super::execute::{execute, try_each};
 use super::fallback::{self, Symptoms};
 use super::handover::{self, Handover};
 use super::plan::Plan;
-use super::{creation, endpoints, nodes, probes, profile, replicas, route, scale, status, unbound};
+use super::{creation, endpoints, nodes, probes, profile, replicas, route, status, unbound};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube_api::cache::Entry;

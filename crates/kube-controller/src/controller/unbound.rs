@@ -2,7 +2,7 @@
 //!
 //! They lead straight to the pods, and nothing is scaled. The status lists them first, so that none is forgotten.
 
-use super::handover::{self, has_finalizer, set_finalizer};
+use super::handover::{has_finalizer, set_finalizer};
 use super::plan::{FAST_POLL, Plan, Write};
 use super::{adopt, endpoints, slices};
 use kube_api::resource::condition::Reason;

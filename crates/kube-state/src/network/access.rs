@@ -37,20 +37,20 @@ impl Access {
     }
 }
 
-pub struct Workload<'a> {
+pub(super) struct Workload<'a> {
     /// Its namespace.
     pub(super) tenant: Subject,
     /// Each kind of pod that it has, or else what the next one will look like.
-    pub pods: Vec<PodTraits>,
-    pub is_running: bool,
+    pub(super) pods: Vec<PodTraits>,
+    pub(super) is_running: bool,
     /// Whether requests pass the sidecar of a pod that has one, and whether new pods get one.
     pub(super) uses_sidecar: bool,
     pub(super) gets_sidecar: bool,
     /// The app's port for each route. A sidecar serves the first.
-    pub targets: &'a [&'a PortRef],
+    pub(super) targets: &'a [&'a PortRef],
 }
 
-pub fn decide(
+pub(super) fn decide(
     policies: &[Arc<PolicyInfo>],
     workload: &Workload<'_>,
     activator: &Subject,

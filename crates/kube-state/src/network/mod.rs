@@ -12,8 +12,8 @@ mod tests;
 pub mod wanted;
 
 pub use access::Access;
-pub(crate) use rules::PolicyInfo;
-pub(crate) use wanted::Ledger;
+pub use rules::PolicyInfo;
+pub use wanted::Ledger;
 
 use super::context::Context;
 use super::objects::ServiceInfo;

@@ -15,30 +15,30 @@ use std::net::IpAddr;
 pub(super) const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
 #[derive(Debug, PartialEq)]
-pub(crate) struct PolicyInfo {
+pub struct PolicyInfo {
     pub name: Name,
     pub uid: String,
     pub pods: LabelSelector,
     /// `None` if it does not restrict that direction.
-    pub ingress: Option<Vec<Rule>>,
+    pub(super) ingress: Option<Vec<Rule>>,
     pub(super) egress: Option<Vec<Rule>>,
 }
 
 /// An empty list matches everything.
 #[derive(Debug, PartialEq)]
-pub struct Rule {
+pub(super) struct Rule {
     /// Each names its namespace, so that it means the same in ours.
     pub(super) peers: Vec<Peer>,
-    pub ports: Vec<NetworkPolicyPort>,
+    pub(super) ports: Vec<NetworkPolicyPort>,
 }
 
 /// Pods that a peer may match.
 #[derive(Clone, Default)]
 pub(super) struct Subject {
-    pub namespace: String,
+    pub(super) namespace: String,
     pub(super) namespace_labels: Labels,
-    pub labels: Labels,
-    pub ips: Vec<IpAddr>,
+    pub(super) labels: Labels,
+    pub(super) ips: Vec<IpAddr>,
 }
 
 impl Entry for PolicyInfo {
@@ -71,7 +71,7 @@ impl Entry for PolicyInfo {
     }
 }
 
-pub fn of_namespace(name: &str) -> LabelSelector {
+pub(super) fn of_namespace(name: &str) -> LabelSelector {
     with_labels([(NAMESPACE_LABEL.to_owned(), name.to_owned())].into())
 }
 
@@ -79,13 +79,13 @@ pub(super) fn with_labels(labels: Labels) -> LabelSelector {
     LabelSelector { match_labels: Some(labels), match_expressions: None }
 }
 
-pub fn selects(selector: &LabelSelector, labels: &Labels) -> bool {
+pub(super) fn selects(selector: &LabelSelector, labels: &Labels) -> bool {
     Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(labels))
 }
 
 impl Rule {
     /// Whether it covers this TCP port of a pod with these named ports.
-    pub fn covers(&self, number: i64, named: &BTreeMap<String, i64>) -> bool {
+    pub(super) fn covers(&self, number: i64, named: &BTreeMap<String, i64>) -> bool {
         let covers = |port: &NetworkPolicyPort| match &port.port {
             _ if port.protocol.as_ref().is_some_and(|protocol| protocol != "TCP") => false,
             None => true,
@@ -103,7 +103,7 @@ impl Rule {
 }
 
 impl Subject {
-    pub fn is(&self, peer: &Peer) -> bool {
+    pub(super) fn is(&self, peer: &Peer) -> bool {
         if let Some(block) = &peer.ip_block {
             let has = |range: &String, ip: &IpAddr| range.parse::<Ranges>().is_ok_and(|range| range.contains(*ip));
             let is_in = |ip| has(&block.cidr, ip) && !block.except.iter().flatten().any(|range| has(range, ip));

@@ -5,7 +5,6 @@ use super::rules::{NAMESPACE_LABEL, PolicyInfo, Subject};
 use super::wanted::{self, Form, Ledger};
 use super::{labels_of, ranges};
 use kube_api::cache::Entry;
-use kube_api::cache::Entry;
 use kube_api::name::Name;
 use kube_api::resource::spec::PortRef;
 use kube_watch::cluster::scaled::Scaled;

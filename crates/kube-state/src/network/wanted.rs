@@ -22,7 +22,7 @@ pub type Ports = Vec<(u16, Peers)>;
 
 /// The ports of all services.
 #[derive(Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     by_namespace: HashMap<Arc<str>, BTreeMap<Arc<str>, Ports>>,
     /// Since when.
     retired: HashMap<u16, Instant>,

@@ -116,9 +116,10 @@ fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
     let ships = is_full() || std::env::var("ZEROSCALE_BIN_DIR").is_ok_and(|folder| folder.ends_with("/dist"));
     assert!(!ships || figures[0][0].mib + figures[0][1].mib <= 40.0);
     let [small, tenfold] = figures.last_chunk().unwrap();
-    for (small, tenfold) in small.iter().zip(tenfold) {
+    // The activator's goal leaves room for the API server, whose lists grow a little faster than their length.
+    for ((small, tenfold), factor) in small.iter().zip(tenfold).zip([12.0, 10.0]) {
         assert!(tenfold.mib <= 10.0 * small.mib);
-        assert!(!is_full() || tenfold.start_seconds <= 12.0 * small.start_seconds);
-        assert!(!is_full() || tenfold.restart_seconds <= 12.0 * small.restart_seconds);
+        assert!(!is_full() || tenfold.start_seconds <= factor * small.start_seconds);
+        assert!(!is_full() || tenfold.restart_seconds <= factor * small.restart_seconds);
     }
 }
