@@ -6,23 +6,25 @@ use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Requests that wait for a slot.
+/// Requests that wait for a slot, of all revisions.
 pub(crate) const HELD: &str = "zeroscale_activator_held_requests";
-/// Requests that are at pods.
+/// Requests that are at pods, of all revisions.
 pub(crate) const IN_FLIGHT: &str = "zeroscale_activator_in_flight_requests";
-/// What connections and requests draw on the memory limit.
+/// The memory of connections and requests that counts toward the limit.
 const MEMORY: &str = "zeroscale_activator_memory_bytes";
+/// The memory limit. See docs/reference/activator.md#memory.
 const MEMORY_LIMIT: &str = "zeroscale_activator_memory_limit_bytes";
-/// Wake-ups from zero that were begun.
+/// How often the activator began to wake a revision.
 pub(crate) const WAKES: &str = "zeroscale_activator_wakes_total";
-/// Cold-start time: to the first ready pod (`total`), the app's share of that (`app_start`), and each of
-/// [`PHASES`].
+/// The duration of each `phase` of a cold start. The phase `total` is the time from the first request to the first
+/// ready pod, and `app_start` is the app's share of that time.
 pub(crate) const COLD_START: &str = "zeroscale_activator_cold_start_seconds";
-/// Error responses that we generated, by reason.
+/// Rejected requests by `reason`.
 pub(crate) const REFUSALS: &str = "zeroscale_activator_refusals_total";
-/// Redirects, preflights, static responses and waiting pages, by reason.
+/// Redirects, static responses and waiting pages, by `reason`.
 const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
-/// Offers that a sidecar handed back, by cause.
+/// Requests that a sidecar handed back. The label `why` is `full` if the pod had no free slot, and `not-sent` if the
+/// app was unreachable.
 pub(crate) const HANDBACKS: &str = "zeroscale_activator_handbacks_total";
 
 /// The phases of a cold start in order, as metrics, logs and headers name them.
@@ -102,7 +104,7 @@ fn response_counter(reason: ReasonCode) -> Counter {
     }
 }
 
-/// Reports dropped because the autoscaler was unreachable.
+/// WebSocket reports that were dropped because too many were waiting to be sent.
 const REPORTS_DROPPED: &str = "zeroscale_activator_reports_dropped_total";
 
 /// Connections to the autoscaler that were lost: a process has one link.

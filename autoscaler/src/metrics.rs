@@ -3,9 +3,10 @@
 use metrics::counter;
 use policy::collect::Dropped;
 
-/// Stats dropped for invalid values, by reason.
+/// Stats that were dropped because of invalid numbers, by `why`.
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_stat_drops_total";
-/// Rejected messages and connections, by limit.
+/// Rejected stats messages and connections. The label `bound` names the limit or check, such as `connections` or
+/// `rate`.
 pub(crate) const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
 
 /// Exports the counters of rejected stats at zero. Prometheus sees no increase

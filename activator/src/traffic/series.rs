@@ -9,8 +9,12 @@ use runtime::telemetry::prometheus::{self, Histogram, header, sample};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The app's responses and Zeroscale's refusals, by `class`, from `1xx` to `5xx`. A gRPC server error in the response's
+/// head counts as `5xx`.
 const RESPONSES: &str = "zeroscale_service_responses_total";
+/// Requests that were refused, and responses that were cut off, by `reason`.
 const REFUSALS: &str = "zeroscale_service_refusals_total";
+/// The time from the first request to the first ready pod, with buckets up to an hour.
 const COLD_START: &str = "zeroscale_service_cold_start_seconds";
 
 /// A metric's name, help text and value.
@@ -20,9 +24,11 @@ type Family = (&'static str, &'static str, fn(&Row) -> u64);
 const SINGLE: [Family; 5] = [
     ("zeroscale_service_abandoned_total", "Requests whose client left before a response began.", |row| row.abandoned),
     ("zeroscale_service_wakes_total", "Cold starts begun.", |row| row.starts.wakes),
-    ("zeroscale_service_failed_starts_total", "Pods that failed to start while none was ready.", |row| {
-        row.starts.failures
-    }),
+    (
+        "zeroscale_service_failed_starts_total",
+        "Failed starts while no pod was ready; each activator sees the same.",
+        |row| row.starts.failures,
+    ),
     ("zeroscale_service_start_failing", "1 from a failed start until a pod is ready.", |row| {
         row.starts.is_failing.into()
     }),

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 /// Knative's instrumentation scope, as its exporter writes it.
 const SCOPE: &str = "knative.dev/serving/pkg/autoscaler";
+/// The duration of a round of scrapes.
 const DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
 
 /// A copy of one revision's values, so that rendering does not hold the deciders' lock.
@@ -66,7 +67,7 @@ const OWN: &[Family] = &[
         |d| Some(f64::from(d.excess)),
     ),
     ("zeroscale_autoscaler_decisions_total", "Decisions made.", |d| Some(d.decisions as f64)),
-    ("zeroscale_autoscaler_dozing", "1 while the last pod dozes.", |d| {
+    ("zeroscale_autoscaler_dozing", "1 while the last pod dozes; only for services that may doze.", |d| {
         doze::is_enabled(&d.view.spec).then(|| doze::of(&d.view).is_some().into())
     }),
     ("zeroscale_autoscaler_doze_before_bytes", "A dozing pod's memory before it was paged out.", |d| {
@@ -82,7 +83,11 @@ const DOZE_PROBLEMS: &[Family<String>] =
 
 /// One series for each resource and trigger.
 const SIGNALS: &[Family<SignalReport>] = &[
-    ("zeroscale_autoscaler_signal_value", "A signal's value at the last decision.", |signal| signal.value),
+    (
+        "zeroscale_autoscaler_signal_value",
+        "A signal's value at the last decision; a resource's is in percent of its request, cores or bytes.",
+        |signal| signal.value,
+    ),
     ("zeroscale_autoscaler_signal_target", "A signal's target, in the unit of its value.", |signal| signal.target),
     ("zeroscale_autoscaler_signal_desired_pods", "Pods that a signal asks for.", |signal| signal.pods.map(f64::from)),
     ("zeroscale_autoscaler_signal_active", "1 while a trigger is active.", |signal| is(signal, &[State::Active])),

@@ -3,7 +3,7 @@
 use metrics::{Gauge, gauge};
 use std::time::{Duration, Instant};
 
-/// Time from a tick to the last revision's decision.
+/// The time that one round of decisions for all revisions took.
 const TICK: &str = "zeroscale_autoscaler_tick_seconds";
 
 /// The last round of decisions over all revisions.

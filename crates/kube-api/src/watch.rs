@@ -13,6 +13,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+/// Failed lists and watches of the API server.
 pub(crate) const WATCH_ERRORS: &str = "zeroscale_kubernetes_watch_errors_total";
 /// Pause after a failed list or watch. It does not grow: cold starts depend on
 /// the watch, and there are only a few replicas to retry.

@@ -25,6 +25,7 @@ mod generated {
     include!("generated/readiness.rs");
 }
 
+/// Readiness announcements that arrived before the API server reported the pod as ready.
 const ACCEPTED: &str = "zeroscale_activator_announcements_total";
 /// How long an announcement counts unless the API confirms it.
 pub(crate) const VALID_FOR: Duration = Duration::from_secs(10);

@@ -18,7 +18,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+/// The time that the program took to build its first snapshot.
 const SYNC_SECONDS: &str = "zeroscale_kubernetes_sync_seconds";
+/// Services in the current snapshot.
 const SERVICES: &str = "zeroscale_kubernetes_services";
 /// Pause between snapshots, per service. Readers compare every view of a
 /// snapshot, so this bounds their share of a core in a cluster of any size.

@@ -3,11 +3,11 @@
 use metrics::gauge;
 use status::Instance;
 
-/// Pods by phase.
+/// Pods by `phase`.
 const PODS: &str = "zeroscale_pods";
-/// Age of the request that has waited longest, in seconds; 0 = none waits.
+/// The age of the oldest held request; 0 if none is held.
 const OLDEST_HELD: &str = "zeroscale_oldest_held_age_seconds";
-/// Wanted pods that `--max-pods` keeps from starting.
+/// Desired pods that cannot start because of `--max-pods`.
 const NO_ROOM: &str = "zeroscale_no_room_pods";
 
 /// The phases, as `autoscaler::diagnostics::status` names them.

@@ -38,30 +38,44 @@ fn of_other(key: &str) -> Value {
     let list = json!({"type": ["string", "array"]});
     let mapping = json!({"type": ["string", "object"]});
     let (mut schema, description) = match key {
-        "command" => (words, "A line for the shell, or a list of a program and its arguments. It serves HTTP on $PORT"),
-        "directory" => (text, "The working directory, relative to this file"),
-        "environment" => (json!({"type": ["object", "array"]}), "Variables. Write $(PORT) to use another one"),
-        "environment-file" => (words, "Files with lines of NAME=value, relative to this file"),
-        "app-port" => (port, "The port of an app that ignores $PORT. It limits the service to one pod"),
-        "app-protocol" => (json!({"enum": ["auto", "http1", "h2c"]}), "The HTTP version that the app speaks"),
+        "command" => (words, "A line for `sh`, or a list of a program and its arguments. It serves HTTP on `$PORT`"),
+        "directory" => (text, "The working directory, relative to this file's. `~` and `$HOME` are your home"),
+        "environment" => {
+            (json!({"type": ["object", "array"]}), "Further variables, as a mapping or a list of `NAME=value`")
+        }
+        "environment-file" => (words, "One or more files of `NAME=value` lines. `environment` overrides them"),
+        "app-port" => (port, "The port of an app that ignores `$PORT`. It limits the service to one pod"),
+        "app-protocol" => (
+            json!({"enum": ["auto", "http1", "h2c"]}),
+            "The HTTP version that the app speaks: `auto`, `http1` or `h2c`",
+        ),
         "readiness-path" => (text, "A pod is ready when a GET of this path returns 200 to 399"),
         "readiness-command" => (words, "A pod is ready when this command exits with 0"),
-        "sleep-after" => (json!({"type": "string", "pattern": DURATION}), "The idle time before the last pod stops"),
-        "doze-warm" => (words, "Paths to GET once a dozing pod is paged out"),
-        "port" => (port, "A port of zeroscale for this service alone"),
-        "hosts" => (words, "Host names beside NAME.localhost"),
-        "guards" => (mapping, "Who may reach the service"),
-        "needs" => (list, "The services that wake and sleep with this one"),
-        "worker" => (json!({"type": "boolean"}), "The command serves no requests"),
-        "triggers" => (json!({"type": ["string", "array", "object"]}), "Event sources that wake and scale the service"),
-        "static-responses" => (list, "Responses that do not wake the service"),
-        "stop-signal" => (quantity, "The signal that asks the app to stop, such as INT. The default is TERM"),
-        "waiting-page" => {
-            (json!({"type": ["boolean", "string", "object"]}), "A page for browsers while the service starts")
+        "sleep-after" => (
+            json!({"type": "string", "pattern": DURATION}),
+            "The idle time before the last pod stops, such as `10m` or `2d`",
+        ),
+        "doze-warm" => (words, "Paths to GET once a dozing pod is paged out. See docs/doze.md"),
+        "port" => (port, "A port for this service alone, on the IP address of `--listen`"),
+        "hosts" => {
+            (words, "The names under which other machines reach the service, such as `shop.example, *.shop.example`")
         }
-        "affinity" => (mapping, "Which requests prefer the same pod"),
-        "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as 250m"),
-        "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as 512Mi"),
+        "guards" => (mapping, "Who may reach the service. See docs/guards.md"),
+        "needs" => (list, "The services that wake and sleep with this one. See docs/needs.md"),
+        "worker" => (json!({"type": "boolean"}), "The command serves no requests. See docs/signals.md#workers"),
+        "triggers" => (
+            json!({"type": ["string", "array", "object"]}),
+            "Event sources that wake and scale the service. See docs/triggers.md",
+        ),
+        "static-responses" => (list, "Responses that do not wake the service. See docs/ingress.md#static-responses"),
+        "stop-signal" => (quantity, "The signal that asks the app to stop, such as `INT`. The default is `TERM`"),
+        "waiting-page" => (
+            json!({"type": ["boolean", "string", "object"]}),
+            "A page for browsers while the service starts: `true`, or a `title` and a `message`",
+        ),
+        "affinity" => (mapping, "Which requests prefer the same pod, such as `{cookie: session}`"),
+        "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as `250m`"),
+        "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as `512Mi`"),
         _ => panic!("{key} has no schema"),
     };
     schema["description"] = format!("{description}.").into();

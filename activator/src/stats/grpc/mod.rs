@@ -36,11 +36,11 @@ const PAUSE_QUIET_MAX: Duration = Duration::from_secs(10);
 /// Time allowed at shutdown for the remaining batches.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Autoscaler replicas that take stats.
+/// The autoscalers that the activator is connected to over gRPC.
 pub(crate) const CONNECTED: &str = "zeroscale_activator_stats_connected";
-/// Connections that were lost, and tries that failed.
+/// Failed or lost gRPC connections to autoscalers.
 pub(crate) const FAILURES: &str = "zeroscale_activator_stats_failures_total";
-/// Batches that were never sent, since a newer one had come.
+/// Batches of stats that a newer batch replaced before gRPC sent them.
 pub(crate) const REPLACED: &str = "zeroscale_activator_stats_replaced_total";
 
 /// Sends stats to the autoscaler at `receiver` (`host:port`) until `end` resolves, then flushes.

@@ -21,7 +21,8 @@ const MESSAGE_STATS_MAX: usize = 4096;
 
 /// Stats forwarded to another replica.
 pub(crate) const FORWARDED: &str = "zeroscale_autoscaler_forwarded_stats_total";
-/// Stats dropped instead of forwarded, by reason.
+/// Stats that could not be forwarded. The label `why` is `attempts` (every attempt failed), `full` (65,536 stats were
+/// queued), `age` (the stat was too old) or `end` (the autoscaler shut down).
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_forward_drops_total";
 
 /// A stat with its revision and the time of its measurement.

@@ -43,11 +43,11 @@ const RESETS_MAX: usize = 1024;
 /// [`Limits::connections`] but are never rejected by it, so other peers cannot lock a reporter out.
 const CONNECTIONS_PER_POD: usize = 4;
 
-/// Accepted messages, by call.
+/// Accepted stats messages. The label `call` is `push`, `report` or `websocket`.
 pub(crate) const MESSAGES: &str = "zeroscale_autoscaler_stat_messages_total";
-/// Connections of reporters.
+/// Open connections on the gRPC stats port.
 pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_stat_connections";
-/// `Report` streams.
+/// The activators' open `Report` streams.
 pub(crate) const STREAMS: &str = "zeroscale_autoscaler_stat_streams";
 
 /// Bounds of what reporters may do.

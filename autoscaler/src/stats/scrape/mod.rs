@@ -44,11 +44,11 @@ const ROUND_MAX: Duration = Duration::from_millis(900);
 /// The default of [`Settings::under_way`].
 const IN_FLIGHT_DEFAULT: usize = 512;
 
-/// Rounds, by outcome.
+/// Rounds of scrapes. The label `outcome` is `good`, `partial`, or the name of the error.
 pub(crate) const ROUNDS: &str = "zeroscale_autoscaler_scrapes_total";
-/// Failed requests, by reason.
+/// Failed scrapes, by `why`. See docs/reference/telemetry.md#failed-scrapes.
 pub(crate) const FAULTS: &str = "zeroscale_autoscaler_scrape_faults_total";
-/// Requests in flight.
+/// Scrapes in flight.
 pub(crate) const OPEN: &str = "zeroscale_autoscaler_scrape_questions";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

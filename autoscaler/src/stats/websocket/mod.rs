@@ -36,7 +36,7 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 const PROBES_MAX: usize = 16;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Open connections, upgraded or not.
+/// Open connections on the WebSocket stats port, upgraded or not.
 pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_websockets";
 
 /// Resource limits on the senders of stats.

@@ -4,6 +4,7 @@ use crate::names;
 use kube::api::{PatchParams, PostParams};
 use std::time::Duration;
 
+/// Reconciles that failed and will be retried.
 pub const ERRORS: &str = "zeroscale_kubernetes_reconcile_errors_total";
 
 /// For all calls of one pass over one object. The next pass continues where it stopped.

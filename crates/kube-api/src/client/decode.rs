@@ -13,6 +13,7 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
+/// How often an object was skipped because it could not be decoded, by `kind`.
 pub(crate) const UNDECODABLE: &str = "zeroscale_kubernetes_undecodable_objects_total";
 /// The log names at most this many undecodable objects in each [`LOG_PERIOD`].
 const LOG_LINES_MAX: usize = 10;

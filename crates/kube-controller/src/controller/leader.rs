@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+/// 1 on the autoscaler that holds the Lease.
 const LEADER: &str = "zeroscale_autoscaler_leader";
 /// A dead leader delays wake-ups by `lease_duration` and up to one `retry_period`.
 pub(crate) const ELECTION: ElectionConfig = ElectionConfig {

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
+/// Under Knative, the buckets that this replica holds.
 const BUCKETS: &str = "zeroscale_autoscaler_buckets";
 
 /// The holder of a bucket.

@@ -28,6 +28,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tonic::Status;
 
+/// Rejected tokens, by `reason`: `missing`, `expired`, `audience`, `invalid`, `wrong_service`, `unavailable`.
 const REJECTIONS: &str = "zeroscale_auth_rejections_total";
 /// How often tokens of deleted pods are dropped.
 const SWEEP: Duration = Duration::from_secs(60);
