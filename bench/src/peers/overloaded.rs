@@ -20,7 +20,10 @@ pub(crate) fn start(peer: Peer, port: u16, folder: &Path) -> anyhow::Result<Runn
         "import time\ndef app(environ, start):\n    time.sleep({REQUEST_SECONDS})\n    \
          start('200 OK', [('Content-Length', '2')])\n    return [b'ok']\n"
     );
-    std::fs::write(folder.join("sleeper.py"), source)?;
+    // The previous peer's workers may still be reading the file.
+    if !folder.join("sleeper.py").exists() {
+        std::fs::write(folder.join("sleeper.py"), source)?;
+    }
     let gunicorn = find("gunicorn").context("`gunicorn` is not installed")?;
     let arguments = |bind: &str| format!("--workers {WORKERS} --bind {bind} sleeper:app");
     let mut processes = Vec::new();
