@@ -144,7 +144,10 @@ fn compare(options: Options) -> anyhow::Result<ExitCode> {
     text.push_str(&format!("{}, {took:.0} s\n", report::totals(&judged)));
     tell(&text);
     if options.pages {
-        report::page::update(book, &judged, &second_load)?;
+        report::page::update_goodput(book)?;
+    }
+    if options.pages && options.only.is_empty() {
+        report::page::update_results(book, &judged, &second_load)?;
     }
     Ok(ExitCode::SUCCESS)
 }

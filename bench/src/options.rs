@@ -60,7 +60,8 @@ impl Options {
             }
         }
         let rounds = rounds.unwrap_or(if quick { interval::VALUES_MIN } else { 30 });
-        ensure!(!pages || only.is_empty(), "--pages needs every row, so it does not go with --only");
+        let only_overload = only.iter().all(|row: &String| row.starts_with("overload-"));
+        ensure!(!pages || only_overload, "--pages needs every row, or only the three overload rows");
         Ok(Options { quick, only, rounds, peers, out, pages })
     }
 

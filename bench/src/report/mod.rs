@@ -1,6 +1,7 @@
 //! Output formats.
 
 pub(crate) mod chart;
+mod goodput;
 pub(crate) mod json;
 pub(crate) mod markdown;
 pub(crate) mod page;
@@ -23,11 +24,23 @@ pub(crate) fn totals(judged: &[Judged]) -> String {
     Verdict::ALL.map(|verdict| format!("{} {}", count(verdict), verdict.text())).join(", ")
 }
 
-/// A ratio with its 95 % interval. The median is left out unless it is precise, so that nobody quotes it.
+/// A ratio's median, with its 95 % interval if there are enough rounds for one.
 fn ratio(ratios: Summary) -> String {
-    let Some(interval) = ratios.interval else { return "undecided".to_owned() };
-    let median = if ratios.is_precise() { number(ratios.median) } else { "undecided".to_owned() };
-    format!("{median} ({}–{})", number(interval.low), number(interval.high))
+    let median = number(ratios.median);
+    match ratios.interval {
+        Some(interval) => format!("{median} ({}–{})", number(interval.low), number(interval.high)),
+        None => median,
+    }
+}
+
+/// How ours compares with the peer, by whether the interval excludes 1. Empty without an interval.
+fn outcome(ratios: Summary) -> &'static str {
+    match ratios.interval {
+        Some(interval) if interval.high < 1.0 => "wins",
+        Some(interval) if interval.low > 1.0 => "loses",
+        Some(_) => "ties",
+        None => "",
+    }
 }
 
 /// The result of a goal: its [`ratio`], or the median of a figure that has no peer.
@@ -44,10 +57,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_precise_ratio_is_given_as_a_figure() {
-        let text = |values: &[f64]| ratio(Summary::of(values).unwrap());
-        assert_eq!(text(&[0.79, 0.8, 0.81, 0.8, 0.79, 0.81]), "0.80 (0.79–0.81)");
-        assert_eq!(text(&[0.7, 0.8, 0.9, 0.8, 0.7, 0.9]), "undecided (0.70–0.90)");
-        assert_eq!(text(&[0.8, 0.8]), "undecided");
+    fn a_ratio_wins_ties_or_loses_by_its_interval() {
+        for (values, text) in [
+            (&[0.7, 0.8, 0.9, 0.8, 0.7, 0.9][..], "0.80 (0.70–0.90) wins"),
+            (&[0.7, 0.8, 1.0, 0.8, 0.7, 0.9], "0.80 (0.70–1.00) ties"),
+            (&[1.0, 1.2, 1.3, 1.2, 1.1, 1.3], "1.20 (1.00–1.30) ties"),
+            (&[1.01, 1.02, 1.03, 1.02, 1.01, 1.03], "1.02 (1.01–1.03) loses"),
+            (&[0.8, 0.8], "0.80 "),
+        ] {
+            let ratios = Summary::of(values).unwrap();
+            assert_eq!(format!("{} {}", ratio(ratios), outcome(ratios)), text);
+        }
     }
 }

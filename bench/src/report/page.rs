@@ -1,5 +1,6 @@
 //! Writes a run's results into the manual: figures for users, and ratios with their goals.
 
+use super::goodput;
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
 use crate::goals::{BETTER, Judged, Verdict, against_best};
@@ -7,9 +8,6 @@ use crate::peers::Peer;
 use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
 use std::fmt::Write;
-
-const BEGIN: &str = "<!-- results -->\n";
-const END: &str = "<!-- end of results -->";
 
 /// The rows of the users' page: label, row, measure, and which of ours it shows.
 const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
@@ -27,16 +25,27 @@ const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
 ];
 
 /// Paths are relative to the repository's root, where `bench/compare` runs.
-pub(crate) fn update(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
-    replace_results("docs/performance.md", &headlines(book))?;
-    replace_results("bench/README.md", &goals(book, judged, second_load))
+pub(crate) fn update_results(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
+    replace("docs/performance.md", "results", &headlines(book))?;
+    replace("bench/README.md", "results", &goals(book, judged, second_load))
 }
 
-fn replace_results(page: &str, table: &str) -> anyhow::Result<()> {
+pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
+    let Some((table, chart)) = goodput::table(book).zip(goodput::svg(book)) else {
+        eprintln!("the goodput in docs/performance.md stays as it is, because not all of its cases were measured");
+        return Ok(());
+    };
+    replace("docs/performance.md", "goodput", &table)?;
+    Ok(std::fs::write("docs/goodput.svg", chart)?)
+}
+
+fn replace(page: &str, section: &str, table: &str) -> anyhow::Result<()> {
+    let begin = format!("<!-- {section} -->\n");
+    let end = format!("<!-- end of {section} -->");
     let text = std::fs::read_to_string(page).with_context(|| page.to_owned())?;
-    let parts = text.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
-    let (before, after) = parts.with_context(|| format!("{page} has no results section"))?;
-    Ok(std::fs::write(page, [before, BEGIN, table, "\n", END, after].concat())?)
+    let parts = text.split_once(&begin).and_then(|(before, rest)| Some((before, rest.split_once(&end)?.1)));
+    let (before, after) = parts.with_context(|| format!("{page} has no section {section}"))?;
+    Ok(std::fs::write(page, [before, &begin, table, "\n", &end, after].concat())?)
 }
 
 /// With its unit. Empty if it was not measured.
@@ -46,14 +55,19 @@ fn median(book: &Book, row: &str, measure: &str, peer: Peer) -> String {
     text.unwrap_or_default().trim().to_owned()
 }
 
+/// A peer that was not measured has no column.
 fn headlines(book: &Book) -> String {
-    let mut text = "| | Zeroscale | nginx | HAProxy | Knative | Ratio to the better of nginx and HAProxy |\n\
-                    | --- | --- | --- | --- | --- | --- |\n"
-        .to_owned();
+    let mut peers = vec![(Peer::Nginx, "nginx"), (Peer::Haproxy, "HAProxy"), (Peer::Knative, "Knative")];
+    peers.retain(|(peer, _)| book.series.iter().any(|series| series.peer == *peer));
+    let names = String::from_iter(peers.iter().map(|(_, name)| format!(" {name} |")));
+    let mut text = format!("| | Zeroscale |{names} Ratio to the better of nginx and HAProxy | Zeroscale |\n");
+    let _ = writeln!(text, "|{}", " --- |".repeat(peers.len() + 4));
     for &(label, row, (measure, _), ours) in HEADLINES {
-        let cells = [ours, Peer::Nginx, Peer::Haproxy, Peer::Knative].map(|peer| median(book, row, measure, peer));
-        let ratio = against_best(book, row, measure, ours, BETTER).map(|(_, ratios)| super::ratio(ratios));
-        let _ = writeln!(text, "| {label} | {} | {} |", cells.join(" | "), ratio.unwrap_or_default());
+        let Some((_, ratios)) = against_best(book, row, measure, ours, BETTER) else { continue };
+        let mut cells = vec![median(book, row, measure, ours)];
+        cells.extend(peers.iter().map(|(peer, _)| median(book, row, measure, *peer)));
+        cells.extend([super::ratio(ratios), super::outcome(ratios).to_owned()]);
+        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
     }
     text
 }
@@ -61,11 +75,11 @@ fn headlines(book: &Book) -> String {
 fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
     let mut text = format!(
         "Goals: {}.\n\n\
-         | Row | Measure | Compared with | Result (95 % interval) | Goal | Second load |\n\
-         | --- | --- | --- | --- | --- | --- |\n",
+         | Row | Measure | Compared with | Median (95 % interval) | Ours | Goal | Second load |\n\
+         | --- | --- | --- | --- | --- | --- | --- |\n",
         super::totals(judged),
     );
-    for (goal, second) in judged.iter().zip(second_load) {
+    for (goal, second) in judged.iter().zip(second_load).filter(|(goal, _)| goal.figures.is_some()) {
         let result = match goal.against {
             Some(_) => super::result(goal),
             None => median(book, goal.row, goal.measure, goal.ours),
@@ -79,6 +93,7 @@ fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
             goal.measure.trim_end_matches(", saturated").to_owned(),
             goal.against.map(Peer::name).unwrap_or_default().to_owned(),
             result,
+            goal.against.and(goal.figures).map(super::outcome).unwrap_or_default().to_owned(),
             format!("≤ {}{verdict}", number(goal.goal)),
             super::result(second),
         ];
