@@ -1,12 +1,8 @@
 //! The chart's alerts and the Grafana dashboard.
 
-use super::repository;
+use super::{read, repository};
 use serde_json::Value;
 use std::process::Command;
-
-fn read(path: &str) -> String {
-    std::fs::read_to_string(repository().join(path)).unwrap()
-}
 
 #[test]
 fn the_alerts_fire_for_outages_alone() {
