@@ -21,6 +21,7 @@ pub mod report;
 mod server;
 pub(crate) mod skip;
 pub mod swap;
+pub mod task;
 pub mod testactivator;
 pub mod testapp;
 pub mod websocket;

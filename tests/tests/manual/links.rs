@@ -39,6 +39,16 @@ fn pages_named_in_comments_and_messages_exist() {
     assert!(broken.is_empty(), "broken references:\n{}", broken.join("\n"));
 }
 
+/// Released programs print these addresses, beside those of the reason codes.
+#[test]
+fn the_pages_that_releases_name_are_still_there() {
+    let pages = "compatibility containers ingress kubernetes reference/activator reference/autoscaler \
+                 reference/file-platform reference/queue-proxy scaledservice signals simulator triggers up where-it-runs";
+    for page in pages.split(' ') {
+        assert!(repository().join(format!("docs/{page}.md")).is_file(), "{page}");
+    }
+}
+
 #[test]
 fn each_kind_of_broken_reference_is_reported() {
     let folder = tempfile::tempdir().unwrap();
@@ -64,7 +74,7 @@ fn resolves(from: &Path, link: &str) -> bool {
     if anchor.is_empty() { target.exists() } else { target.is_file() && Page::read(&target).anchors.contains(anchor) }
 }
 
-fn files(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
+pub(crate) fn files(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let path = entry.path();

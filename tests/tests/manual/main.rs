@@ -1,10 +1,16 @@
 //! Checks the manual against the repository and the built programs.
 
 mod alerts;
+mod generated;
 mod links;
 mod page;
 mod readme;
 mod shell;
+mod tasks;
 mod tutorial;
 
 use tests::support::repository;
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(repository().join(path)).unwrap()
+}

@@ -18,6 +18,6 @@ fn the_local_commands_work_as_pasted() {
     // `wait` checks that the README stops its background service, and that it exits cleanly.
     shell::assert_prints(
         &format!("{script}wait $!"),
-        &[" requests, 0 lost", "Hello from zero", "default/hello-00001", "Hello from front-", "pod-seconds"],
+        &[" requests, 0 lost", "Hello from zero", "default/hello-00001", "Hello from zero", "wiki", "pod-seconds"],
     );
 }

@@ -27,6 +27,7 @@ mod services {
     mod signals;
     mod start_failures;
     mod stateful;
+    mod tasks;
     mod trust;
     mod twin;
     mod twin_with_state;

@@ -5,6 +5,9 @@ mod namespace;
 mod readers;
 mod state;
 mod system;
+#[path = "../../../../src/support/task.rs"]
+#[allow(dead_code, unreachable_pub, reason = "the other tests export all of it")]
+mod task;
 
 pub(crate) use api::*;
 pub(crate) use load::*;
@@ -110,4 +113,21 @@ pub(crate) fn assert_contains(text: &str, part: &str) {
 pub(crate) fn assert_none_lost(what: &str, report: &Value) {
     println!("figure: {what}: {report}");
     assert!(report["ok"].as_u64() > Some(0) && report["failures"] == json!({}), "{what}: {report}");
+}
+
+/// The part for Kubernetes of a page in `docs/tasks/`.
+pub(crate) fn task_example(page: &str) -> task::Example {
+    task::Example::of(&sh(&format!("cat docs/tasks/{page}.md")), task::Platform::Kubernetes).unwrap()
+}
+
+impl Namespace {
+    /// Pastes that part into a shell whose default namespace this is.
+    #[track_caller]
+    pub(crate) fn do_task(&self, page: &str) {
+        let example = task_example(page);
+        let folder = tempfile::tempdir().unwrap();
+        let setup = format!(r#"cd {}; kubectl() {{ command kubectl -n {} "$@"; }}"#, folder.path().display(), self.0);
+        let script = example.script.replace("-n default", &format!("-n {}", self.0));
+        example.assert_printed(&sh(&format!("set -e; {setup}\n{script}")));
+    }
 }

@@ -56,13 +56,12 @@ fn the_documented_uninstall_leaves_every_workload_running() {
     ns.deploy(&App::new("gitops").service(json!({"selector": null})));
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
     ns.until_pods("web", 1);
-    let manual = sh("cat docs/kubernetes.md");
-    let section = manual.split_once("## Uninstall").unwrap().1;
-    let commands = section.split("```").nth(1).unwrap().strip_prefix("sh").unwrap();
-    let report = ns.under_load(|| _ = sh(&format!("set -e{commands}")));
+    let commands = task_example("uninstall").script;
+    let report = ns.under_load(|| _ = sh(&format!("set -e\n{commands}")));
     let responses = ["asleep", "gitops", "web"].map(|app| ns.try_exec(&format!("curl -sSf {app}"), b""));
     sh("kubectl apply -f deploy/kustomize/namespace.yaml");
     helm_upgrade("");
     assert_none_lost("uninstall", &report);
+    assert_eq!(sh("kubectl get namespaces -l zeroscale.dev/inject -o name"), "");
     assert!(responses.iter().all(Result::is_ok), "{responses:?}");
 }

@@ -6,6 +6,7 @@ mod loops;
 mod many_routes;
 mod networking;
 mod split;
+mod tasks;
 
 use crate::support::*;
 use std::sync::Once;
