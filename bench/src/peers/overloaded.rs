@@ -11,19 +11,20 @@ const WORKERS: u32 = 4;
 pub(crate) const CAPACITY: f64 = WORKERS as f64 / REQUEST_SECONDS;
 const REQUEST_SECONDS: f64 = 0.2;
 
+/// Writes the app that all peers share. Call it before [`start`], because workers read the file while they start.
+pub(crate) fn write_app(folder: &Path) -> std::io::Result<()> {
+    let source = format!(
+        "import time\ndef app(environ, start):\n    time.sleep({REQUEST_SECONDS})\n    \
+         start('200 OK', [('Content-Length', '2')])\n    return [b'ok']\n"
+    );
+    std::fs::write(folder.join("sleeper.py"), source)
+}
+
 /// Starts `peer` at `port`, and its app at the next port.
 pub(crate) fn start(peer: Peer, port: u16, folder: &Path) -> anyhow::Result<Running> {
     let address = local(port);
     let app = local(port + 1);
     [address, app].into_iter().try_for_each(process::is_free)?;
-    let source = format!(
-        "import time\ndef app(environ, start):\n    time.sleep({REQUEST_SECONDS})\n    \
-         start('200 OK', [('Content-Length', '2')])\n    return [b'ok']\n"
-    );
-    // The previous peer's workers may still be reading the file.
-    if !folder.join("sleeper.py").exists() {
-        std::fs::write(folder.join("sleeper.py"), source)?;
-    }
     let gunicorn = find("gunicorn").context("`gunicorn` is not installed")?;
     let arguments = |bind: &str| format!("--workers {WORKERS} --bind {bind} sleeper:app");
     let mut processes = Vec::new();

@@ -49,6 +49,7 @@ struct Call {
 /// The apps sleep, so all peers can take the same arrivals at the same time. The figures hardly vary, so one round does.
 fn run(session: &mut Session, row: &'static str, load: f64) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    overloaded::write_app(session.folder())?;
     for (index, tries) in [1, 3].into_iter().enumerate().take(if session.options.quick { 1 } else { 2 }) {
         let peers = session.present(&PEERS).into_iter().zip((FIRST_PORT..).step_by(2));
         let running: anyhow::Result<Vec<_>> =
