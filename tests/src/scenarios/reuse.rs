@@ -20,6 +20,9 @@ const CLOSE_CALL: std::ops::RangeInclusive<u64> = 195..=205;
 const BRISK: Duration = Duration::from_millis(100);
 /// A busy machine made it later than that: no wonder that it was not reused.
 const BRISK_AT_MOST: Duration = Duration::from_millis(140);
+/// Reuse is judged on at least so many requests, which may take up to [`ROUNDS_MAX`] rounds.
+const ON_TIME_MIN: usize = 100;
+const ROUNDS_MAX: usize = 10;
 /// Of those that could reuse a connection, so many must, in percent.
 const REUSED_PERCENT: usize = 95;
 
@@ -45,17 +48,29 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
                 Duration::from_millis(CLOSE_CALL.start() + (n * 7 + chain) as u64 % span)
             }));
         }
-        let mut brisk = JoinSet::new();
-        for _ in 0..size.chains {
-            brisk.spawn(Chain::run(method, size.brisk / size.chains, |_| BRISK));
-        }
+        let brisk = tokio::spawn(brisk_chains(method, size));
         let chains = close_calls.join_all().await.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
         judge_loss(&mut report, &format!("{method}, as the app closes"), &chains);
-        let chains = brisk.join_all().await.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
+        let chains = brisk.await??;
         judge_loss(&mut report, &format!("{method}, well before"), &chains);
         judge_reuse(&mut report, &format!("{method}, well before"), &chains);
     }
     Ok(report)
+}
+
+/// Runs chains of brisk requests. A busy machine needs several rounds until enough of them have been on time.
+async fn brisk_chains(method: &'static str, size: Size) -> anyhow::Result<Vec<Chain>> {
+    let mut chains = Vec::new();
+    for _ in 0..ROUNDS_MAX {
+        let round = (0..size.chains).map(|_| Chain::run(method, size.brisk / size.chains, |_| BRISK));
+        for chain in JoinSet::from_iter(round).join_all().await {
+            chains.push(chain?);
+        }
+        if chains.iter().flat_map(Chain::on_time).count() >= ON_TIME_MIN.min(size.brisk / 2) {
+            return Ok(chains);
+        }
+    }
+    anyhow::bail!("too few requests reached the app within {BRISK_AT_MOST:?} of its last response")
 }
 
 fn judge_loss(report: &mut Report, title: &str, chains: &[Chain]) {
@@ -75,8 +90,7 @@ fn judge_loss(report: &mut Report, title: &str, chains: &[Chain]) {
 }
 
 fn judge_reuse(report: &mut Report, title: &str, chains: &[Chain]) {
-    let ends = chains.iter().flat_map(|chain| chain.ends.iter().skip(1));
-    let could: Vec<_> = ends.filter(|end| end.gap <= BRISK_AT_MOST).collect();
+    let could: Vec<_> = chains.iter().flat_map(Chain::on_time).collect();
     let did = could.iter().filter(|end| end.reused).count();
     let seen = format!("{did} of {}", could.len());
     report.holds(format!("{title}: 95 % reuse a connection"), did * 100 >= could.len() * REUSED_PERCENT, seen);
@@ -91,14 +105,20 @@ struct Chain {
 
 /// How one request ended.
 struct End {
-    /// Since the response before.
-    gap: Duration,
+    /// The time since the request before, at the app. The sidecar's connection cannot have been idle for longer.
+    gap_at_app: Duration,
     /// The app had a request on that connection before.
     reused: bool,
     fault: Option<String>,
 }
 
 impl Chain {
+    /// The requests between the first one and the first late one. The app closes the connection that a late request
+    /// leaves unused, and a delayed sidecar learns too short a timeout from that.
+    fn on_time(&self) -> impl Iterator<Item = &End> {
+        self.ends.iter().skip(1).take_while(|end| end.gap_at_app <= BRISK_AT_MOST)
+    }
+
     async fn run(method: &str, requests: usize, gap: impl Fn(usize) -> Duration) -> anyhow::Result<Chain> {
         let counts = Arc::new(Mutex::new(HashMap::new()));
         let program = SidecarProcess::start(app(counts.clone()).await, &[]);
@@ -113,7 +133,8 @@ impl Chain {
             answered = Instant::now();
             let good = response.status == 200 && response.whole;
             let fault = (!good).then(|| format!("request {number} after {gap:?}: {}", response.summary()));
-            ends.push(End { gap, reused: response.field("x-nth") > "1", fault });
+            let gap_at_app = response.field("x-gap-ms").parse().map_or(Duration::MAX, Duration::from_millis);
+            ends.push(End { gap_at_app, reused: response.field("x-nth") > "1", fault });
             if response.field("connection").eq_ignore_ascii_case("close") {
                 client = Conn::open(program.main).await?;
             }
@@ -130,7 +151,9 @@ fn request(method: &str, number: usize) -> String {
 
 /// Counts what it is asked, and closes a connection when its time has come.
 async fn app(counts: Arc<Mutex<HashMap<String, usize>>>) -> SocketAddr {
+    let last_request = Arc::new(Mutex::new(Instant::now()));
     listen(move |stream| {
+        let last_request = last_request.clone();
         let counts = counts.clone();
         async move {
             let mut conn = Conn::over(stream);
@@ -140,7 +163,11 @@ async fn app(counts: Arc<Mutex<HashMap<String, usize>>>) -> SocketAddr {
                 let Ok(Ok(1..)) = timeout(idle_limit, conn.more()).await else { return };
                 let Some((head, _)) = conn.request().await else { return };
                 *counts.lock().unwrap_or_else(PoisonError::into_inner).entry(head.start).or_default() += 1;
-                let response = format!("HTTP/1.1 200 OK\r\nx-nth: {}\r\ncontent-length: 2\r\n\r\nok", nth.min(9));
+                let now = Instant::now();
+                let previous =
+                    std::mem::replace(&mut *last_request.lock().unwrap_or_else(PoisonError::into_inner), now);
+                let fields = format!("x-nth: {}\r\nx-gap-ms: {}", nth.min(9), (now - previous).as_millis());
+                let response = format!("HTTP/1.1 200 OK\r\n{fields}\r\ncontent-length: 2\r\n\r\nok");
                 if conn.send(response.as_bytes()).await.is_err() {
                     return;
                 }

@@ -63,30 +63,22 @@ pub async fn run(protocol: Protocol, waves: usize) -> anyhow::Result<Report> {
         }
     }
     sleep_until(until).await;
-    // The queue is as deep as ever: so many wait, and one more is refused.
+    // The sidecar refuses a request that arrives together with the resets, because their places are not free yet.
+    program.stat_with("the last wave has left", |stat| stat.average_concurrent_requests == 1.0).await;
     let mut waiting = JoinSet::new();
-    let mut full = false;
-    let began = Instant::now();
-    while !full && began.elapsed() < NOTICED_MAX {
-        while waiting.len() < QUEUE {
-            waiting.spawn(crowd.clone().ask("/last"));
-        }
-        sleep(Duration::from_millis(50)).await;
-        // Those that came too early are sent anew.
-        let mut refused = 0;
-        while let Some(early) = waiting.try_join_next() {
-            refused += usize::from(early??.0 == 503);
-        }
-        full = refused == 0 && crowd.clone().ask("/one-more").await? == (503, "queue_full".to_owned());
+    for _ in 0..QUEUE {
+        waiting.spawn(crowd.clone().ask("/last"));
     }
+    program.stat_with("the queue is full", |stat| stat.average_concurrent_requests > QUEUE as f64 + 0.5).await;
+    let full = crowd.clone().ask("/one-more").await? == (503, "queue_full".to_owned());
     report.holds(format!("{protocol:?}: {QUEUE} wait, and one more is refused"), full, full);
     gate.send_replace(true);
     report.count(format!("{protocol:?}: the request at the app is answered"), slow.await??.0.into(), 200);
-    let (mut served, wait) = (0, waiting.len());
+    let mut served = 0;
     while let Some(response) = waiting.join_next().await {
         served += usize::from(response??.0 == 200);
     }
-    report.count(format!("{protocol:?}: those that wait are served"), served, wait);
+    report.count(format!("{protocol:?}: those that wait are served"), served, QUEUE);
     report.count(format!("{protocol:?}: and the next"), crowd.ask("/next").await?.0.into(), 200);
     report.count(format!("{protocol:?}: most at the app at once"), seen.requests.max_in_flight(), 1);
     let of_waves = seen.of_waves.load(Ordering::SeqCst);
@@ -176,7 +168,7 @@ impl Crowd {
     }
 }
 
-/// `/hold` and `/last` wait for the gate.
+/// `/hold` waits for the gate.
 async fn app(seen: Arc<Seen>, opened: watch::Receiver<bool>) -> SocketAddr {
     dual::app(move |call: Call| {
         let (seen, mut opened) = (seen.clone(), opened.clone());
