@@ -330,8 +330,10 @@ impl PodTask {
         self.ready(launched.process.pid(), launched.container.clone(), Some(app.port()), sidecar.address, start_took)
             .await;
         let mut desired = self.desired.clone();
+        let unhealthy = launched.process.unhealthy_token();
         let watching = async {
             health::watch(self, watched).await;
+            unhealthy.iter().for_each(CancellationToken::cancel);
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };

@@ -67,6 +67,14 @@ impl Workload {
         }
     }
 
+    /// The token to cancel when a container's pod is replaced because it stays unready.
+    pub(super) fn unhealthy_token(&self) -> Option<CancellationToken> {
+        match self {
+            Workload::Command { .. } => None,
+            Workload::Container(container) => Some(container.unhealthy.clone()),
+        }
+    }
+
     /// Whether a container is paused.
     pub(super) fn pauses(&self) -> Option<watch::Receiver<bool>> {
         match self {

@@ -50,6 +50,8 @@ pub(super) struct Lifecycle {
     pub(super) is_paused: watch::Sender<bool>,
     /// Cancelled once the pod has been ready.
     pub(super) ready: CancellationToken,
+    /// Cancelled if the pod is replaced because it stays unready.
+    pub(super) unhealthy: CancellationToken,
 }
 
 /// One run of a container, which we have started or adopted.
@@ -85,6 +87,7 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions, request: Containe
         state,
         is_paused,
         ready,
+        unhealthy,
         stop,
     } = request;
     let claim = shared.claims.take(&container.project, &container.service).await;
@@ -98,6 +101,7 @@ pub(super) async fn run(shared: Arc<Shared>, actions: Actions, request: Containe
         state,
         is_paused,
         ready,
+        unhealthy,
     };
     let run = match lifecycle.start(&stop).await {
         Ok(Some(run)) => run,

@@ -67,24 +67,27 @@ impl Lifecycle {
         let check = container.health.as_ref().map(|check| &check.command[..]).unwrap_or_default();
         let has_failed = matches!(*self.state.borrow(), ContainerState::Failed(_));
         let may_be_upgrading = run.origin != Origin::Woken && !self.ready.is_cancelled() && state.age() < UPGRADE_TIME;
+        let is_broken = has_failed || !self.ready.is_cancelled() || self.unhealthy.is_cancelled();
         let reason = match state.phase {
             Phase::Paused => "it is paused",
             Phase::Running if state.started_at != run.state.started_at => "somebody else has restarted it",
             Phase::Running if self.actions.is_superseded(&self.revision) => "this revision no longer wakes it",
             Phase::Running if may_be_upgrading && !has_failed => "it has not been ready yet, and may be upgrading",
             Phase::Running if self.engine().runs_command(&state.execs, check).await => "a command runs in it",
+            // Only a broken container is restarted under its dependants. An idle one may become needed while it stops.
+            Phase::Running if is_broken && self.is_needed() => return None,
             Phase::Running => return self.dependant_in_use(run).await,
             _ => return None,
         };
         Some(reason.to_owned())
     }
 
+    fn is_needed(&self) -> bool {
+        self.actions.autoscaler.needed_by(&self.revision).is_some() && !self.actions.shutdown.is_cancelled()
+    }
+
     async fn dependant_in_use(&self, run: &Run) -> Option<String> {
         let container = &*run.container;
-        // A pod that stops although it is needed has failed its probe, and is replaced.
-        if self.actions.autoscaler.needed_by(&self.revision).is_some() && !self.actions.shutdown.is_cancelled() {
-            return None;
-        }
         let listing = self.shared.lister.list(self.engine(), &container.project).await.ok()?;
         let dependants = listing.dependants(container, &self.shared.bystanders.borrow());
         // On a busy machine, `docker compose up` takes seconds from one start to the next.

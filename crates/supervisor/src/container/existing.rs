@@ -38,6 +38,8 @@ pub struct ContainerRequest {
     pub is_paused: watch::Sender<bool>,
     /// Cancelled when the pod first becomes ready.
     pub ready: CancellationToken,
+    /// Cancelled when the pod has stayed unready, and is to be replaced.
+    pub unhealthy: CancellationToken,
     /// Cancelled when the pod has no more use for the container.
     pub stop: CancellationToken,
 }
@@ -83,6 +85,7 @@ pub(crate) struct Handle {
     pub(crate) state: watch::Receiver<ContainerState>,
     pub(crate) is_paused: watch::Receiver<bool>,
     pub(crate) ready: CancellationToken,
+    pub(crate) unhealthy: CancellationToken,
     /// Cancelled by [`Handle::ended`].
     pub(crate) exited: CancellationToken,
     stop: Option<DropGuard>,
@@ -112,12 +115,14 @@ impl Handle {
             state: watch::Sender::new(ContainerState::Waiting),
             is_paused: watch::Sender::new(false),
             ready: CancellationToken::new(),
+            unhealthy: CancellationToken::new(),
             stop: stop.clone(),
         };
         let handle = Handle {
             state: request.state.subscribe(),
             is_paused: request.is_paused.subscribe(),
             ready: request.ready.clone(),
+            unhealthy: request.unhealthy.clone(),
             exited: CancellationToken::new(),
             stop: Some(stop.drop_guard()),
         };

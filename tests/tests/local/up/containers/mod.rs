@@ -55,6 +55,11 @@ fn beside_an_owner_on_podman() {
 }
 
 #[test]
+fn under_a_running_dependant() {
+    beside(Engine("docker"), "dependant", owner::only_a_broken_dependency_is_restarted_under_its_dependant);
+}
+
+#[test]
 fn like_a_plain_project_on_docker() {
     beside(Engine("docker"), "twin", twin::a_managed_project_serves_whenever_a_plain_one_does);
 }
@@ -128,9 +133,13 @@ impl Engine {
         names
     }
 
+    fn daemon_pid(self) -> i32 {
+        std::fs::read_to_string("/run/engine/pid").unwrap().trim().parse().unwrap()
+    }
+
     /// Ends its daemon with this signal, and starts another.
     async fn restart(self, signal: Signal) {
-        let pid = std::fs::read_to_string("/run/engine/pid").unwrap().trim().parse().unwrap();
+        let pid = self.daemon_pid();
         kill(pid, signal).unwrap();
         poll(6 * TIMEOUT, async || Path::new(&format!("/proc/{pid}")).exists(), |exists| !exists).await.unwrap();
         checked(Command::new("bash").arg("/run/engine/start"));

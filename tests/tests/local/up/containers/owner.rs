@@ -110,6 +110,41 @@ async fn a_stop_a_pause_and_a_command_are_not_undone(engine: Engine) {
     until_stopped(engine, "own-db-1").await;
 }
 
+pub(super) async fn only_a_broken_dependency_is_restarted_under_its_dependant(engine: Engine) {
+    // The container of `api` outlives its server.
+    let api = json!({"labels": {"zeroscale.dev/container-port": "8000"}});
+    let project = Project::with_services(
+        "late",
+        json!({
+            "web": app("web", "", json!({"depends_on": ["api", "db"], "labels": {"zeroscale.dev/sleep-after": "1h"}})),
+            "api": noting("api", &format!("({SERVER}); {IDLE}"), api),
+            "db": noting("db", IDLE, json!({})),
+        }),
+    );
+    project.compose("up -d api db");
+    let instance = project.up("--sleep-after 5s").await;
+    until_logged(&instance, "pod ready pod=api-").await;
+    until_logged(&instance, "pod ready pod=db-").await;
+
+    // The owner starts the app unseen, and a slow engine delays the idle stops until a request has woken the app.
+    instance.signal(Signal::STOP).unwrap();
+    engine.run("start late-web-1");
+    kill(engine.daemon_pid(), Signal::STOP).unwrap();
+    instance.signal(Signal::CONT).unwrap();
+    let status = async || output(&instance, "status --json").await;
+    poll(3 * TIMEOUT, status, |status| status.matches("\"terminating\"").count() == 2).await.unwrap();
+    let resume = async {
+        until_logged(&instance, "woken by web").await;
+        kill(engine.daemon_pid(), Signal::CONT).unwrap();
+    };
+    assert_eq!(tokio::join!(page(&instance, "web"), resume).0, "web");
+    assert_eq!([project.count("api start"), project.count("db start")], [1, 1], "{}", instance.output());
+
+    engine.run("exec late-api-1 killall httpd");
+    poll(6 * TIMEOUT, async || project.count("api start"), |starts| *starts == 2).await.unwrap();
+    assert_eq!(page(&instance, "api").await, "api");
+}
+
 async fn an_update_keeps_its_order_and_its_requests() {
     let services = |version: &str, before: &str| {
         let waits = json!({"depends_on": {"migrate": {"condition": "service_completed_successfully"}}});
