@@ -8,7 +8,7 @@ use serde_json::Value;
 /// Keys whose whole value is one setting.
 const WHOLE: [&str; 4] = ["resources", "scaleTargets", "networkPolicy.keda", "networkPolicy.monitoring"];
 
-/// A value's row is the comment above it. The first value of a mapping may share the mapping's comment.
+/// A value's row is the comment above it. A mapping's comment describes its first value, unless that has its own.
 pub(super) fn values() -> String {
     let file = read("deploy/helm/zeroscale/values.yaml");
     let defaults: Value = serde_saphyr::from_str(&file).unwrap();
@@ -16,7 +16,8 @@ pub(super) fn values() -> String {
     let mut path = Vec::<String>::new();
     let mut comment = Vec::new();
     let mut rows = Vec::new();
-    for line in file.lines() {
+    let mut lines = file.lines().peekable();
+    while let Some(line) = lines.next() {
         comment.extend(line.trim().strip_prefix("# "));
         let Some(found) = key.captures(line) else { continue };
         path.truncate(found[1].len() / 2);
@@ -27,6 +28,9 @@ pub(super) fn values() -> String {
         if is_whole(&path) || !found[3].is_empty() {
             let default = path.iter().fold(&defaults, |value, key| &value[key]);
             rows.push([code(&path.join(".")), code(&flow(default)), comment.join(" ")]);
+            comment.clear();
+        } else if !comment.is_empty() && lines.peek().is_some_and(|next| next.trim().starts_with('#')) {
+            rows.push([code(&path.join(".")), String::new(), comment.join(" ")]);
             comment.clear();
         }
     }
