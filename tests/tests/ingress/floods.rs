@@ -29,12 +29,8 @@ pub(crate) fn http1(name: &'static str, text: String) -> Shape {
 /// `stream` gives the frames of each stream.
 fn http2(name: &'static str, window: u32, stream: impl Fn(u32) -> Vec<u8>) -> Shape {
     let settings = frame(kind::SETTINGS, 0, 0, &[&[0, 4], &window.to_be_bytes()[..]].concat());
-    let streams = (0..STREAMS).flat_map(|number| stream(2 * number + 1));
-    Shape {
-        name,
-        bytes: [PREFACE, &settings].concat().into_iter().chain(streams).collect(),
-        requests: STREAMS as usize,
-    }
+    let streams = Vec::from_iter((0..STREAMS).map(|number| stream(2 * number + 1))).concat();
+    Shape { name, bytes: [PREFACE, &settings, &streams].concat(), requests: STREAMS as usize }
 }
 
 fn head(method: &str, host: &str, path: &str) -> Vec<u8> {

@@ -30,7 +30,11 @@ enum Behavior {
 }
 
 fn bytes(length: usize, seed: usize) -> Vec<u8> {
-    (0..length).map(|at| b"abcdefghijklmnopqrstuvwxyz"[(at * 7 + at / 97 + seed) % 26]).collect()
+    const PERIOD: usize = 97 * 26;
+    let period = Vec::from_iter((0..PERIOD).map(|at| b"abcdefghijklmnopqrstuvwxyz"[(at * 7 + at / 97 + seed) % 26]));
+    let mut all = period.repeat(length.div_ceil(PERIOD));
+    all.truncate(length);
+    all
 }
 
 /// `/LENGTH/SEED/MANNER/EXTRA`

@@ -210,8 +210,10 @@ impl Load {
             let ready = outcome.timeline.iter().position(|state| state.ready > 0).unwrap_or(0);
             calls.retain(|call| call.crowd < measured && call.began > ready as f32 + 1.0);
             let mut times = Vec::from_iter(calls.iter().filter(|call| call.end == End::Served).map(|call| call.took));
-            times.sort_unstable_by(f32::total_cmp);
-            let p99 = times.get(times.len() * 99 / 100).map_or(60.0, |time| f64::from(*time));
+            let p99 = match times.len() {
+                0 => 60.0,
+                count => f64::from(*times.select_nth_unstable_by(count * 99 / 100, f32::total_cmp).1),
+            };
             let pods = outcome.summary.pod_seconds / seconds as f64;
             Ok::<_, String>(Figures { served: percent_served(calls.iter()), p99, pods })
         };

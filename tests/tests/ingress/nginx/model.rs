@@ -2,9 +2,10 @@
 //! Ingresses, then nginx's choice among them. It shares no code with the product.
 
 use super::generate::{Ingress, PathType};
-use regex::RegexBuilder;
+use regex::{Regex, RegexBuilder};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 /// What becomes of a request without credentials. The number is an Ingress's.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -27,6 +28,7 @@ pub(super) struct Location {
     rewrite_target: Option<&'static str>,
     /// The `/` that every server starts with, until a path replaces it.
     is_placeholder: bool,
+    pattern: OnceLock<Regex>,
 }
 
 impl Location {
@@ -39,7 +41,13 @@ impl Location {
             use_regex: ingress.use_regex,
             rewrite_target: ingress.rewrite_target,
             is_placeholder: false,
+            pattern: OnceLock::new(),
         }
+    }
+
+    fn pattern(&self) -> &Regex {
+        self.pattern
+            .get_or_init(|| RegexBuilder::new(&format!("^{}", self.path)).case_insensitive(true).build().unwrap())
     }
 
     fn asks_for_regex(&self) -> bool {
@@ -94,8 +102,7 @@ impl Servers {
         let locations = [host, &wildcard, ""].iter().find_map(|name| self.0.get(*name)).unwrap();
         let path = normalize(path);
         let chosen = if is_regex(locations) {
-            let pattern = |it: &Location| RegexBuilder::new(&format!("^{}", it.path)).case_insensitive(true).build();
-            locations.iter().find(|location| pattern(location).unwrap().is_match(&path))
+            locations.iter().find(|location| location.pattern().is_match(&path))
         } else {
             let same = locations.iter().filter(|it| it.path == path).max_by_key(|it| it.is_exact);
             let with_slash = locations.iter().filter(|it| it.path == format!("{path}/")).max_by_key(|it| it.is_exact);

@@ -88,7 +88,8 @@ pub(super) fn of_commands() -> String {
         let mut own = all.clone();
         if matches!(&*command.name, "up" | "check") {
             let (name, earlier): &(String, Vec<Item>) = &previous;
-            own.retain(|item| earlier.iter().all(|it| it.row() != item.row()));
+            let earlier_rows = Vec::from_iter(earlier.iter().map(Item::row));
+            own.retain(|item| !earlier_rows.contains(&item.row()));
             let lacking = earlier.iter().filter(|item| all.iter().all(|it| it.name != item.name));
             let flags = lacking.filter_map(|item| item.name.split(' ').find(|word| word.starts_with("--")));
             let except = Vec::from_iter(flags.map(code)).join(", ");
