@@ -1,8 +1,11 @@
 //! The requests that make the activator hold the most memory.
 
+use crate::stalls;
 use crate::support::Ingress;
+use rustix::net::sockopt::set_socket_send_buffer_size;
 use std::net::SocketAddr;
 use std::time::Duration;
+use tests::support::listen;
 use tests::support::local::processes::cpu_time;
 use tests::support::wire::frames::{self, END_STREAM, GET, PREFACE, fields, frame, kind};
 use tokio::io::AsyncWriteExt;
@@ -35,6 +38,16 @@ fn http2(name: &'static str, window: u32, stream: impl Fn(u32) -> Vec<u8>) -> Sh
 
 fn head(method: &str, host: &str, path: &str) -> Vec<u8> {
     fields(&[(":method", method), GET[1], (":authority", host), (":path", path)])
+}
+
+/// The app of [`stalls::serve`], with small send buffers. With those that Linux chooses, thousands of stalled
+/// responses exceed `tcp_mem`, and the kernel then drops the packets of every test on the machine.
+pub(crate) async fn app() -> SocketAddr {
+    listen(|stream| {
+        set_socket_send_buffer_size(&stream, 32 << 10).unwrap();
+        stalls::serve(stream)
+    })
+    .await
 }
 
 /// Sends what the socket takes before it would block for long.

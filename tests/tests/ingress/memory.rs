@@ -20,7 +20,7 @@ async fn flood(shape: Shape, fills_budget: bool) {
     let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let (requests, growth_max) = if is_full_size() { (10_000, 220 << 20) } else { (2500, 110 << 20) };
-    let app = crate::stalls::app().await;
+    let app = floods::app().await;
     let sidecar = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
     let mut file = File {
         revisions: vec![
@@ -121,7 +121,7 @@ async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order
     let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let (divisor, limit) = if is_full_size() { (1, "") } else { (4, "44") };
-    let app = crate::stalls::app().await;
+    let app = floods::app().await;
     let stuck = listen(|stream| async move { (std::future::pending::<()>().await, stream).0 }).await;
     let sidecar = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "0"), ("ZEROSCALE_APP_PROTOCOL", "http1")]);
     let mut file = File {

@@ -20,46 +20,47 @@ const BOTH: [(&str, &str); 3] =
 const LARGE: usize = 64 << 20;
 
 /// `/large` has a long response, `/late` is read after two timeouts, and `/tunnel` echoes.
-pub(crate) async fn app() -> SocketAddr {
-    listen(|stream| async move {
-        static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
-        let mut connection = h1::Conn::over(stream);
-        let port = connection.stream.local_addr().unwrap().port();
-        let _: std::io::Result<()> = async {
-            loop {
-                let head = connection.head().await?;
-                if head.start.contains("/tunnel") {
-                    connection.send(b"HTTP/1.1 101 x\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n").await?;
-                    let (mut reader, mut writer) = connection.stream.split();
-                    return tokio::io::copy(&mut reader, &mut writer).await.map(drop);
-                }
-                if head.start.contains("/large") {
-                    connection.send(format!("HTTP/1.1 200 OK\r\ncontent-length: {LARGE}\r\n\r\n").as_bytes()).await?;
-                    for _ in 0..LARGE / ZEROS.len() {
-                        connection.send(&ZEROS).await?;
-                    }
-                    continue;
-                }
-                if head.start.contains("/late") {
-                    sleep(2 * STALL).await;
-                }
-                let mut left: usize = head.get("content-length").map_or(0, |length| length.parse().unwrap());
-                let chunked = head.get("transfer-encoding").is_some();
-                while left > connection.seen.len() || chunked && !connection.seen.ends_with(b"0\r\n\r\n") {
-                    left = left.saturating_sub(connection.seen.len());
-                    connection.seen.retain(|_| chunked);
-                    if connection.more().await? == 0 {
-                        return Ok(());
-                    }
-                }
-                connection.seen.clear();
-                let response = String::from_utf8_lossy(OK).replacen("\r\n", &format!("\r\nx-port: {port}\r\n"), 1);
-                connection.send(response.as_bytes()).await?;
+pub(crate) async fn serve(stream: TcpStream) {
+    static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+    let mut connection = h1::Conn::over(stream);
+    let port = connection.stream.local_addr().unwrap().port();
+    let _: std::io::Result<()> = async {
+        loop {
+            let head = connection.head().await?;
+            if head.start.contains("/tunnel") {
+                connection.send(b"HTTP/1.1 101 x\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n").await?;
+                let (mut reader, mut writer) = connection.stream.split();
+                return tokio::io::copy(&mut reader, &mut writer).await.map(drop);
             }
+            if head.start.contains("/large") {
+                connection.send(format!("HTTP/1.1 200 OK\r\ncontent-length: {LARGE}\r\n\r\n").as_bytes()).await?;
+                for _ in 0..LARGE / ZEROS.len() {
+                    connection.send(&ZEROS).await?;
+                }
+                continue;
+            }
+            if head.start.contains("/late") {
+                sleep(2 * STALL).await;
+            }
+            let mut left: usize = head.get("content-length").map_or(0, |length| length.parse().unwrap());
+            let chunked = head.get("transfer-encoding").is_some();
+            while left > connection.seen.len() || chunked && !connection.seen.ends_with(b"0\r\n\r\n") {
+                left = left.saturating_sub(connection.seen.len());
+                connection.seen.retain(|_| chunked);
+                if connection.more().await? == 0 {
+                    return Ok(());
+                }
+            }
+            connection.seen.clear();
+            let response = String::from_utf8_lossy(OK).replacen("\r\n", &format!("\r\nx-port: {port}\r\n"), 1);
+            connection.send(response.as_bytes()).await?;
         }
-        .await;
-    })
-    .await
+    }
+    .await;
+}
+
+async fn app() -> SocketAddr {
+    listen(serve).await
 }
 
 async fn sidecar(limit: u32, timeout: Option<Duration>, total: Duration) -> SocketAddr {
