@@ -1,12 +1,12 @@
 # Written by the Gateway API's conformance suite; its contact and URL fields are left out.
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-30T02:26:04Z"
+date: "2026-12-31T20:00:14Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:
   organization: zeroscale
   project: zeroscale
-  version: 0.3.0
+  version: 0.4.0
 kind: ConformanceReport
 mode: default
 profiles:
