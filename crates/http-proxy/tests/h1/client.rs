@@ -1,13 +1,15 @@
 //! Our client with apps of all kinds.
 
-use crate::raw::{Ended, Raw, scripted};
+use crate::raw::{Ended, Raw, SOON, scripted};
 use crate::served::{Out, full, streamed, wheel};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::BodyExt;
 use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Options, Received, SendError};
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::task::Poll;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 
 async fn connect(address: SocketAddr) -> Connection<Out> {
     let socket = TcpStream::connect(address).await.unwrap();
@@ -197,16 +199,19 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
         connection = response.body_mut().take_idle().unwrap();
     }
     for closing in ["", "HTTP/1.1 408 Request Timeout\r\n\r\n"] {
-        let address = scripted(move |mut raw: Raw| async move {
-            raw.until("\r\n\r\n").await;
-            raw.say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            raw.say(closing).await;
-        })
-        .await;
-        let mut response = connect(address).await.send(get(), Options::default()).await.unwrap();
-        let connection = response.body_mut().take_idle().unwrap();
-        tokio::time::sleep(Duration::from_millis(60)).await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connection = connect(listener.local_addr().unwrap()).await;
+        let mut app = Raw::over(listener.accept().await.unwrap().0);
+        let respond = async {
+            app.until("\r\n\r\n").await;
+            app.say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
+        };
+        let (response, ()) = tokio::join!(connection.send(get(), Options::default()), respond);
+        let connection = response.unwrap().body_mut().take_idle().unwrap();
+        app.say(closing).await;
+        drop(app);
+        let noticed = poll_fn(|cx| if connection.watch(cx.waker()) { Poll::Pending } else { Poll::Ready(()) });
+        tokio::time::timeout(SOON, noticed).await.unwrap();
         assert!(connection.is_stale());
         let sent = connection.send(request("POST", full("body").into_body()), Options::default()).await;
         let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
