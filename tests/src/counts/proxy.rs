@@ -12,6 +12,12 @@ use std::process::Command;
 
 const PROMETHEUS: &str = r#"{"protocol":"prometheus","endpoint":"127.0.0.1:0"}"#;
 
+/// Functions that a timer runs. They are not counted, because a slow machine runs them more often for the same requests.
+const PERIODIC: [&str; 2] = [
+    "metrics_exporter_prometheus::recorder::PrometheusHandle::run_upkeep",
+    "snapshot_file::follow::Follower::run::{{closure}}",
+];
+
 /// Each has a concurrency limit and request metrics.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Proxy {
@@ -40,6 +46,9 @@ impl Proxy {
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let mut command = Command::new("valgrind");
         command.args(["--tool=callgrind", "--instr-atstart=no", &format!("--callgrind-out-file={}", stem.display())]);
+        command.args(PERIODIC.map(|function| format!("--toggle-collect={function}")));
+        // This option comes last, because each toggle turns it off.
+        command.arg("--collect-atstart=yes");
         command.env_clear().env("ZEROSCALE_BIND", "127.0.0.1");
         let pair = rcgen::generate_simple_self_signed(["shop.example".to_owned()])?;
         if matches!(self, Proxy::Sidecar | Proxy::LoggingSidecar) {
