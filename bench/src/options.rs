@@ -11,7 +11,7 @@ bench/compare [FLAGS]: measures the components beside their peers, on this machi
 --only ROW       this row; may be given several times
 --rounds N       the most rounds of a row (30); a row ends once its ratios are within 3 %
 --peers A,B      only these: direct floor queue-proxy activator both ingress
-                 nginx haproxy knative hyper pingora
+                 zeroscale nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
 --pages          also update the results in docs/performance.md and bench/README.md
 --list           the rows
