@@ -12,7 +12,7 @@ use std::process::Command;
 
 const PROMETHEUS: &str = r#"{"protocol":"prometheus","endpoint":"127.0.0.1:0"}"#;
 
-/// Functions that a timer runs. They are not counted, because a slow machine runs them more often for the same requests.
+/// Functions that a timer runs. They are not counted, because a slow machine runs them more often per request.
 const PERIODIC: [&str; 2] = [
     "metrics_exporter_prometheus::recorder::PrometheusHandle::run_upkeep",
     "snapshot_file::follow::Follower::run::{{closure}}",
