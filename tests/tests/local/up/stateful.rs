@@ -10,7 +10,7 @@ pub(super) const PING: u8 = 0x89;
 pub(super) const GOING_AWAY: [u8; 4] = [0x88, 2, 3, 0xe9];
 
 pub(super) fn app_command() -> Vec<OsString> {
-    ["python3", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/local/up/stateful.py")].map(OsString::from).into()
+    ["python3", "-S", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/local/up/stateful.py")].map(OsString::from).into()
 }
 
 /// Both lists are words of `NAME=VALUE`. An annotation's name lacks its prefix.
