@@ -3,11 +3,16 @@
 use crate::support::*;
 
 /// Repeats `load` from zero until three pods are ready, then waits for zero. Returns the requests served.
-fn cycle(ns: &Namespace, load: impl Fn() -> u64) -> u64 {
+///
+/// `load` gets a factor for its length, which doubles with each round. On a busy cluster the pause between two rounds
+/// outlasts the stable window, so one round must be long enough to start all pods.
+fn cycle(ns: &Namespace, load: impl Fn(u64) -> u64) -> u64 {
     assert_eq!(ns.pods("web"), [] as [Value; 0]);
     let mut served = 0;
+    let mut factor = 1;
     until("scale-out", || {
-        served += load();
+        served += load(factor);
+        factor *= 2;
         ns.status("web")["readyReplicas"] == 3
     });
     assert!(ns.pods("web").iter().all(has_sidecar));
@@ -16,8 +21,8 @@ fn cycle(ns: &Namespace, load: impl Fn() -> u64) -> u64 {
     served
 }
 
-fn wrk(ns: &Namespace) -> u64 {
-    let output = ns.exec("wrk -t1 -c40 -d8s --timeout 60s http://web:80/100");
+fn wrk(ns: &Namespace, factor: u64) -> u64 {
+    let output = ns.exec(&format!("wrk -t1 -c40 -d{}s --timeout 60s http://web:80/100", 8 * factor));
     assert!(!output.contains("Socket errors") && !output.contains("Non-2xx"), "{output}");
     output.lines().find_map(|line| line.split_once(" requests in")).unwrap().0.trim().parse().unwrap()
 }
@@ -30,7 +35,7 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
     ns.until_pods("web", 1);
     ns.deploy(&app);
     ns.until_pods("web", 0);
-    let served: Vec<u64> = (0..count(1, 10)).map(|_| cycle(&ns, || wrk(&ns))).collect();
+    let served: Vec<u64> = (0..count(1, 10)).map(|_| cycle(&ns, |factor| wrk(&ns, factor))).collect();
     println!("figure: HTTP/1.1 requests per cycle, none lost: {served:?}");
     assert_eq!(ns.status("web")["lastDecision"]["desiredReplicas"], 0);
     assert_contains(
@@ -45,7 +50,7 @@ fn a_running_deployment_goes_to_zero_and_back_under_wrk() {
 fn a_stateful_set_scales_too() {
     let ns = Namespace::new("stateful");
     ns.deploy(&App::new("web").stateful());
-    println!("figure: StatefulSet requests, none lost: {}", cycle(&ns, || wrk(&ns)));
+    println!("figure: StatefulSet requests, none lost: {}", cycle(&ns, |factor| wrk(&ns, factor)));
     // The same pod name, with a new UID and address.
     assert_eq!(ns.curl("web")["pod"], "web-0");
 }
@@ -81,11 +86,13 @@ fn etcd_scales_by_its_grpc_calls() {
     let ns = Namespace::new("grpc");
     let app = etcd().scaled(json!({"scaling": {"metric": "rps", "target": 1}}));
     ns.deploy(&app);
-    let served = cycle(&ns, || {
+    let served = cycle(&ns, |factor| {
         // etcdctl logs each retry, so the output shows a call that failed at first.
         let put = "etcdctl --endpoints web:80 --dial-timeout 60s --command-timeout 60s put key value 2>&1";
-        assert_eq!(ns.exec(&format!("busybox sh -c 'for i in $(busybox seq 20); do {put}; done'")), "OK\n".repeat(20));
-        20
+        let calls = 20 * factor;
+        let output = ns.exec(&format!("busybox sh -c 'for i in $(busybox seq {calls}); do {put}; done'"));
+        assert_eq!(output, "OK\n".repeat(calls as usize));
+        calls
     });
     println!("figure: gRPC calls, none lost: {served}");
 }
@@ -95,8 +102,8 @@ fn websockets_count_as_load() {
     let ns = Namespace::new("websocket");
     let app = App::new("web").container(json!({"command": ["websocketd", "--port=8080", "busybox", "cat"]}));
     ns.deploy(&app.scaled(json!({"containerConcurrency": 4})));
-    cycle(&ns, || {
-        assert_none_lost("websockets", &parse(&ns.exec("fixture websocket ws://web/ 10 8")));
+    cycle(&ns, |factor| {
+        assert_none_lost("websockets", &parse(&ns.exec(&format!("fixture websocket ws://web/ 10 {}", 8 * factor))));
         10
     });
 }
