@@ -17,6 +17,7 @@ pub async fn poll<T: Debug>(
     loop {
         let last = observe().await;
         if accept(&last) {
+            report_if_slow(began, timeout);
             return Ok(last);
         }
         tokio::time::sleep(next_pause(began, timeout, last)?).await;
@@ -33,9 +34,17 @@ pub fn poll_blocking<T: Debug>(
     loop {
         let last = observe();
         if accept(&last) {
+            report_if_slow(began, timeout);
             return Ok(last);
         }
         std::thread::sleep(next_pause(began, timeout, last)?);
+    }
+}
+
+/// Marks a wait that would fail on a machine that is three times slower.
+fn report_if_slow(began: Instant, timeout: Duration) {
+    if began.elapsed() > timeout / 3 {
+        eprintln!("slow wait: {:.1?} of {timeout:?}", began.elapsed());
     }
 }
 

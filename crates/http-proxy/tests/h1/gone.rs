@@ -1,7 +1,7 @@
 //! Clients that leave, in whatever state: noticed at once, and what was done
 //! for them ends.
 
-use crate::raw::Raw;
+use crate::raw::{Raw, SOON};
 use crate::served::{full, server_with, streamed};
 use http::{Request, Response};
 use http_body_util::BodyExt;
@@ -9,7 +9,7 @@ use http_proxy::protocol::h1::{DisconnectHint, Incoming, Settings};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 const NOTICED: Duration = Duration::from_millis(50);
 
@@ -113,15 +113,20 @@ async fn a_client_that_leaves_is_noticed_whatever_its_request_and_the_handler_do
 
 #[tokio::test]
 async fn the_owner_decides_whether_an_ended_client_is_gone() {
-    let asked = Arc::new(AtomicBool::new(false));
-    let seen = asked.clone();
+    let started = Arc::new(Notify::new());
+    let kept = Arc::new(Notify::new());
     let (sender, mut dropped) = mpsc::unbounded_channel();
-    let handler = move |_| {
-        let held = Held(sender.clone());
-        async move {
-            tokio::time::sleep(Duration::from_millis(300)).await;
-            drop(held);
-            full("answered")
+    let handler = {
+        let (started, kept) = (started.clone(), kept.clone());
+        move |_| {
+            let held = Held(sender.clone());
+            let (started, kept) = (started.clone(), kept.clone());
+            async move {
+                started.notify_one();
+                kept.notified().await;
+                drop(held);
+                full("answered")
+            }
         }
     };
     let treat_as_gone = |hint| {
@@ -131,13 +136,13 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
     let server = server_with(Settings::default(), treat_as_gone, handler.clone()).await;
     let mut client = Raw::connect(server.address).await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
-    tokio::time::sleep(Duration::from_millis(30)).await;
+    started.notified().await;
     client.half_close().await;
-    dropped.recv().await.unwrap();
+    tokio::time::timeout(SOON, dropped.recv()).await.unwrap().unwrap();
     assert_eq!(client.rest().await.0, "", "the handler was dropped before it responded");
     let keep_serving = move |hint| {
         assert_eq!(hint, DisconnectHint::Ended);
-        seen.store(true, Ordering::Relaxed);
+        kept.notify_one();
         false
     };
     let server = server_with(Settings::default(), keep_serving, handler).await;
@@ -145,7 +150,6 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
     client.half_close().await;
     assert!(client.rest().await.0.ends_with("answered"));
-    assert!(asked.load(Ordering::Relaxed));
 }
 
 #[tokio::test]

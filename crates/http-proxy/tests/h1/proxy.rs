@@ -177,12 +177,12 @@ async fn a_dying_app_is_seen_as_such_and_what_it_said_arrives() {
 
 #[tokio::test]
 async fn a_client_that_leaves_takes_its_request_with_it() {
-    let (sender, mut ended) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut arrived) = tokio::sync::mpsc::unbounded_channel();
     let app = scripted(move |mut raw: Raw| {
         let sender = sender.clone();
         async move {
             raw.until("\r\n\r\n").await;
-            let _ = sender.send(raw.rest().await);
+            let _ = sender.send(raw);
         }
     })
     .await;
@@ -195,13 +195,13 @@ async fn a_client_that_leaves_takes_its_request_with_it() {
     ] {
         let mut client = Raw::connect(server.address).await;
         client.say(request).await;
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        let mut upstream = tokio::time::timeout(SOON, arrived.recv()).await.unwrap().unwrap();
         if reset {
             client.reset();
         } else {
             drop(client);
         }
-        let (text, how) = tokio::time::timeout(SOON, ended.recv()).await.unwrap().unwrap();
+        let (text, how) = upstream.rest().await;
         assert!(how != Ended::Open && !text.ends_with("0\r\n\r\n"), "{request:?}: {text:?} {how:?}");
     }
 }

@@ -131,8 +131,8 @@ pub(super) async fn only_a_broken_dependency_is_restarted_under_its_dependant(en
     engine.run("start late-web-1");
     kill(engine.daemon_pid(), Signal::STOP).unwrap();
     instance.signal(Signal::CONT).unwrap();
-    let status = async || output(&instance, "status --json").await;
-    poll(3 * TIMEOUT, status, |status| status.matches("\"terminating\"").count() == 2).await.unwrap();
+    let terminating = async || instance.status().await.map_or(0, |status| status.pods("terminating"));
+    poll(3 * TIMEOUT, terminating, |pods| *pods == 2).await.unwrap();
     let resume = async {
         until_logged(&instance, "woken by web").await;
         kill(engine.daemon_pid(), Signal::CONT).unwrap();
