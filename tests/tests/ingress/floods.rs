@@ -101,15 +101,33 @@ pub(crate) fn confine(ingress: &Ingress) {
     }
 }
 
-/// Waits until the activator has caught up, which shows in that it stops working.
+/// Waits until the activator has caught up: it stops working, and takes nothing more from its sockets.
+/// Its CPU time alone would not tell, because a busy machine gives it little.
 pub(crate) async fn caught_up(ingress: &Ingress) {
     let pid = ingress.process.pid();
+    let mut last_unread = unread(ingress.http.port());
     loop {
         let before = cpu_time(pid);
-        // The interval over which its CPU use is measured.
+        // The interval over which its work is measured.
         tokio::time::sleep(Duration::from_millis(300)).await;
-        if cpu_time(pid) < before + Duration::from_millis(150) {
+        let is_idle = cpu_time(pid) < before + Duration::from_millis(150);
+        let now_unread = unread(ingress.http.port());
+        if is_idle && now_unread == last_unread {
             break;
         }
+        last_unread = now_unread;
     }
+}
+
+/// The connections that wait on a port, plus the bytes that its sockets have received and nobody has read.
+fn unread(port: u16) -> u64 {
+    let suffix = format!(":{port:04X}");
+    let receive_queue = |line: &str| {
+        let mut columns = line.split_ascii_whitespace();
+        columns.nth(1).filter(|local| local.ends_with(&suffix))?;
+        let (_, received) = columns.nth(2)?.split_once(':')?;
+        u64::from_str_radix(received, 16).ok()
+    };
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(std::fs::read_to_string);
+    tables.map(|table| table.lines().filter_map(receive_queue).sum::<u64>()).sum()
 }
