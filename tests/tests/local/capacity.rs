@@ -1,7 +1,7 @@
 //! An app with one worker, and neither a limit nor a target.
 
 use crate::support::{body, run};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tests::support::local::Instance;
 use tests::support::local::client::Request;
 use tests::support::local::instance::zeroscale;
@@ -27,6 +27,16 @@ async fn printed(instance: &Instance, command: &str) -> String {
     Vec::from_iter(String::from_utf8(output.stdout).unwrap().split_whitespace()).join(" ")
 }
 
+/// Sends requests until one is hardly delayed. The advice counts the workers by the quickest response.
+async fn warm_up(instance: &Instance) {
+    let latency = async || {
+        let began = Instant::now();
+        body(instance, "/").await;
+        began.elapsed()
+    };
+    poll(3 * TIMEOUT, latency, |latency| *latency < Duration::from_millis(130)).await.unwrap();
+}
+
 /// Sends 25 requests a second, from clients that wait a second.
 async fn impatient(address: std::net::SocketAddr) {
     let (mut ticks, mut calls) = (tokio::time::interval(Duration::from_millis(40)), JoinSet::new());
@@ -42,7 +52,7 @@ async fn it_scales_when_clients_give_up_unless_a_target_is_set_and_its_recording
     let folder = learning.file("recording");
     let mut loads = JoinSet::new();
     for instance in [&set, &learning] {
-        body(instance, "/").await;
+        warm_up(instance).await;
         loads.spawn(impatient(instance.address));
     }
     learning.until_status("more pods", |status| status.revisions[0].wanted > Some(2)).await.unwrap();
@@ -71,7 +81,7 @@ async fn it_scales_when_clients_give_up_unless_a_target_is_set_and_its_recording
 #[tokio::test]
 async fn under_a_closed_loop_status_and_why_say_that_it_is_saturated() {
     let instance = run("--name app", ONE_WORKER).await;
-    body(&instance, "/").await;
+    warm_up(&instance).await;
     assert!(!printed(&instance, "status").await.contains("saturated"));
     let address = instance.address;
     let client = || async move { while Request::get("").send(address).await.is_ok() {} };
