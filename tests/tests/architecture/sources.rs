@@ -28,11 +28,7 @@ pub(crate) struct Sources {
     pub(crate) released: Vec<String>,
 }
 
-pub(crate) static WORKSPACE: LazyLock<Sources> = LazyLock::new(|| {
-    let mut sources = Sources::default();
-    sources.read_folder(Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap(), "");
-    sources
-});
+pub(crate) static WORKSPACE: LazyLock<Sources> = LazyLock::new(|| Sources::read("."));
 
 /// Whether `path` is `module` or something inside it.
 pub(crate) fn within(path: &str, module: &str) -> bool {
@@ -40,6 +36,14 @@ pub(crate) fn within(path: &str, module: &str) -> bool {
 }
 
 impl Sources {
+    /// Reads one folder of the workspace. All of it takes seconds, and nextest's processes cannot share the result.
+    pub(crate) fn read(folder: &str) -> Sources {
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let mut sources = Sources::default();
+        sources.read_folder(&workspace.join(folder), "");
+        sources
+    }
+
     fn read_folder(&mut self, folder: &Path, module: &str) {
         let stem = |path: &Path| path.file_stem().unwrap().to_string_lossy().replace('-', "_");
         let is_package = folder.join("Cargo.toml").exists();
