@@ -113,20 +113,16 @@ async fn a_client_that_leaves_is_noticed_whatever_its_request_and_the_handler_do
 
 #[tokio::test]
 async fn the_owner_decides_whether_an_ended_client_is_gone() {
-    let started = Arc::new(Notify::new());
-    let kept = Arc::new(Notify::new());
+    static STARTED: Notify = Notify::const_new();
+    static KEPT: Notify = Notify::const_new();
     let (sender, mut dropped) = mpsc::unbounded_channel();
-    let handler = {
-        let (started, kept) = (started.clone(), kept.clone());
-        move |_| {
-            let held = Held(sender.clone());
-            let (started, kept) = (started.clone(), kept.clone());
-            async move {
-                started.notify_one();
-                kept.notified().await;
-                drop(held);
-                full("answered")
-            }
+    let handler = move |_| {
+        let held = Held(sender.clone());
+        async move {
+            STARTED.notify_one();
+            KEPT.notified().await;
+            drop(held);
+            full("answered")
         }
     };
     let treat_as_gone = |hint| {
@@ -136,13 +132,13 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
     let server = server_with(Settings::default(), treat_as_gone, handler.clone()).await;
     let mut client = Raw::connect(server.address).await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
-    started.notified().await;
+    STARTED.notified().await;
     client.half_close().await;
     tokio::time::timeout(SOON, dropped.recv()).await.unwrap().unwrap();
     assert_eq!(client.rest().await.0, "", "the handler was dropped before it responded");
-    let keep_serving = move |hint| {
+    let keep_serving = |hint| {
         assert_eq!(hint, DisconnectHint::Ended);
-        kept.notify_one();
+        KEPT.notify_one();
         false
     };
     let server = server_with(Settings::default(), keep_serving, handler).await;
