@@ -20,6 +20,7 @@ mod process;
 pub mod report;
 mod server;
 pub(crate) mod skip;
+pub mod sockets;
 pub mod swap;
 pub mod task;
 pub mod testactivator;

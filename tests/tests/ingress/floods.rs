@@ -5,9 +5,9 @@ use crate::support::Ingress;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::listen;
 use tests::support::local::processes::cpu_time;
 use tests::support::wire::frames::{self, END_STREAM, GET, PREFACE, fields, frame, kind};
+use tests::support::{listen, sockets};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -121,13 +121,5 @@ pub(crate) async fn caught_up(ingress: &Ingress) {
 
 /// The connections that wait on a port, plus the bytes that its sockets have received and nobody has read.
 fn unread(port: u16) -> u64 {
-    let suffix = format!(":{port:04X}");
-    let receive_queue = |line: &str| {
-        let mut columns = line.split_ascii_whitespace();
-        columns.nth(1).filter(|local| local.ends_with(&suffix))?;
-        let (_, received) = columns.nth(2)?.split_once(':')?;
-        u64::from_str_radix(received, 16).ok()
-    };
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(std::fs::read_to_string);
-    tables.map(|table| table.lines().filter_map(receive_queue).sum::<u64>()).sum()
+    sockets::on_port(port).iter().map(|socket| socket.unread).sum()
 }

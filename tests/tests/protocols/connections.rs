@@ -149,10 +149,10 @@ async fn accepted_connections_run_a_keepalive_timer() {
     for entry in proxies.entries() {
         Client::Http1.expect_all(entry, 1, 0, "ok").await;
         let client = send(entry, "G").await;
-        let ends = format!(":{:04X} 0100007F:{:04X} ", entry.port(), client.local_addr().unwrap().port());
-        until("the kernel shows timer 2, keepalive", || {
-            let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
-            sockets.lines().any(|line| line.contains(&ends) && line.contains(" 02:"))
+        let client_port = client.local_addr().unwrap().port();
+        until("the kernel shows a keepalive timer", || {
+            let accepted = sockets::on_port(entry.port());
+            accepted.iter().any(|socket| socket.remote_port == client_port && socket.has_keepalive_timer)
         })
         .await;
     }

@@ -102,8 +102,7 @@ impl Proxy {
 
     /// Waits until its port is closed, without connecting to it.
     pub(super) async fn until_closed(&self) {
-        let listener = format!(":{:04X} 00000000:0000 0A ", self.near.port());
-        let is_closed = async || !std::fs::read_to_string("/proc/thread-self/net/tcp").unwrap().contains(&listener);
+        let is_closed = async || !sockets::on_port(self.near.port()).iter().any(|socket| socket.is_listening);
         wait_for("the port closes", is_closed).await.unwrap();
     }
 }

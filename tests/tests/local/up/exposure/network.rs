@@ -3,9 +3,11 @@
 use super::model::{OFFICE, OWN, STRANGER};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use tests::support::latency::SlowNetwork;
+use tests::support::sockets;
 use tests::support::wire::h1::{Conn, Response};
 
 /// Moves this thread into a new namespace. `None` if the test must be skipped.
@@ -39,13 +41,11 @@ pub(super) fn responder(response: &Response) -> Option<&str> {
     text.lines().find_map(|line| line.strip_prefix("page:"))
 }
 
-/// The TCP ports that a process listens on.
+/// The TCP ports that a process in this thread's namespace listens on.
 pub(super) fn ports_of(pid: i32) -> BTreeSet<u16> {
     let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
-    let sockets = BTreeSet::from_iter(descriptors.flat_map(|entry| std::fs::read_link(entry.path())));
-    let table = std::fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap();
-    let rows = table.lines().map(|row| Vec::from_iter(row.split_whitespace()));
-    let own =
-        rows.filter(|row| row[3] == "0A" && sockets.contains(std::path::Path::new(&format!("socket:[{}]", row[9]))));
-    own.map(|row| u16::from_str_radix(row[1].split_once(':').unwrap().1, 16).unwrap()).collect()
+    let links = BTreeSet::from_iter(descriptors.flat_map(|entry| std::fs::read_link(entry.path())));
+    let listeners = sockets::all().into_iter().filter(|socket| socket.is_listening);
+    let own = listeners.filter(|socket| links.contains(Path::new(&format!("socket:[{}]", socket.inode))));
+    own.map(|socket| socket.local_port).collect()
 }
