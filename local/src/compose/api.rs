@@ -42,13 +42,15 @@ pub(super) enum Error {
     NotFound(String),
     /// The engine or the system has refused the call.
     Refused(String),
-    /// No usable response came, so the call may succeed later.
+    /// The connection has failed or the response is unusable, so the call may succeed later.
     Unavailable(String),
+    /// The engine listens but has not responded in time, so the call may succeed later.
+    TimedOut(String),
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Error::NotFound(text) | Error::Refused(text) | Error::Unavailable(text)) = self;
+        let (Error::NotFound(text) | Error::Refused(text) | Error::Unavailable(text) | Error::TimedOut(text)) = self;
         f.write_str(&input::printable(text))
     }
 }
@@ -150,7 +152,11 @@ impl Api {
 
     pub(super) fn explain(&self, error: &io::Error) -> Error {
         let text = socket::explain(&self.socket(), error);
-        if error.kind() == io::ErrorKind::PermissionDenied { Error::Refused(text) } else { Error::Unavailable(text) }
+        match error.kind() {
+            io::ErrorKind::PermissionDenied => Error::Refused(text),
+            io::ErrorKind::TimedOut => Error::TimedOut(text),
+            _ => Error::Unavailable(text),
+        }
     }
 }
 
@@ -201,7 +207,7 @@ mod tests {
         assert_eq!(with_engine(slow(2 * TIMEOUT), negotiate).await.unwrap(), "/v1.41");
         assert!(with_engine(slow(2 * VERSION_TIMEOUT), negotiate).await.unwrap_err().contains("does not respond"));
         let error = with_engine(slow(2 * TIMEOUT), async |api| api.get("/info").await).await.unwrap_err();
-        assert!(matches!(error, Error::Unavailable(_)), "{error}");
+        assert!(matches!(error, Error::TimedOut(_)), "{error}");
     }
 
     #[tokio::test(start_paused = true)]

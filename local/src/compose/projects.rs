@@ -74,8 +74,12 @@ impl Projects {
             let (_, described) = watcher.look(&engine, &lister).await;
             watcher.described.send_replace(described);
             match &watcher.outage {
-                Some(Error::Unavailable(_)) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
-                Some(Error::Unavailable(_)) | None => return Ok(Projects { engine, lister, watcher }),
+                Some(Error::Unavailable(_) | Error::TimedOut(_)) if Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await
+                }
+                Some(Error::Unavailable(_) | Error::TimedOut(_)) | None => {
+                    return Ok(Projects { engine, lister, watcher });
+                }
                 Some(error) => return Err(error.to_string()),
             }
         }

@@ -91,7 +91,7 @@ impl Lifecycle {
 
     async fn until_engine_responds(&self, run: &Run) {
         sleep(RETRY_PAUSE).await;
-        while let Err(Error::Unavailable(_)) = self.engine().state(&run.container.id).await {
+        while let Err(Error::Unavailable(_) | Error::TimedOut(_)) = self.engine().state(&run.container.id).await {
             sleep(RETRY_PAUSE).await;
         }
     }

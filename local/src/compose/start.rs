@@ -19,6 +19,9 @@ use tokio_util::sync::CancellationToken;
 /// How long a project is left alone after somebody else has stopped one of its containers. They may be about to
 /// stop, replace or start more.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
+/// How long a start retries calls that time out. After a crash, Docker listens at once, but responds only when it has
+/// dealt with the containers that it finds.
+const RECOVERY_TIME: Duration = Duration::from_secs(60);
 
 pub(super) const PAUSED: &str = "its container is paused, and requests are held until it is unpaused";
 const STOPPED: &str = "its container was stopped, and not by zeroscale; the next request starts it again";
@@ -193,5 +196,6 @@ fn failure(error: &Error, lasted: Duration) -> Option<String> {
         }
         Error::Refused(_) => Some(text),
         Error::NotFound(_) | Error::Unavailable(_) => (lasted >= PATIENCE).then_some(text),
+        Error::TimedOut(_) => (lasted >= RECOVERY_TIME).then_some(text),
     }
 }

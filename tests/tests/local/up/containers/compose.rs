@@ -117,6 +117,15 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     };
     assert_eq!(tokio::join!(page(&instance, "web"), comes_back).0, "hello");
 
+    // An engine that recovers from a crash accepts calls, and may leave them waiting until they time out.
+    output(&instance, "sleep web").await;
+    kill(engine.daemon_pid(), Signal::STOP).unwrap();
+    let recovers = async {
+        poll(3 * TIMEOUT, async || instance.output(), |log| log.contains("timed out revision=")).await.unwrap();
+        kill(engine.daemon_pid(), Signal::CONT).unwrap();
+    };
+    assert_eq!(tokio::join!(page(&instance, "web"), recovers).0, "hello");
+
     // A container that somebody else stops starts again with the next request. In its first moments, an exit
     // would count as a crash.
     let ready_for_seconds = regex::Regex::new(r"ready for [\d.]+ s").unwrap();
