@@ -93,3 +93,20 @@ pub(crate) async fn close(ports: &[Shutdown]) {
         port.stop();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_client_delays_the_close_of_a_side_port_by_a_fifth_of_a_second() {
+        let ports = [Shutdown::new(), Shutdown::new()];
+        for port in &ports {
+            port.spawn(pending::<()>());
+        }
+        let began = Instant::now();
+        close(&ports).await;
+        assert_eq!(began.elapsed(), Duration::from_millis(10 + 2 * 200));
+    }
+}

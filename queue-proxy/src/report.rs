@@ -159,4 +159,14 @@ mod tests {
         }
         assert!(clock::now().since(before) < Duration::from_secs(63), "a standstill is not made up for");
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn strict_mode_reports_each_second_from_the_start() {
+        let mut schedule = Schedule::in_pod(Compat::Strict, Alarm::of_the_runtime());
+        let began = Instant::now();
+        for second in 1..=3 {
+            schedule.tick().await;
+            assert_eq!(began.elapsed(), Duration::from_secs(second));
+        }
+    }
 }

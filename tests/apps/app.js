@@ -5,12 +5,16 @@
 const http = require('http')
 
 const PIECES = 10
-const EVERY_MS = 200
 
 const optional = (name) => { try { return require(name) } catch { return null } }
 
-// 50 bytes: when it was sent, on the clock of all processes.
-const event = () => `data: ${process.hrtime.bigint()} `.padEnd(48, '.') + '\n\n'
+let permits = 0
+const waiters = []
+const turn = () => new Promise((resolve) => {
+  if (permits === 0) return waiters.push(resolve)
+  permits--
+  resolve()
+})
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
@@ -28,10 +32,21 @@ const echo = async (request, answer) => {
 const stream = async (request, answer) => {
   answer.setHeader('content-type', 'text/event-stream')
   for (let sent = 0; sent < PIECES; sent++) {
-    answer.write(event())
-    await sleep(EVERY_MS)
+    answer.write(`data: ${sent}\n\n`)
+    await turn()
   }
   answer.end()
+}
+
+const wait = async (request, answer) => {
+  await turn()
+  plain(answer, 'done')
+}
+
+const next = (request, answer) => {
+  if (waiters.length > 0) waiters.shift()()
+  else permits++
+  plain(answer, 'ok')
 }
 
 const work = async (answer, ms) => {
@@ -45,12 +60,16 @@ if (express) {
   handler = express()
   handler.post('/echo', echo)
   handler.get('/stream', stream)
+  handler.get('/wait', wait)
+  handler.get('/next', next)
   handler.get('/work/:ms', (request, answer) => work(answer, request.params.ms))
   handler.get('/', (request, answer) => plain(answer, 'ok'))
 } else {
   handler = (request, answer) => {
     if (request.url === '/echo') return echo(request, answer)
     if (request.url === '/stream') return stream(request, answer)
+    if (request.url === '/wait') return wait(request, answer)
+    if (request.url === '/next') return next(request, answer)
     if (request.url.startsWith('/work/')) return work(answer, request.url.slice('/work/'.length))
     return plain(answer, 'ok')
   }

@@ -2,15 +2,10 @@
 
 import asyncio
 import json
-import time
 
 PIECES = 10
-EVERY = 0.2
 
-
-def event():
-    """50 bytes: when it was sent, on the clock of all processes."""
-    return f"data: {time.monotonic_ns()} ".ljust(48, ".").encode() + b"\n\n"
+turns = asyncio.Semaphore(0)
 
 
 async def head(send, status=200, content_type="text/plain"):
@@ -39,24 +34,34 @@ async def http(path, receive, send):
         await piece(send, body, False)
     elif path == "/stream":
         await head(send, content_type="text/event-stream")
-        for _ in range(PIECES):
-            await piece(send, event())
-            await asyncio.sleep(EVERY)
+        for number in range(PIECES):
+            await piece(send, f"data: {number}\n\n".encode())
+            await turns.acquire()
         await piece(send, b"", False)
     elif path == "/bytes":
-        # A byte each; at the end, when each was sent.
+        # Each byte is followed by a wait for /next.
         await head(send)
-        sent = []
         for _ in range(PIECES):
-            sent.append(time.monotonic_ns())
             await piece(send, b"x")
-            await asyncio.sleep(EVERY)
-        await piece(send, json.dumps(sent).encode(), False)
+            await turns.acquire()
+        await piece(send, b"", False)
     elif path == "/received":
-        # When each part of the body came, and how long it was.
-        parts = [(time.monotonic_ns(), len(part)) async for part in body_of(receive) if part]
+        # Each part of the body ends one /wait. The response lists their lengths.
+        lengths = []
+        async for part in body_of(receive):
+            if part:
+                lengths.append(len(part))
+                turns.release()
         await head(send)
-        await piece(send, json.dumps(parts).encode(), False)
+        await piece(send, json.dumps(lengths).encode(), False)
+    elif path == "/wait":
+        await turns.acquire()
+        await head(send)
+        await piece(send, b"done", False)
+    elif path == "/next":
+        turns.release()
+        await head(send)
+        await piece(send, b"ok", False)
     elif path.startswith("/work/"):
         await asyncio.sleep(int(path.rsplit("/", 1)[1]) / 1000)
         await head(send)

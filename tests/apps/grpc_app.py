@@ -1,6 +1,7 @@
 """A gRPC app on grpcio, without generated code: messages are bytes.
 
-Methods of `test.Echo`: Unary, Sum (client stream), Ticks (server stream), Chat
+Methods of `test.Echo`: Unary, Sum (client stream), Ticks (server stream, which
+waits for a call of Next after each message), Chat
 (both ways), Refuse (a status and nothing else), Half (messages, then a
 status), Hang (until it is cancelled), and Cancelled (how many calls of Hang
 and Ticks saw that; and the deadline that Hang was told, in milliseconds).
@@ -8,20 +9,13 @@ and Ticks saw that; and the deadline that Hang was told, in milliseconds).
 
 import json
 import threading
-import time
 from concurrent import futures
 
 import grpc
 
-EVERY = 0.2
-
 cancelled = {"Hang": 0, "Ticks": 0}
 told = []
-
-
-def stamp():
-    """50 bytes: when it was sent, on the clock of all processes."""
-    return str(time.monotonic_ns()).ljust(50, ".").encode()
+turns = threading.Semaphore(0)
 
 
 def watch(context, method):
@@ -51,17 +45,21 @@ def total(requests, context):
 
 def ticks(request, context):
     over, finished = watch(context, "Ticks")
-    for _ in range(int(request)):
-        yield stamp()
-        if over.wait(EVERY):
+    for number in range(int(request)):
+        yield str(number).ljust(50, ".").encode()
+        turns.acquire()
+        if over.is_set():
             return
     finished.append(True)
 
 
+def next_tick(request, context):
+    turns.release()
+    return b""
+
+
 def chat(requests, context):
-    # Both times: the caller's in front, and when it was here.
-    for request in requests:
-        yield request[:25] + str(time.monotonic_ns()).ljust(25, ".").encode()
+    yield from requests
 
 
 def refuse(request, context):
@@ -79,7 +77,7 @@ def hang(request, context):
     over, _ = watch(context, "Hang")
     left = context.time_remaining()
     told.append(None if left is None else int(left * 1000))
-    over.wait(60)
+    over.wait()
     return b""
 
 
@@ -91,6 +89,7 @@ METHODS = {
     "Unary": grpc.unary_unary_rpc_method_handler(unary),
     "Sum": grpc.stream_unary_rpc_method_handler(total),
     "Ticks": grpc.unary_stream_rpc_method_handler(ticks),
+    "Next": grpc.unary_unary_rpc_method_handler(next_tick),
     "Chat": grpc.stream_stream_rpc_method_handler(chat),
     "Refuse": grpc.unary_unary_rpc_method_handler(refuse),
     "Half": grpc.unary_stream_rpc_method_handler(half),

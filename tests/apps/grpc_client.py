@@ -6,21 +6,15 @@ Prints one line of JSON, of what was seen; the test judges.
 import json
 import queue
 import sys
-import threading
 import time
 
 import grpc
 
-EVERY = 0.2
-PATIENCE = 20
+PATIENCE = 60
 
 address, scenario = sys.argv[1:3]
 options = [("grpc.max_receive_message_length", -1), ("grpc.enable_retries", 0)]
 channel = grpc.insecure_channel(address, options=options)
-
-
-def now():
-    return time.monotonic_ns()
 
 
 def call(kind, method):
@@ -40,13 +34,11 @@ def status(error):
 
 def outcome(begun):
     """How a call ended."""
-    began = time.monotonic()
     try:
         begun()
         ended = {"code": "OK"}
     except grpc.RpcError as error:
         ended = status(error)
-    ended["took_ms"] = int((time.monotonic() - began) * 1000)
     return ended
 
 
@@ -54,8 +46,24 @@ def seen():
     return json.loads(call("unary_unary", "Cancelled")(b"", timeout=PATIENCE))
 
 
-def lags(messages):
-    return [now() - int(message.rstrip(b".")) for message in messages]
+def next_tick():
+    call("unary_unary", "Next")(b"", timeout=PATIENCE)
+
+
+def chat():
+    """A stream in both directions: a queue for the questions, which None ends, and the answers."""
+    questions = queue.Queue()
+    return questions, call("stream_stream", "Chat")(iter(questions.get, None), timeout=PATIENCE)
+
+
+def echoes(questions, answers, count):
+    """How many of so many questions come back, each before the next is sent."""
+    good = 0
+    for number in range(count):
+        question = str(number).encode()
+        questions.put(question)
+        good += next(answers) == question
+    return good
 
 
 def unary():
@@ -85,22 +93,18 @@ def client_stream():
 
 def server_stream():
     messages = call("unary_stream", "Ticks")(b"10", timeout=PATIENCE)
-    return {"lags": lags(messages), "code": messages.code().name}
+    numbers = []
+    for message in messages:
+        numbers.append(int(message.rstrip(b".")))
+        next_tick()
+    return {"numbers": numbers, "code": messages.code().name}
 
 
 def both_ways():
-    def questions():
-        for _ in range(10):
-            yield str(now()).ljust(50, ".").encode()
-            time.sleep(EVERY)
-
-    there, back = [], []
-    answers = call("stream_stream", "Chat")(questions(), timeout=PATIENCE)
-    for answer in answers:
-        sent, seen_at = (int(half.rstrip(b".")) for half in (answer[:25], answer[25:]))
-        there.append(seen_at - sent)
-        back.append(now() - seen_at)
-    return {"there": there, "back": back, "code": answers.code().name}
+    questions, answers = chat()
+    good = echoes(questions, answers, 10)
+    questions.put(None)
+    return {"good": good, **outcome(lambda: list(answers))}
 
 
 def refused():
@@ -114,13 +118,13 @@ def half():
 
 
 def until_cancelled(method, before):
-    """Milliseconds until the app has seen that a call was cancelled."""
+    """Whether the app comes to see that a call was cancelled."""
     began = time.monotonic()
     while seen()["cancelled"][method] == before:
         if time.monotonic() - began > PATIENCE:
-            return None
+            return False
         time.sleep(0.005)
-    return int((time.monotonic() - began) * 1000)
+    return True
 
 
 def deadline():
@@ -130,12 +134,12 @@ def deadline():
         before = seen()["cancelled"]["Hang"]
         ended = outcome(lambda: call("unary_unary", "Hang")(b"", timeout=timeout))
         if seen()["told"] or timeout > PATIENCE:
-            return {**ended, "app_saw_after_ms": until_cancelled("Hang", before)}
+            return {**ended, "app_saw": until_cancelled("Hang", before)}
         timeout *= 2
 
 
 def long_deadline():
-    hanging = call("unary_unary", "Hang").future(b"", timeout=100)
+    hanging = call("unary_unary", "Hang").future(b"", timeout=3600)
     until_told()
     hanging.cancel()
     return {"told": seen()["told"]}
@@ -153,11 +157,11 @@ def cancel():
     silent = call("unary_unary", "Hang").future(b"")
     until_told()
     silent.cancel()
-    silent_after = until_cancelled("Hang", before["Hang"])
+    silent_seen = until_cancelled("Hang", before["Hang"])
     streaming = call("unary_stream", "Ticks")(b"1000")
     next(streaming)
     streaming.cancel()
-    return {"silent_ms": silent_after, "streaming_ms": until_cancelled("Ticks", before["Ticks"])}
+    return {"silent": silent_seen, "streaming": until_cancelled("Ticks", before["Ticks"])}
 
 
 def hang():
@@ -165,8 +169,14 @@ def hang():
 
 
 def stream_until_cut():
-    messages = []
-    ended = outcome(lambda: messages.extend(call("unary_stream", "Ticks")(b"1000", timeout=PATIENCE)))
+    """Prints a line when it has three messages."""
+    ticks = call("unary_stream", "Ticks")(b"1000", timeout=PATIENCE)
+    messages = [next(ticks)]
+    for _ in range(2):
+        next_tick()
+        messages.append(next(ticks))
+    print("running", flush=True)
+    ended = outcome(lambda: messages.extend(ticks))
     return {"messages": len(messages), "lengths": sorted({len(message) for message in messages}), **ended}
 
 
@@ -183,28 +193,27 @@ def crowd():
     return {**status(first), "others": others}
 
 
+def late_call():
+    return outcome(lambda: call("unary_unary", "Unary")(b"late", timeout=PATIENCE))["code"]
+
+
 def drain():
-    """A stream that runs; told on standard input that TERM went out."""
-    ticks = {}
-
-    def stream():
-        messages = []
-        ticks.update(outcome(lambda: messages.extend(call("unary_stream", "Ticks")(b"10", timeout=PATIENCE))))
-        ticks["messages"] = len(messages)
-
-    thread = threading.Thread(target=stream)
-    thread.start()
-    grpc.channel_ready_future(channel).result(timeout=PATIENCE)
-    time.sleep(0.3)
+    """A stream that runs; told on standard input that the quiet time has begun, and then that it is over."""
+    questions, answers = chat()
+    good = echoes(questions, answers, 5)
     print("running", flush=True)
     sys.stdin.readline()
     # Late calls are served, or refused as what may be tried again.
-    late = []
-    while thread.is_alive():
-        late.append(outcome(lambda: call("unary_unary", "Unary")(b"late", timeout=PATIENCE))["code"])
+    late = [late_call()]
+    while late[-1] == "UNAVAILABLE":
         time.sleep(0.05)
-    thread.join()
-    return {"stream": ticks, "late": late}
+        late.append(late_call())
+    print(late[-1], flush=True)
+    sys.stdin.readline()
+    late.append(late_call())
+    good += echoes(questions, answers, 5)
+    questions.put(None)
+    return {"stream": {"messages": good, **outcome(lambda: list(answers))}, "late": late}
 
 
 print(json.dumps(globals()[scenario]()), flush=True)

@@ -1,20 +1,17 @@
 """The app of the tests on WSGI, for gunicorn. Paths: see tests/src/support/apps.rs."""
 
+import threading
 import time
 
 PIECES = 10
-EVERY = 0.2
 
-
-def event():
-    """50 bytes: when it was sent, on the clock of all processes."""
-    return f"data: {time.monotonic_ns()} ".ljust(48, ".").encode() + b"\n\n"
+turns = threading.Semaphore(0)
 
 
 def events():
-    for _ in range(PIECES):
-        yield event()
-        time.sleep(EVERY)
+    for number in range(PIECES):
+        yield f"data: {number}\n\n".encode()
+        turns.acquire()
 
 
 def app(environ, start_response):
@@ -25,6 +22,11 @@ def app(environ, start_response):
     body = b"ok"
     if path == "/echo":
         body = environ["wsgi.input"].read()
+    elif path == "/wait":
+        turns.acquire()
+        body = b"done"
+    elif path == "/next":
+        turns.release()
     elif path.startswith("/work/"):
         time.sleep(int(path.rsplit("/", 1)[1]) / 1000)
         body = b"done"

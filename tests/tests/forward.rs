@@ -58,7 +58,7 @@ impl Replica {
                 all.extend(batch.stats.iter().map(|(revision, stat)| (revision.name.to_string(), stat.request_count)));
             }
         };
-        let _ = timeout(3 * TIMEOUT, coming).await;
+        let _ = timeout(TIMEOUT, coming).await;
         all
     }
 }
@@ -117,7 +117,7 @@ async fn each_stat_reaches_its_owner_and_a_hanging_replica_delays_no_other() {
     here.into.send(batch());
     assert_eq!(names(&there.decided(of(1).len()).await), of(1));
     here.shutdown.drain();
-    timeout(3 * TIMEOUT, here.shutdown.finished()).await.expect("it ends");
+    timeout(TIMEOUT, here.shutdown.finished()).await.expect("it ends");
 }
 
 #[tokio::test]
@@ -139,8 +139,9 @@ async fn undeliverable_stats_wait_for_their_owner() {
     assert_eq!(names(&here.decided(of(2).len()).await), of(2), "nobody's bucket became this replica's");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn replicas_that_disagree_do_not_pass_stats_in_circles() {
+    pace_clock();
     let (one, other) = (Replica::start("127.0.0.1:0"), Replica::start("127.0.0.1:0"));
     let (mut there, back) = (at(other.address), at(one.address));
     one.told(&[there.clone(), there.clone(), there.take()]);

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// Ten times what is asked for on an idle machine.
+/// In paused time. A request that waited for a long poll or a backoff to end would take longer.
 const START_MAX: Duration = Duration::from_millis(500);
 
 struct Site {
@@ -81,9 +81,10 @@ fn handbacks() -> u64 {
     text.lines().filter_map(of_line).sum()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_activators_and_two_pods_of_one_slot_the_second_request_is_at_the_free_pod_at_once() {
     let _alone = ALONE.lock().await;
+    pace_clock();
     let site = Site::new(2, 2, 1).await;
     for (first, second) in [(0, 1), (1, 0), (0, 0), (1, 1)] {
         let mut times = Vec::new();
@@ -100,9 +101,10 @@ async fn two_activators_and_two_pods_of_one_slot_the_second_request_is_at_the_fr
     assert!(site.apps.iter().all(|app| app.max_in_flight() == 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn three_activators_and_five_pods_each_request_finds_a_pod_and_each_waiter_the_slot_that_frees() {
     let _alone = ALONE.lock().await;
+    pace_clock();
     runtime::telemetry::metrics::install().unwrap();
     let site = Site::new(3, 5, 1).await;
     let (mut starts, mut follows) = (Vec::new(), Vec::new());

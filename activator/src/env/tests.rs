@@ -86,9 +86,8 @@ fn each_error_names_its_variable() {
 
 #[test]
 fn our_own_settings_are_read() {
-    let settings = settings(&[
+    let lines = [
         ("CLUSTER_DOMAIN", "c.example"),
-        ("ZEROSCALE_COMPAT", "strict"),
         ("ZEROSCALE_TRUSTED_PEERS", "10.0.0.0/8"),
         ("ZEROSCALE_AUTOSCALER", "[::1]:81"),
         ("ZEROSCALE_CERT_DIR", "/certs"),
@@ -105,12 +104,16 @@ fn our_own_settings_are_read() {
         ("PROBE_TIMEOUT", "2s"),
         ("ZEROSCALE_HTTP_PORT", "0"),
         ("ZEROSCALE_HTTP2_PORT", "0"),
-    ]);
+    ];
+    let peers = "10.0.0.0/8".parse().unwrap();
+    assert!(settings(&lines).config.trust == Trust { peers, ..Trust::everybody() });
+    let settings = settings(&[&lines[..], &[("ZEROSCALE_COMPAT", "strict")]].concat());
     assert_eq!(
         settings.autoscaler,
         Autoscaler::Websocket(websocket::Settings { autoscaler: "[::1]:81".into(), compat: Compat::Strict })
     );
     assert!(settings.config.trust == Trust::everybody(), "strict mode believes everybody");
+    assert_eq!(settings.observe.tracing, Tracing::Unrecorded);
     let mut cluster = Cluster::new("c.example", "10.0.0.7");
     let every = Duration::from_secs(1);
     let answer_max = Duration::from_secs(2);
@@ -121,7 +124,7 @@ fn our_own_settings_are_read() {
     assert_eq!((settings.config.held_bytes_max, settings.config.charge_wait), (70_000, true));
     assert_eq!(settings.config.wakes_per_caller_max, Some(9));
     assert_eq!(settings.tls.map(|tls| tls.min), Some(tls::Version::Tls12));
-    assert_eq!((settings.ports.metrics, settings.ports.http), (None, 0));
+    assert_eq!((settings.ports.metrics, settings.ports.http, settings.ports.http2), (None, 0, 0));
     let ours = with(&[("ZEROSCALE_AUTOSCALER", "grpc://autoscaler:9000")], &[]).map(|settings| settings.autoscaler);
     assert_eq!(ours, Ok(Autoscaler::Stream("autoscaler:9000".into())));
 }

@@ -65,21 +65,24 @@ fn set(timer: &OwnedFd, span: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustix::time::timerfd_gettime;
     use std::time::Instant;
+    use tokio::time::timeout;
+
+    /// The guard against hanging.
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    const HOUR: Duration = Duration::from_secs(3600);
 
     #[tokio::test]
     async fn it_wakes_after_its_time_each_time_and_can_be_set_anew() {
         let alarm = Alarm::new();
-        for millis in [0, 5, 80] {
+        assert!(timeout(Duration::from_millis(20), alarm.after(HOUR)).await.is_err());
+        let left = timerfd_gettime(alarm.timer.as_ref().unwrap().get_ref()).unwrap().it_value;
+        assert!((HOUR - TIMEOUT..HOUR).contains(&Duration::try_from(left).unwrap()), "{left:?}");
+        for span in [30, 0, 5, 80].map(Duration::from_millis) {
             let began = Instant::now();
-            alarm.after(Duration::from_millis(millis)).await;
-            let took = began.elapsed().as_millis();
-            assert!((u128::from(millis)..u128::from(millis) + 500).contains(&took), "{millis}: {took}");
+            timeout(TIMEOUT, alarm.after(span)).await.unwrap();
+            assert!(began.elapsed() >= span, "{span:?}");
         }
-        let cut_short = tokio::time::timeout(Duration::from_millis(20), alarm.after(Duration::from_millis(10_000)));
-        assert!(cut_short.await.is_err());
-        let began = Instant::now();
-        alarm.after(Duration::from_millis(30)).await;
-        assert!((30..500).contains(&began.elapsed().as_millis()));
     }
 }

@@ -196,6 +196,6 @@ mod tests {
         let path = folder.path().join("world.yaml");
         let mut watcher = DirWatcher::for_file(&path);
         std::fs::write(&path, "x").unwrap();
-        tokio::time::timeout(Duration::from_secs(30), watcher.wait(Duration::MAX)).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(60), watcher.wait(Duration::MAX)).await.unwrap();
     }
 }

@@ -55,24 +55,34 @@ fn timer() -> io::Result<Receiver> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustix::time::timerfd_gettime;
     use std::time::Instant;
+    use tokio::time::timeout;
+
+    /// The guard against hanging.
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    const HOUR: Duration = Duration::from_secs(3600);
 
     #[tokio::test]
     async fn each_wait_lasts_its_duration() {
         for pause in [Pause::new(), Pause { timer: None }] {
-            for micros in [0, 300, 5_000, 20_000] {
+            for span in [0, 300, 5_000, 20_000].map(Duration::from_micros) {
                 let began = Instant::now();
-                pause.wait(Duration::from_micros(micros)).await;
-                let took = began.elapsed();
-                assert!((micros..micros + 500_000).contains(&(took.as_micros() as u64)), "{micros}: {took:?}");
+                timeout(TIMEOUT, pause.wait(span)).await.unwrap();
+                assert!(began.elapsed() >= span, "{span:?}");
             }
         }
+        // The kernel's timer shows that a wait is no longer than asked.
+        let pause = Pause::new();
+        assert!(timeout(Duration::from_millis(5), pause.wait(HOUR)).await.is_err());
+        let left = timerfd_gettime(pause.timer.as_ref().unwrap()).unwrap().it_value;
+        assert!((HOUR - TIMEOUT..HOUR).contains(&Duration::try_from(left).unwrap()), "{left:?}");
     }
 
     #[tokio::test]
     async fn a_cancelled_wait_does_not_shorten_the_next() {
         let pause = Pause::new();
-        let left = tokio::time::timeout(Duration::from_millis(5), pause.wait(Duration::from_secs(60)));
+        let left = timeout(Duration::from_millis(5), pause.wait(HOUR));
         assert!(left.await.is_err());
         // This timer expires after its wait was cancelled.
         tokio::select! {

@@ -154,9 +154,12 @@ async fn connect(app: SocketAddr) -> io::Result<TcpStream> {
 mod tests {
     use super::*;
 
-    async fn ask(app: SocketAddr) -> Result<(), Miss> {
+    /// The guard against hanging.
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn ask(app: SocketAddr, attempt: Duration) -> Result<(), Miss> {
         let exec = &Exec::unconnected();
-        Probe { app, check: &Check::Tcp, attempt: Duration::from_millis(300), exec }.once().await.map(drop)
+        Probe { app, check: &Check::Tcp, attempt, exec }.once().await.map(drop)
     }
 
     #[tokio::test]
@@ -168,17 +171,17 @@ mod tests {
             let socket = socket.unwrap();
             socket.bind(place).unwrap();
             let app = socket.local_addr().unwrap();
-            assert_eq!(ask(app).await, Err(Miss::Refused), "{host}: nobody listens yet");
+            assert_eq!(ask(app, TIMEOUT).await, Err(Miss::Refused), "{host}: nobody listens yet");
             let listener = socket.listen(1).unwrap();
-            assert_eq!(ask(app).await, Ok(()), "{host}: somebody listens");
+            assert_eq!(ask(app, TIMEOUT).await, Ok(()), "{host}: somebody listens");
             // Nobody accepts: once the queue is full, a connection is neither made nor refused.
             let mut waiting = Vec::new();
             while let Ok(Ok(stream)) = timeout(Duration::from_millis(100), connect(app)).await {
                 waiting.push(stream);
             }
-            assert_eq!(ask(app).await, Err(Miss::Silent), "{host}: its queue is full");
+            assert_eq!(ask(app, Duration::from_millis(300)).await, Err(Miss::Silent), "{host}: its queue is full");
             drop(listener);
-            assert_eq!(ask(app).await, Err(Miss::Refused), "{host}: nobody listens any more");
+            assert_eq!(ask(app, TIMEOUT).await, Err(Miss::Refused), "{host}: nobody listens any more");
         }
     }
 }

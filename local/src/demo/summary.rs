@@ -59,7 +59,7 @@ mod tests {
     use crate::demo::tally::Tally;
     use std::time::Instant;
 
-    fn summary(lost: &[&str], zero_since: Option<Instant>) -> Summary {
+    fn summary(lost: &[&str], zero_after: Option<Duration>) -> Summary {
         let tally = Tally::new().unwrap();
         for why in lost {
             tally.send();
@@ -67,6 +67,7 @@ mod tests {
         }
         tally.send();
         tally.complete(Instant::now(), Some(Duration::from_millis(171)));
+        let zero_since = zero_after.map(|after| tally.read().last_response.unwrap() + after);
         let history = PodHistory { peak: 6, zero_since, ..PodHistory::default() };
         let peak_rates = Rates { sent: 300.4, completed: 299.0 };
         Summary { load: Duration::from_secs(30), counts: tally.read(), peak_rates, history, decisions: 23 }
@@ -74,7 +75,7 @@ mod tests {
 
     #[test]
     fn the_last_line_has_the_stated_form() {
-        let good = summary(&[], Some(Instant::now() + Duration::from_millis(8250)));
+        let good = summary(&[], Some(Duration::from_millis(8250)));
         let lines = good.lines();
         let last = lines.last().unwrap();
         assert!(last.starts_with("1 requests, 0 lost, peak 6 pods, zero again after 8."), "{last}");
@@ -84,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_lost_request_is_no_success_and_its_cause_is_told() {
-        let bad = summary(&["503 Service Unavailable queue_full"], Some(Instant::now()));
+        let bad = summary(&["503 Service Unavailable queue_full"], Some(Duration::ZERO));
         assert!(!bad.is_good());
         assert!(bad.lines().iter().any(|line| line.ends_with("1: 503 Service Unavailable queue_full")));
         assert!(bad.lines().last().unwrap().starts_with("2 requests, 1 lost, peak 6 pods"));

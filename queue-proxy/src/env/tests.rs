@@ -199,6 +199,18 @@ fn our_own_settings_are_read() {
 }
 
 #[test]
+fn each_timeout_comes_from_its_own_variable() {
+    let variables = [
+        ("REVISION_TIMEOUT_SECONDS", "1"),
+        ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", "2"),
+        ("REVISION_IDLE_TIMEOUT_SECONDS", "3"),
+        ("ZEROSCALE_UPGRADE_TIMEOUT", "4s"),
+    ];
+    let Timeouts { total, response_start, idle, upgrade } = settings(&variables).config.timeouts;
+    assert_eq!([Some(total), response_start, idle, upgrade], [1, 2, 3, 4].map(Duration::from_secs).map(Some));
+}
+
+#[test]
 fn tls_is_on_where_its_files_are_and_only_then_its_settings_count() {
     let bad = [("QUEUE_PROXY_TLS_MIN_VERSION", "1.1"), ("QUEUE_PROXY_TLS_CURVE_PREFERENCES", "X25519, P-255")];
     assert!(settings(&bad).tls.is_none());

@@ -245,13 +245,13 @@ mod tests {
         assert!(ready && took >= Duration::from_millis(100), "{took:?}");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn no_probe_is_ready_and_a_probe_without_a_handler_is_not() {
         assert!(timed_probe(&Readiness::none()).await.0);
         for check in [Check::Exec, Check::Nothing] {
             let probe = Probe { check, manner: Manner::Eager { threshold: 1 } };
             let (ready, took) = timed_probe(&Readiness { probes: vec![probe], detect_http2: false }).await;
-            assert!(!ready && took < Duration::from_secs(5));
+            assert!(!ready && took.is_zero(), "{took:?}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! The autoscaler under many stats.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::stat_load::{self, Settings};
 use std::io::Write;
@@ -20,7 +20,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
         streams: arguments.take("streams")?.unwrap_or(64),
         load: Duration::from_secs(arguments.take("seconds")?.unwrap_or(70)),
         window: Duration::from_secs(60),
-        slack: NO_SLACK,
+        stat_max: Duration::from_micros(1),
     };
     arguments.finish()?;
     let mut tally = Tally::default();

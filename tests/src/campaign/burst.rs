@@ -1,6 +1,6 @@
 //! A burst of 400 requests at zero.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::local::burst::{self, Size};
 use std::io::Write;
@@ -15,7 +15,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let runs: usize = arguments.take("runs")?.unwrap_or(5);
     arguments.finish()?;
     let mut tally = Tally::default();
-    let size = Size { requests, pods: 4, work: Duration::from_millis(50), slack: NO_SLACK };
+    let size = Size { requests, pods: 4, work: Duration::from_millis(50) };
     for run in 1..=runs {
         table(&format!("{requests} at once, run {run}"), burst::run(size), &mut tally, out)?;
     }

@@ -1,6 +1,6 @@
 //! Cold-start overhead.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::local::cold_start::{self, Size};
 use std::io::Write;
@@ -17,7 +17,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let starts = arguments.take("starts")?.unwrap_or(5);
     arguments.finish()?;
     let mut tally = Tally::default();
-    let size = Size { instances, starts, slack: NO_SLACK };
+    let size = Size { instances, starts };
     for open_after in APPS {
         let title = format!("port open after {open_after} ms");
         table(&title, cold_start::run(open_after, size), &mut tally, out)?;

@@ -23,7 +23,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let mut tally = Tally::default();
     let sizes = [(Protocol::Http1, http1, HTTP1_BYTES_MAX), (Protocol::Http2, http2, HTTP2_BYTES_MAX)];
     for (protocol, top, bytes_max) in sizes.into_iter().filter(|(_, top, _)| *top > LOW) {
-        let size = Size { protocol, low: LOW, top, bytes_max, judge_pace: true };
+        let size = Size { protocol, low: LOW, top, bytes_max };
         table(&format!("{top} held, {protocol:?}"), held::run(size), &mut tally, out)?;
     }
     Ok(tally)

@@ -1,12 +1,12 @@
 //! Clients that disconnect before the app has started.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::local::leavers::{self, Size};
 use std::io::Write;
 use std::time::Duration;
 
-pub(super) const ABOUT: &str = "clients that give up at zero after 200 ms, the app there after 2 s
+pub(super) const ABOUT: &str = "clients that give up at zero after 200 ms, before the app listens
     --clients N     so many (1000)
     --rounds N      crowds, one after the other (10)
     --body BYTES    only with such a body";
@@ -22,14 +22,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let mut tally = Tally::default();
     for body_bytes in BODIES.into_iter().filter(|_| only.is_none()).chain(only.map(Some)) {
         let title = body_bytes.map_or("without a body".to_owned(), |bytes| format!("a body of {bytes} bytes"));
-        let size = Size {
-            clients,
-            body_bytes,
-            rounds,
-            patience: Duration::from_millis(200),
-            open_after: Duration::from_secs(2),
-            slack: NO_SLACK,
-        };
+        let size = Size { clients, body_bytes, rounds, patience: Duration::from_millis(200), growth_percent_max: 10 };
         table(&title, leavers::run(size), &mut tally, out)?;
     }
     Ok(tally)

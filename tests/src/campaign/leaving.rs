@@ -1,6 +1,6 @@
 //! Waves of clients that disconnect while the only pod is busy.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::leaving::{self, Size};
 use std::io::Write;
@@ -15,7 +15,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     arguments.finish()?;
     let time = Duration::try_from_secs_f64(minutes * 60.0).ok().filter(|time| *time >= Duration::from_secs(8));
     let time = time.ok_or_else(|| Failure::Usage("--minutes is 0.15 at least".to_owned()))?;
-    let size = Size { time, warm: (time / 4).min(Duration::from_secs(60)), slack: NO_SLACK };
+    let size = Size { time, warm: (time / 4).min(Duration::from_secs(60)) };
     let mut tally = Tally::default();
     table(&format!("{minutes} minutes"), leaving::run(size), &mut tally, out)?;
     Ok(tally)

@@ -1,5 +1,5 @@
 //! Long tests, run by hand: soaks, large counts, full figures. `cargo test`
-//! shows the same at a reduced size.
+//! shows the same at a reduced size, without the goals for speed.
 //!
 //! Each campaign is a file here and a row of [`ALL`]. It writes what it does
 //! as it goes, and gives back a [`Tally`].
@@ -9,9 +9,11 @@ mod autoscaler_load;
 mod burst;
 mod cold_start;
 mod cost;
+mod dashboard;
 mod differential;
 mod early_answers;
 mod fidelity;
+mod floods;
 mod fuzz;
 mod held;
 mod kills;
@@ -70,6 +72,8 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "pod-end", about: pod_end::ABOUT, run: pod_end::run },
     Campaign { name: "early-answers", about: early_answers::ABOUT, run: early_answers::run },
     Campaign { name: "reuse", about: reuse::ABOUT, run: reuse::run },
+    Campaign { name: "floods", about: floods::ABOUT, run: floods::run },
+    Campaign { name: "dashboard", about: dashboard::ABOUT, run: dashboard::run },
     Campaign { name: "scraping", about: scraping::ABOUT, run: scraping::run },
     Campaign { name: "autoscaler-load", about: autoscaler_load::ABOUT, run: autoscaler_load::run },
     Campaign { name: "cost", about: cost::ABOUT, run: cost::run },

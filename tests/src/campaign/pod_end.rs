@@ -1,7 +1,8 @@
 //! Pod shutdown with long requests and an open WebSocket.
 
+use super::report::table;
 use super::{Arguments, Failure, Tally};
-use crate::scenarios::pod_end::live;
+use crate::scenarios::pod_end;
 use std::io::Write;
 use std::time::Duration;
 
@@ -11,13 +12,7 @@ pub(super) const ABOUT: &str = "the end of a sidecar: a request of 45 s, late re
 pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
     let second = Duration::from_millis(arguments.take("second")?.unwrap_or(1000));
     arguments.finish()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let lived = runtime.block_on(live(second));
     let mut tally = Tally::default();
-    tally.count(lived.is_ok());
-    match lived {
-        Ok(figures) => writeln!(out, "{figures}")?,
-        Err(error) => writeln!(out, "FAILED: {error:#}")?,
-    }
+    table(&format!("seconds of {second:?}"), pod_end::run(second), &mut tally, out)?;
     Ok(tally)
 }

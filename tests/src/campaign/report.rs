@@ -4,10 +4,7 @@ use super::{Failure, Tally};
 use crate::support::report::Report;
 use std::io::Write;
 
-/// The figures themselves are judged here, unlike in `cargo test`.
-pub(super) const NO_SLACK: u32 = 1;
-
-/// Runs an experiment, writes its table, and counts it.
+/// Runs an experiment, writes its table, and counts its checks and its goals.
 pub(super) fn table(
     title: &str,
     experiment: impl Future<Output = anyhow::Result<Report>>,

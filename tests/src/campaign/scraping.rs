@@ -1,6 +1,6 @@
 //! Scraping many pods.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::scraped::{Settings, run as ask};
 use std::io::Write;
@@ -18,7 +18,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     let mut tally = Tally::default();
     for hostile in [false, true] {
         let patience = Duration::from_secs(120);
-        let settings = Settings { well, hostile, watched, patience, slack: NO_SLACK };
+        let settings = Settings { well, hostile, watched, patience };
         let beside = if hostile { "some that are not" } else { "nobody else" };
         table(&format!("{well} pods, and {beside}"), ask(settings), &mut tally, out)?;
     }

@@ -1,6 +1,6 @@
 //! Apps that fail to start.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::local::start_failures::{crashes, missing_command, never_opens};
 use std::io::Write;
@@ -14,8 +14,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) fn run(arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
     arguments.finish()?;
     let mut tally = Tally::default();
-    table("no such command", missing_command(NO_SLACK), &mut tally, out)?;
-    table("exits with 1", crashes(NO_SLACK), &mut tally, out)?;
-    table("never opens its port", never_opens(START_TIMEOUT, NO_SLACK), &mut tally, out)?;
+    table("no such command", missing_command(), &mut tally, out)?;
+    table("exits with 1", crashes(), &mut tally, out)?;
+    table("never opens its port", never_opens(START_TIMEOUT), &mut tally, out)?;
     Ok(tally)
 }

@@ -1,6 +1,6 @@
 //! From a request at zero to the signal that asks for a pod.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::wake_signal;
 use std::io::Write;
@@ -16,7 +16,7 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     arguments.finish()?;
     let mut tally = Tally::default();
     for run in 1..=runs {
-        let report = async { wake_signal::run(revisions, NO_SLACK) };
+        let report = async { wake_signal::run(revisions) };
         table(&format!("{revisions} revisions, run {run} of {runs}"), report, &mut tally, out)?;
     }
     Ok(tally)

@@ -1,6 +1,6 @@
 //! Scales a common server from zero and back, twice.
 
-use super::report::{NO_SLACK, table};
+use super::report::table;
 use super::{Arguments, Failure, Tally};
 use crate::scenarios::local::zero_and_back;
 use std::ffi::OsString;
@@ -14,6 +14,6 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
     arguments.finish()?;
     let mut tally = Tally::default();
     let command = ["python3", "-m", "http.server", "{port}"].map(OsString::from);
-    table("python3 -m http.server {port}", zero_and_back::run(&command, rounds, NO_SLACK), &mut tally, out)?;
+    table("python3 -m http.server {port}", zero_and_back::run(&command, rounds), &mut tally, out)?;
     Ok(tally)
 }

@@ -67,7 +67,7 @@ impl Proxy {
         let child = command.stdout(output.try_clone()?).stderr(output).spawn().context("starting valgrind")?;
         let process = Process::from(child);
         let connected =
-            poll(12 * TIMEOUT, async || TcpStream::connect(address), |stream| stream.is_ok() || !process.is_running());
+            poll(2 * TIMEOUT, async || TcpStream::connect(address), |stream| stream.is_ok() || !process.is_running());
         ensure!(connected.await?.is_ok(), "the proxy exited: {}", std::fs::read_to_string(&log)?);
         Ok(Running { address, certificate: pair.cert, process, profile: stem.with_extension("1") })
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// What to print when the command line makes no sense.
 pub const USAGE: &str = "usage: replay [--mode strict|default] [--verdict match] [--skip-unknown] \
-     [--case NAME]... [--jobs N] [-v] PATH...";
+     [--no-upper-limits] [--case NAME]... [--jobs N] [-v] PATH...";
 
 /// What to judge, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub struct Options {
     pub only_match: bool,
     /// Unknown files in folders are no error.
     pub skip_unknown: bool,
+    /// Rows that run over sockets may take any time up to a guard against hanging. Order and lower limits still hold.
+    pub no_upper_limits: bool,
     /// Of rows that drive binaries, only these, step by step.
     pub cases: Vec<String>,
     /// How many of those run at once; `None` = four a core.
@@ -47,6 +49,7 @@ impl Options {
                 "--mode" => options.mode = Some(mode(&value()?)?),
                 "--verdict" => options.only_match = verdict(&value()?)?,
                 "--skip-unknown" => options.skip_unknown = true,
+                "--no-upper-limits" => options.no_upper_limits = true,
                 "--case" => options.cases.push(value()?),
                 "--jobs" => options.jobs = Some(jobs(&value()?)?),
                 "-v" | "--verbose" => options.verbose = true,

@@ -3,6 +3,7 @@
 
 use super::row::{Miss, Verdict, differs, exact, int, list, part, parts, same};
 use super::stat_wire::bytes;
+use crate::support::TIMEOUT;
 use crate::support::websocket::{BINARY, CLOSE, PING, PONG, Socket, TEXT};
 use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::websocket::{self, Limits, Settings, Sinks};
@@ -17,13 +18,11 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(20);
 /// A message that shows that what came before it has been dealt with:
 /// `ns/last` with an average of 9.
 const LAST: &[u8] = b"\x0a\x15\x0a\x02ns\x12\x04last\x1a\x09\x11\0\0\0\0\0\0\x22\x40";
@@ -68,7 +67,7 @@ pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {
 }
 
 async fn in_time(judging: impl Future<Output = Verdict>) -> Verdict {
-    timeout(PATIENCE, judging).await.unwrap_or_else(|_| differs("nothing comes"))
+    timeout(TIMEOUT, judging).await.unwrap_or_else(|_| differs("nothing comes"))
 }
 
 fn of_io(error: io::Error) -> Miss {

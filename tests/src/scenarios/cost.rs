@@ -3,7 +3,7 @@
 //! `cargo test` takes these figures of the binary that it has built for tests,
 //! with limits to match; `campaign cost` of the one that is shipped.
 
-use crate::support::local::processes::{resident_bytes, voluntary_switches};
+use crate::support::local::processes::{cpu_time, resident_bytes, voluntary_switches};
 use crate::support::report::{Report, median_and_worst, show};
 use crate::support::*;
 use anyhow::{Context, ensure};
@@ -26,18 +26,16 @@ pub struct Limits {
     pub connection: u64,
     /// Voluntary context switches of all threads in a minute.
     pub switches_a_minute: u64,
-    /// From the start of the process to the first response.
-    pub start: Duration,
+    /// Processor time from the start of the process to the first response.
+    pub start_cpu: Duration,
 }
 
 /// Of the binary that is shipped, on an idle machine.
-pub const SHIPPED: Limits = Limits {
-    size: 6 << 20,
-    resident: 6 << 20,
-    connection: 20 << 10,
-    switches_a_minute: 75,
-    start: Duration::from_millis(10),
-};
+pub const SHIPPED: Limits =
+    Limits { size: 6 << 20, resident: 6 << 20, connection: 20 << 10, switches_a_minute: 75, start_cpu: START };
+
+/// The goal for the time from the start of the process to the first response.
+const START: Duration = Duration::from_millis(10);
 
 /// Metrics are on, at a port that the system chooses.
 const METRICS_ON: (&str, &str) =
@@ -52,7 +50,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// # Errors
 /// When it cannot be stripped.
 pub fn size(limits: Limits) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let folder = tempfile::tempdir()?;
     let stripped = folder.path().join("queue-proxy");
     let status = Command::new("strip").arg("-o").arg(&stripped).arg(binaries::queue_proxy()?).status();
@@ -63,7 +61,7 @@ pub fn size(limits: Limits) -> anyhow::Result<Report> {
 
 /// Memory at the start, and with idle connections after a request each.
 pub async fn memory(limits: Limits, connections: usize) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     runtime::net::fds::raise()?;
     let program = SidecarProcess::start(App::start().await.address, &[METRICS_ON]);
     sleep(SETTLE).await;
@@ -88,13 +86,16 @@ pub async fn memory(limits: Limits, connections: usize) -> anyhow::Result<Report
 /// Wake-ups with nothing to do but a hundred kept connections.
 pub async fn wake_ups(limits: Limits, over: Duration) -> anyhow::Result<Report> {
     const KEPT: usize = 100;
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let program = SidecarProcess::start(App::start().await.address, &[METRICS_ON]);
     let kept = keep(program.main, KEPT).await?;
     sleep(SETTLE).await;
+    let began = Instant::now();
     let before = voluntary_switches(program.pid());
     sleep(over).await;
     let switches = voluntary_switches(program.pid()) - before;
+    // A sleep may last longer than it was asked to.
+    let over = began.elapsed();
     // Rounded up, since a window may begin just before a tick.
     let limit =
         (limits.switches_a_minute * over.as_secs()).div_ceil(60) + u64::from(!over.as_secs().is_multiple_of(60));
@@ -105,21 +106,29 @@ pub async fn wake_ups(limits: Limits, over: Duration) -> anyhow::Result<Report> 
 
 /// From the start of the process to the response to a request.
 pub async fn start(limits: Limits, starts: usize) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let app = App::start().await.address;
     // The first one may have to build the binary, or read it from the disk.
     drop(SidecarProcess::start(app, &[]));
     let mut took = Vec::new();
+    let mut spent = Vec::new();
     for _ in 0..starts {
         let began = Instant::now();
         let program = SidecarProcess::start(app, &[]);
         let response = read_until(&mut send(program.main, GET).await, "ok").await;
         took.push(began.elapsed());
+        spent.push(cpu_time(program.pid()));
         ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
     let (median, worst) = median_and_worst(took);
-    report.time(format!("start to first answer, median of {starts}"), median, limits.start);
+    report.time(format!("start to first answer, median of {starts}"), median, START);
     report.note("the slowest of them", show(worst));
+    let (cpu, _) = median_and_worst(spent);
+    report.at_most(
+        "processor time until then, median: us",
+        cpu.as_micros() as u64,
+        limits.start_cpu.as_micros() as u64,
+    );
     Ok(report)
 }
 

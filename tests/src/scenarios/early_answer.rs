@@ -3,7 +3,7 @@
 
 use crate::support::report::{Report, median_and_worst, show};
 use crate::support::wire::h1::Conn;
-use crate::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use crate::support::wire::h2c;
 use crate::support::*;
 use anyhow::Context;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const PIECE: Bytes = Bytes::from_static(&[b'x'; 20_000]);
 const PACE: Duration = Duration::from_millis(20);
 /// How long the app thinks about the head.
 const THINKS: Duration = Duration::from_millis(100);
-/// The whole response is there by then, and not when all has been sent (2 s).
+/// The whole response is there by then, on an idle machine.
 const ARRIVES: Duration = Duration::from_millis(1000);
 /// What the app says.
 const VERDICT: &str = "that is too much for me, and I have read only the beginning";
@@ -31,11 +31,11 @@ const AT_ONCE: usize = 40;
 /// How a client goes about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behavior {
-    /// HTTP/1, and reads while it sends.
+    /// HTTP/1, and reads while it sends. It never ends its body, so the response cannot wait for that.
     Attentive,
     /// HTTP/1, and reads once it has sent everything, as many do.
     Stubborn,
-    /// HTTP/2 without TLS.
+    /// HTTP/2 without TLS. It never ends its body either.
     Http2,
 }
 
@@ -43,7 +43,7 @@ const BEHAVIORS: [Behavior; 3] = [Behavior::Attentive, Behavior::Stubborn, Behav
 
 /// Sends `runs` uploads in each manner.
 pub async fn run(through: Through, runs: usize) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let chain = Chain::start(through, listen(serve).await, &[]);
     for behavior in BEHAVIORS {
         judge(&mut report, behavior, uploads(chain.main, behavior, runs).await);
@@ -91,13 +91,13 @@ async fn upload(sidecar: SocketAddr, behavior: Behavior) -> anyhow::Result<Durat
     Ok(began.elapsed())
 }
 
-fn head() -> String {
-    format!("POST /upload HTTP/1.1\r\nhost: shop.example\r\ncontent-length: {BODY_BYTES}\r\n\r\n")
+fn head(length: usize) -> String {
+    format!("POST /upload HTTP/1.1\r\nhost: shop.example\r\ncontent-length: {length}\r\n\r\n")
 }
 
 async fn attentive(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
     let mut conn = Conn::open(sidecar).await?;
-    conn.send(head().as_bytes()).await?;
+    conn.send(head(BODY_BYTES + 1).as_bytes()).await?;
     let (mut conn, mut writing) = conn.with_writer()?;
     let sending = tokio::spawn(async move {
         let _ = send_slowly(&mut writing).await;
@@ -112,9 +112,9 @@ async fn attentive(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
 
 async fn stubborn(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
     let mut conn = Conn::open(sidecar).await?;
-    conn.send(head().as_bytes()).await?;
+    conn.send(head(BODY_BYTES).as_bytes()).await?;
     // A reset here, and elsewhere the response would be lost with it.
-    timeout(EXCHANGE_TIMEOUT, send_slowly(&mut conn.stream)).await?.context("while it sends")?;
+    timeout(TIMEOUT, send_slowly(&mut conn.stream)).await?.context("while it sends")?;
     let got = conn.response().await?;
     anyhow::ensure!(got.whole, "the answer is cut: {}", got.summary());
     Ok((got.status, got.body))
@@ -123,7 +123,8 @@ async fn stubborn(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
 async fn http2(sidecar: SocketAddr) -> anyhow::Result<(u16, Vec<u8>)> {
     let client = h2c::Client::open(sidecar).await?;
     let (response, mut stream) = client.begin(h2c::request("POST", "/upload"), false).await?;
-    let sending = tokio::spawn(async move { h2c::send_slowly(&mut stream, pieces(), PACE).await });
+    let endless = pieces().chain(std::iter::repeat(Bytes::new()));
+    let sending = tokio::spawn(async move { h2c::send_slowly(&mut stream, endless, PACE).await });
     let got = h2c::read(response).await;
     sending.abort();
     got.map(|got| (got.status, got.body))
@@ -160,7 +161,7 @@ async fn serve_http1(stream: TcpStream) {
     sleep(THINKS).await;
     let response = format!("HTTP/1.1 413 Too much\r\ncontent-length: {}\r\n\r\n{VERDICT}", VERDICT.len());
     let _ = conn.send(response.as_bytes()).await;
-    sleep(EXCHANGE_TIMEOUT).await;
+    sleep(NEVER).await;
 }
 
 async fn serve_http2(stream: TcpStream) {
@@ -173,7 +174,7 @@ async fn serve_http2(stream: TcpStream) {
                 let _ = stream.send_data(Bytes::from_static(VERDICT.as_bytes()), true);
             }
             // The stream is neither read nor given up.
-            sleep(EXCHANGE_TIMEOUT).await;
+            sleep(NEVER).await;
             drop(request);
         });
     }

@@ -1,7 +1,7 @@
 //! Floods against either proxy: memory stays bounded and other clients are still served.
 
 use crate::support::local::processes::{peak_resident_bytes, resident_bytes};
-use crate::support::report::median_and_worst;
+use crate::support::report::{Report, median_and_worst, show};
 use crate::support::wire::dual::{self, Call, Reply};
 use crate::support::wire::frames::{self, ACK, END_HEADERS, END_STREAM, Frame, fields, frame, kind};
 use crate::support::wire::h1::{self, Conn};
@@ -19,12 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
-/// A flood has to be over by then.
-const DEADLINE: Duration = Duration::from_secs(30);
-/// The worst that another client may wait for its response: far below what a
-/// sidecar that is choked makes of it, far above what a busy machine does.
-/// Without optimisation all that is parsed takes ten times as long.
-const UNHURT: Duration = Duration::from_secs(if cfg!(debug_assertions) { 10 } else { 2 });
+/// The goal for the longest that another client waits for its response.
+const UNHURT: Duration = Duration::from_secs(2);
 
 /// What is under a flood, and somebody else who goes on asking meanwhile.
 struct Flood {
@@ -60,21 +56,22 @@ impl Flood {
     }
 
     /// Judges what the flood has done.
-    async fn over(self, what: &str, memory: u64) {
+    async fn over(self, memory: u64) -> Report {
+        let mut report = Report::default();
         // The others see the time after it as well.
         sleep(Duration::from_millis(100)).await;
         self.over.store(true, Ordering::SeqCst);
         let (median, worst) = median_and_worst(self.others.join().unwrap());
-        println!("{what}: others: median {median:?}, worst {worst:?}");
+        report.note("another client's wait, median", show(median));
+        report.time("another client's wait, worst", worst, UNHURT);
         // Each of them by itself may take so much.
         for (pid, before) in self.chain.processes().map(Process::pid).zip(self.before) {
             let grown = peak_resident_bytes(pid).expect("it runs").saturating_sub(before);
-            println!("{what}: {} KiB before, at most {} KiB more", before / KIB, grown / KIB);
-            assert!(grown <= memory, "{what}: {} KiB more, and {} may be", grown / KIB, memory / KIB);
+            report.at_most(format!("memory beyond {} KiB, KiB", before / KIB), grown / KIB, memory / KIB);
         }
         assert!(self.chain.processes().all(Process::is_running));
-        assert!(worst < UNHURT, "{what}: somebody else waited {worst:?}");
         assert!(h1::fetch(self.chain.main, b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap().status == 200);
+        report
     }
 }
 
@@ -140,7 +137,7 @@ async fn pour(stream: &mut (impl AsyncWriteExt + Unpin), pieces: impl Iterator<I
 }
 
 /// Half heads, half bodies, and a preface with nothing behind it.
-pub async fn slow_senders_cost_little_each(through: Through) {
+pub async fn slow_senders_cost_little_each(through: Through) -> Report {
     const SENDERS: u64 = 300;
     let flood = Flood::prepare(through, &[]).await;
     let mut slow = Vec::new();
@@ -163,11 +160,11 @@ pub async fn slow_senders_cost_little_each(through: Through) {
         }
         sleep(Duration::from_millis(50)).await;
     }
-    flood.over("slow senders", 4 * MIB + SENDERS * 48 * KIB).await;
+    flood.over(4 * MIB + SENDERS * 48 * KIB).await
 }
 
 /// Heads at both sides of the limit.
-pub async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(through: Through) {
+pub async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(through: Through) -> Report {
     const CLIENTS: usize = 20;
     let flood = Flood::prepare(through, &[]).await;
     let mut asked = JoinSet::new();
@@ -199,11 +196,11 @@ pub async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(thro
     for _ in 0..5 {
         let mut conn = Conn::open(flood.address()).await.unwrap();
         let head = format!("GET / HTTP/1.1\r\nhost: a\r\nx: {}\r\n\r\n", "y".repeat(2 << 20));
-        let _ = timeout(DEADLINE, conn.send(head.as_bytes())).await.expect("it is read or refused");
+        let _ = timeout(TIMEOUT, conn.send(head.as_bytes())).await.expect("it is read or refused");
         let status = conn.response().await.map(|response| response.status);
         assert!(matches!(status, Ok(431) | Err(_)), "{status:?}");
     }
-    flood.over("large heads", 32 * MIB).await;
+    flood.over(32 * MIB).await
 }
 
 /// When a stream is reset.
@@ -239,11 +236,11 @@ async fn rapid_resets(sidecar: SocketAddr, method: &'static str, streams: u32, w
         }
     }
     drop(write);
-    let _ = timeout(DEADLINE, reading).await.expect("the connection ends");
+    let _ = timeout(TIMEOUT, reading).await.expect("the connection ends");
 }
 
 /// Rapid reset.
-pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through: Through) {
+pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through: Through) -> Report {
     let flood = Flood::prepare(through, &[("CONTAINER_CONCURRENCY", "10")]).await;
     let app = flood.app.clone();
     for when in [Resets::AtOnce, Resets::Later] {
@@ -258,12 +255,12 @@ pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through:
     println!("the app saw {} requests, at most {most} at once", app.received());
     // The app may not have heard yet that one was given up when the next comes.
     assert!(most <= 2 * 10 + 2, "{most} at the app at once");
-    poll(DEADLINE, async || app.in_flight(), |count| *count <= 1).await.expect("the requests leave the app");
-    flood.over("rapid resets", 16 * MIB).await;
+    poll(TIMEOUT, async || app.in_flight(), |count| *count <= 1).await.expect("the requests leave the app");
+    flood.over(16 * MIB).await
 }
 
 /// A flood of CONTINUATION.
-pub async fn a_head_that_never_ends_is_cut_off(through: Through) {
+pub async fn a_head_that_never_ends_is_cut_off(through: Through) -> Report {
     let flood = Flood::prepare(through, &[]).await;
     let mut clients = JoinSet::new();
     for _ in 0..5 {
@@ -283,15 +280,15 @@ pub async fn a_head_that_never_ends_is_cut_off(through: Through) {
                 write.shutdown().await.unwrap();
             }
             drop(write);
-            let _ = timeout(DEADLINE, reading).await.expect("the connection ends");
+            let _ = timeout(TIMEOUT, reading).await.expect("the connection ends");
         });
     }
     clients.join_all().await;
-    flood.over("heads without an end", 16 * MIB).await;
+    flood.over(16 * MIB).await
 }
 
 /// Floods of SETTINGS and PING.
-pub async fn unread_settings_and_ping_acks_do_not_pile_up(through: Through) {
+pub async fn unread_settings_and_ping_acks_do_not_pile_up(through: Through) -> Report {
     let flood = Flood::prepare(through, &[]).await;
     let mut clients = JoinSet::new();
     for number in 0..6 {
@@ -310,11 +307,11 @@ pub async fn unread_settings_and_ping_acks_do_not_pile_up(through: Through) {
         });
     }
     clients.join_all().await;
-    flood.over("settings and pings", 16 * MIB).await;
+    flood.over(16 * MIB).await
 }
 
 /// Windows of 0 and 1 byte, and clients that do not read.
-pub async fn a_closed_flow_control_window_does_not_buffer_whole_responses(through: Through) {
+pub async fn a_closed_flow_control_window_does_not_buffer_whole_responses(through: Through) -> Report {
     const STREAMS: u32 = 100;
     let flood = Flood::prepare(through, &[]).await;
     let mut held = Vec::new();
@@ -338,8 +335,8 @@ pub async fn a_closed_flow_control_window_does_not_buffer_whole_responses(throug
         held.push(conn.stream);
     }
     let wanted = 2 * STREAMS as usize + 50;
-    poll(DEADLINE, async || flood.app.received(), |count| *count >= wanted).await.expect("all requests reach the app");
+    poll(TIMEOUT, async || flood.app.received(), |count| *count >= wanted).await.expect("all requests reach the app");
     sleep(Duration::from_millis(500)).await;
     // 250 MiB of responses.
-    flood.over("no window", 32 * MIB).await;
+    flood.over(32 * MIB).await
 }

@@ -34,8 +34,6 @@ pub struct Size {
     pub time: Duration,
     /// From here on memory has to be flat.
     pub warm: Duration,
-    /// See [`Report`].
-    pub slack: u32,
 }
 
 /// What clients and app know.
@@ -84,7 +82,7 @@ impl Shared {
 
 /// Sends wave after wave.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
-    let mut report = Report::new(size.slack);
+    let mut report = Report::default();
     let shared = Shared::default();
     let app = app(shared.clone()).await;
     let chain = Chain::start(Through::Both, app, &[("CONTAINER_CONCURRENCY", "2")]);
@@ -100,7 +98,7 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
         wave += 1;
         sleep_until(began + EVERY * wave).await;
     }
-    sleep(STAYS + KNOWN * size.slack * 2).await;
+    sleep(STAYS + KNOWN * 2).await;
     shared.lock().over = true;
     let watched = tokio::task::spawn_blocking(move || watching.join().ok().flatten()).await?;
     let Watched { looks, wrong, memory, end } = watched.context("the activator was not there")?;
@@ -112,8 +110,7 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     if let Some((there, load)) = wrong.first() {
         report.note("first of them", format!("{there}: {load:?}"));
     }
-    let allowed = KNOWN * size.slack;
-    let late = |(id, at): &&(String, Instant)| known.left.get(id).is_some_and(|left| *at > *left + allowed);
+    let late = |(id, at): &&(String, Instant)| known.left.get(id).is_some_and(|left| *at > *left + KNOWN);
     report.holds("requests that the app got, some of each wave", known.seen.len() >= wave as usize, known.seen.len());
     report.count("of them for clients that had left", known.seen.iter().filter(late).count(), 0);
     report.count("held or in flight at the end", end.held + end.in_flight, 0);
@@ -141,7 +138,7 @@ fn watch(chain: Chain, size: Size, shared: Shared) -> JoinHandle<Option<Watched>
         let mut memory = Memory::new(size.warm, size.time);
         let (mut looks, mut wrong) = (0, Vec::new());
         let steady = |known: &Known| {
-            let stands = known.moving == 0 && known.changed.is_some_and(|at| at.elapsed() > KNOWN * size.slack);
+            let stands = known.moving == 0 && known.changed.is_some_and(|at| at.elapsed() > KNOWN);
             stands.then_some(known.present)
         };
         while !shared.lock().over {

@@ -115,7 +115,8 @@ impl Load {
             sleep_until(begins + at).await;
             requests.spawn(async move {
                 let sent = Instant::now();
-                let response = Request::get("").path(format!("/work/{millis}")).send(address).await?;
+                let request = Request::get("").path(format!("/work/{millis}"));
+                let response = request.send_without_timeout("app.localhost", address).await?;
                 anyhow::ensure!(response.is_good(), "a request failed: {}", response.text);
                 Ok(sent.elapsed().saturating_sub(Duration::from_millis(millis)).as_secs_f64())
             });

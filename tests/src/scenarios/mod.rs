@@ -1,4 +1,5 @@
-//! Experiments that take a size: tests run them small, and campaigns at full size.
+//! Experiments that take a size: tests run them small, and campaigns at full size. Only campaigns judge
+//! their goals for speed.
 
 pub mod cost;
 pub mod early_answer;

@@ -1,5 +1,6 @@
 //! Pod shutdown with a long request, late requests and a WebSocket that never closes.
 
+use crate::support::report::{Report, show};
 use crate::support::websocket::{CLOSE, Socket, TEXT};
 use crate::support::*;
 use anyhow::{Context, ensure};
@@ -10,66 +11,68 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// The times, in seconds after the begin, at full size.
-const LIMIT: u32 = 60;
 const REQUEST: u32 = 45;
 const TERM: u32 = 1;
 const LATE_UNTIL: u32 = 10;
 const TUNNEL_TIMEOUT: u32 = 5;
-/// By default the quiet time is a third of the limit.
-const QUIET: u32 = LIMIT / 3;
+const QUIET: u32 = 20;
 
-/// How late anything may be.
-const SLACK: Duration = Duration::from_secs(1);
+/// The goal for how late anything may be.
+const LATE_MAX: Duration = Duration::from_secs(1);
 
-/// Lives through it, with each second as long as `second` (a tenth of a second
-/// at least); a line of figures.
+/// Runs it, with each second as long as `second` (a tenth of a second at least).
 ///
 /// # Errors
-/// Saying what was lost, or came at the wrong time.
-pub async fn live(second: Duration) -> anyhow::Result<String> {
-    let limit = (second * LIMIT).as_secs().to_string();
+/// When a response or a frame is lost, or the sidecar does not exit.
+pub async fn run(second: Duration) -> anyhow::Result<Report> {
+    let mut report = Report::default();
+    let never = NEVER.as_secs().to_string();
+    let quiet = format!("{}ms", (second * QUIET).as_millis());
     let tunnel_timeout = format!("{}ms", (second * TUNNEL_TIMEOUT).as_millis());
-    let app = App::start().await.address;
+    let app = App::start().await;
     let changes = [
-        ("REVISION_TIMEOUT_SECONDS", limit.as_str()),
+        ("REVISION_TIMEOUT_SECONDS", never.as_str()),
         ("ZEROSCALE_UPGRADE_TIMEOUT", "0"),
+        ("ZEROSCALE_DRAIN_SETTLE", quiet.as_str()),
         ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", tunnel_timeout.as_str()),
     ];
-    let program = SidecarProcess::start(app, &changes);
+    let program = SidecarProcess::start(app.address, &changes);
     let address = program.main;
     let began = Instant::now();
     let long =
         tokio::spawn(async move { request(address, &format!("/work/{}", (second * REQUEST).as_millis())).await });
-    let socket = tokio::spawn(never_ending(address, second / 2, began));
+    until("the app has the long request", || app.in_flight() == 1).await;
+    let socket = tokio::spawn(never_ending(Socket::open(address, "/ws").await?, second / 2, began));
     sleep_until(began + second * TERM).await;
+    let mut quiet_since = began.elapsed();
     program.terminate();
-    let (mut served, mut refused) = (0, 0);
-    let mut last_late = began.elapsed();
+    let mut served = 0;
+    let mut refused = 0;
     while began.elapsed() < second * LATE_UNTIL {
-        last_late = began.elapsed();
+        let sent = began.elapsed();
         match request(address, "/late").await.context("a late request")? {
-            Some(200) => served += 1,
+            Some(200) => {
+                served += 1;
+                quiet_since = sent;
+            }
             Some(503) | None => refused += 1,
             other => anyhow::bail!("a late request was answered with {other:?}"),
         }
         sleep(second / 4).await;
     }
-    let code = program.exit_code_within(second * LIMIT + SLACK * 10).await.context("the sidecar does not exit")?;
+    let code = program.exit_code_within(second * REQUEST + TIMEOUT).await.context("the sidecar does not exit")?;
     let exited = began.elapsed();
-    ensure!(code == 0, "exit code {code}");
-    ensure!(long.await?? == Some(200), "the long request was not served");
+    report.note("late requests served, and refused", format!("{served}, {refused}"));
+    report.holds("exit code 0", code == 0, code);
+    report.count("the long request: status", long.await??.unwrap_or(0).into(), 200);
     let (close, closed) = socket.await??;
-    ensure!(close == 1001, "the websocket was closed with {close}");
-    let due = last_late + second * (QUIET + TUNNEL_TIMEOUT);
-    let late =
-        closed.checked_sub(due).with_context(|| format!("the websocket was closed at {closed:?}, not {due:?}"))?;
-    ensure!(late <= SLACK, "the websocket was closed {late:?} too late");
+    report.count("the websocket: close code", close.into(), 1001);
+    let due = quiet_since + second * (QUIET + TUNNEL_TIMEOUT);
+    report.holds(format!("the websocket: not closed before {}", show(due)), closed >= due, show(closed));
+    report.time("the websocket: closed later than that by", closed.saturating_sub(due), LATE_MAX);
     let last = due.max(second * REQUEST);
-    ensure!(exited <= last + SLACK, "the last thing ended at {last:?}, the process at {exited:?}");
-    Ok(format!(
-        "{served} late requests served and {refused} refused, the websocket closed after {closed:.2?}, \
-         exit after {exited:.2?}"
-    ))
+    report.time("from the end of the last thing to the exit", exited.saturating_sub(last), LATE_MAX);
+    Ok(report)
 }
 
 /// The status of a whole response; `None` when nobody listens any more.
@@ -93,8 +96,7 @@ async fn request(address: SocketAddr, path: &str) -> anyhow::Result<Option<u16>>
 }
 
 /// Says something now and then, until the other end closes: its code, and when.
-async fn never_ending(address: SocketAddr, every: Duration, began: Instant) -> anyhow::Result<(u16, Duration)> {
-    let mut socket = Socket::open(address, "/ws").await?;
+async fn never_ending(mut socket: Socket, every: Duration, began: Instant) -> anyhow::Result<(u16, Duration)> {
     loop {
         let frame = socket.exchange(TEXT, b"still here").await.context("it ended without a close frame")?;
         if frame.opcode == CLOSE {

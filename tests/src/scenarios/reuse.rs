@@ -20,9 +20,8 @@ const CLOSE_CALL: std::ops::RangeInclusive<u64> = 195..=205;
 const BRISK: Duration = Duration::from_millis(100);
 /// A busy machine made it later than that: no wonder that it was not reused.
 const BRISK_AT_MOST: Duration = Duration::from_millis(140);
-/// Reuse is judged on at least so many requests, which may take up to [`ROUNDS_MAX`] rounds.
+/// On an idle machine at least so many requests are on time, so that their reuse can be judged.
 const ON_TIME_MIN: usize = 100;
-const ROUNDS_MAX: usize = 10;
 /// Of those that could reuse a connection, so many must, in percent.
 const REUSED_PERCENT: usize = 95;
 
@@ -39,7 +38,7 @@ pub struct Size {
 
 /// Sends them.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     for method in ["GET", "POST"] {
         let mut close_calls = JoinSet::new();
         for chain in 0..size.chains {
@@ -48,29 +47,15 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
                 Duration::from_millis(CLOSE_CALL.start() + (n * 7 + chain) as u64 % span)
             }));
         }
-        let brisk = tokio::spawn(brisk_chains(method, size));
+        let brisk =
+            JoinSet::from_iter((0..size.chains).map(|_| Chain::run(method, size.brisk / size.chains, |_| BRISK)));
         let chains = close_calls.join_all().await.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
         judge_loss(&mut report, &format!("{method}, as the app closes"), &chains);
-        let chains = brisk.await??;
+        let chains = brisk.join_all().await.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
         judge_loss(&mut report, &format!("{method}, well before"), &chains);
         judge_reuse(&mut report, &format!("{method}, well before"), &chains);
     }
     Ok(report)
-}
-
-/// Runs chains of brisk requests. A busy machine needs several rounds until enough of them have been on time.
-async fn brisk_chains(method: &'static str, size: Size) -> anyhow::Result<Vec<Chain>> {
-    let mut chains = Vec::new();
-    for _ in 0..ROUNDS_MAX {
-        let round = (0..size.chains).map(|_| Chain::run(method, size.brisk / size.chains, |_| BRISK));
-        for chain in JoinSet::from_iter(round).join_all().await {
-            chains.push(chain?);
-        }
-        if chains.iter().flat_map(Chain::on_time).count() >= ON_TIME_MIN.min(size.brisk / 2) {
-            return Ok(chains);
-        }
-    }
-    anyhow::bail!("too few requests reached the app within {BRISK_AT_MOST:?} of its last response")
 }
 
 fn judge_loss(report: &mut Report, title: &str, chains: &[Chain]) {
@@ -94,6 +79,8 @@ fn judge_reuse(report: &mut Report, title: &str, chains: &[Chain]) {
     let did = could.iter().filter(|end| end.reused).count();
     let seen = format!("{did} of {}", could.len());
     report.holds(format!("{title}: 95 % reuse a connection"), did * 100 >= could.len() * REUSED_PERCENT, seen);
+    let is_enough = could.len() >= ON_TIME_MIN;
+    report.goal(format!("{title}: on time"), is_enough, could.len().to_string(), format!(">= {ON_TIME_MIN}"));
 }
 
 /// One request after another, over one client connection.
@@ -157,7 +144,7 @@ async fn app(counts: Arc<Mutex<HashMap<String, usize>>>) -> SocketAddr {
         let counts = counts.clone();
         async move {
             let mut conn = Conn::over(stream);
-            let mut idle_limit = Duration::from_secs(60);
+            let mut idle_limit = NEVER;
             for nth in 1.. {
                 // From the first byte on it is not idle any more.
                 let Ok(Ok(1..)) = timeout(idle_limit, conn.more()).await else { return };

@@ -4,7 +4,6 @@
 //!
 //! The activator has a thread of its own, and so has whoever takes its stats.
 
-use crate::support::local::jitter::Jitter;
 use crate::support::report::{Report, median_and_worst, show};
 use crate::support::*;
 use anyhow::Context;
@@ -23,12 +22,10 @@ const NEARLY_ALL_MAX: Duration = Duration::from_millis(10);
 const NEARLY_ALL: f64 = 0.999;
 /// All are woken within.
 const WITHIN: Duration = Duration::from_secs(1);
-/// How long the last signal may take before it is given up.
-const DEADLINE: Duration = Duration::from_secs(20);
 
-/// Wakes so many revisions in the same second, with limits stretched by `slack`.
-pub fn run(revisions: usize, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+/// Wakes so many revisions in the same second.
+pub fn run(revisions: usize) -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let asleep = fixtures::snapshot((0..revisions).map(|number| (id(number), fixtures::view(fixtures::spec(1), []))));
     let (activator, _activator_thread) = Background::start(async || TestActivator::serving(asleep).await);
     let TestActivator { address, stats, shutdown, .. } = activator;
@@ -44,7 +41,6 @@ pub fn run(revisions: usize, slack: u32) -> anyhow::Result<Report> {
     }
     // They are taken in meanwhile.
     std::thread::sleep(Duration::from_millis(500));
-    let jitter = Jitter::measure();
     let began = Instant::now();
     let mut sent = Vec::with_capacity(revisions);
     for (number, stream) in clients.iter_mut().enumerate() {
@@ -56,30 +52,40 @@ pub fn run(revisions: usize, slack: u32) -> anyhow::Result<Report> {
     let all_sent = began.elapsed();
     let mut left = HashMap::with_capacity(revisions);
     while left.len() < revisions {
-        let (revision, at) = signals.recv_timeout(DEADLINE).context("not all of them signal")?;
-        left.entry(revision).or_insert(at);
+        let (revision, poke) = signals.recv_timeout(TIMEOUT).context("not all of them signal")?;
+        left.entry(revision).or_insert(poke);
     }
-    let late = jitter.finish();
     shutdown.stop();
-    let took = |(number, sent): (usize, &Instant)| Some(left.get(&id(number))?.saturating_duration_since(*sent));
+    let took = |(number, sent): (usize, &Instant)| Some(left.get(&id(number))?.at.saturating_duration_since(*sent));
     let mut times: Vec<Duration> = sent.iter().enumerate().filter_map(took).collect();
     times.sort_unstable();
     let nearly_all = times[((times.len() as f64 * NEARLY_ALL) as usize).min(times.len() - 1)];
     let (median, worst) = median_and_worst(times);
     report.note("revisions woken, and within", format!("{revisions} in {}", show(all_sent)));
-    report.note("timers here are late by, 99 % of them", show(late.p99));
+    report.count("signals that waited for a batch", left.values().filter(|poke| poke.is_batched).count(), 0);
     report.time("from the last byte of a head to its signal, median", median, MEDIAN_MAX);
-    report.time("99.9 % of them", late.without_stall(nearly_all, slack), NEARLY_ALL_MAX);
+    report.time("99.9 % of them", nearly_all, NEARLY_ALL_MAX);
     report.note("the longest", show(worst));
     Ok(report)
 }
 
-/// Sends each poked revision with the time at which its poke arrived.
-async fn forward_pokes(mut stats: StatSource, sender: Sender<(RevisionId, Instant)>) -> anyhow::Result<()> {
+/// One revision's signal.
+struct Poke {
+    at: Instant,
+    /// It came together with those of other revisions.
+    is_batched: bool,
+}
+
+/// Sends each poked revision with its poke.
+async fn forward_pokes(mut stats: StatSource, sender: Sender<(RevisionId, Poke)>) -> anyhow::Result<()> {
     while let Some(batch) = stats.next().await {
-        let now = Instant::now();
-        for (revision, _) in batch.stats.into_iter().filter(|_| batch.poke) {
-            sender.send((revision, now))?;
+        if !batch.poke {
+            continue;
+        }
+        let at = Instant::now();
+        let is_batched = batch.stats.len() > 1;
+        for (revision, _) in batch.stats {
+            sender.send((revision, Poke { at, is_batched }))?;
         }
     }
     Ok(())

@@ -3,7 +3,7 @@
 use crate::support::report::Report;
 use crate::support::wire::dual::{self, Call, Reply};
 use crate::support::wire::h1::Conn;
-use crate::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use crate::support::wire::h2c;
 use crate::support::*;
 use anyhow::Context;
 use std::net::SocketAddr;
@@ -20,9 +20,6 @@ const QUEUE: usize = 10;
 const STAYS: Duration = Duration::from_millis(100);
 /// How long the request at the app takes, at least.
 const HOLDS: Duration = Duration::from_secs(5);
-/// How soon the places of those who left must be free again, however busy the
-/// machine; one that is lost never is.
-const NOTICED_MAX: Duration = Duration::from_secs(3);
 
 /// How the crowd speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,18 +38,19 @@ struct Seen {
 
 /// Sends so many waves.
 pub async fn run(protocol: Protocol, waves: usize) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let seen = Arc::new(Seen::default());
     let (gate, opened) = watch::channel(false);
     let app = app(seen.clone(), opened).await;
     let depth = QUEUE.to_string();
-    let program = SidecarProcess::start(app, &[("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", &depth)]);
+    let never = NEVER.as_secs().to_string();
+    let changes =
+        [("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", &depth), ("REVISION_TIMEOUT_SECONDS", &never)];
+    let program = SidecarProcess::start(app, &changes);
     let crowd = Crowd::new(protocol, program.main).await?;
     let until = Instant::now() + HOLDS;
     let slow = tokio::spawn(crowd.clone().ask("/hold"));
-    poll(EXCHANGE_TIMEOUT, async || seen.requests.in_flight(), |count| *count == 1)
-        .await
-        .context("the app gets no request")?;
+    poll(TIMEOUT, async || seen.requests.in_flight(), |count| *count == 1).await.context("the app gets no request")?;
     for wave in 1..=waves {
         let stuck = crowd.wave().await;
         if stuck > 0 || wave == waves {
@@ -109,7 +107,7 @@ impl Crowd {
                 let request = format!("GET {path} HTTP/1.1\r\nhost: shop.example\r\n\r\n");
                 let mut conn = Conn::open(self.sidecar).await?;
                 conn.send(request.as_bytes()).await?;
-                let response = timeout(EXCHANGE_TIMEOUT, conn.response()).await.context("no response")??;
+                let response = conn.response().await.context("no response")?;
                 Ok((response.status, response.field("x-zeroscale-reason").to_owned()))
             }
             Some(client) => {
@@ -129,7 +127,7 @@ impl Crowd {
                 // Who comes before the last wave's leaving was noticed is refused,
                 // and tries again.
                 while !crowd.stay(number).await.unwrap_or(false) {
-                    if began.elapsed() > NOTICED_MAX {
+                    if began.elapsed() > TIMEOUT {
                         return false;
                     }
                     sleep(Duration::from_millis(5)).await;

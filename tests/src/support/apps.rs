@@ -4,7 +4,9 @@
 //! | --- | --- |
 //! | `/` | `ok` |
 //! | `/echo` | the body of the request |
-//! | `/stream` | ten events of 50 bytes, one each 200 ms: `data: WHEN ...` |
+//! | `/stream` | ten events, `data: 0` to `data: 9`; each is followed by a wait for `/next` |
+//! | `/wait` | `done`, after a `/next` |
+//! | `/next` | `ok`, and ends one wait, which may begin later |
 //! | `/work/MS` | `done`, after so long |
 //! | anything, as a websocket | an echo; not with gunicorn |
 //! | `/bytes`, `/received` | see `asgi.py`; with uvicorn alone |
@@ -35,7 +37,8 @@ impl RealApp {
     /// ASGI on uvicorn; `None` and a word about it when that is not there.
     pub fn uvicorn() -> Option<RealApp> {
         let mut command = python(&["uvicorn", "websockets"])?;
-        command.args(["-m", "uvicorn", "--port", "0", "--no-access-log", "--app-dir"]).arg(folder()).arg("asgi:app");
+        command.args(["-m", "uvicorn", "--port", "0", "--no-access-log", "--ws-ping-interval", "3600"]);
+        command.arg("--app-dir").arg(folder()).arg("asgi:app");
         Some(RealApp::start(command))
     }
 

@@ -37,7 +37,7 @@ pub async fn head_and_body(address: SocketAddr, method: &str, path: &str, header
 
 /// Polls `/metrics` until the page `holds`, and returns that page.
 pub async fn metrics_with(address: SocketAddr, what: &str, holds: impl Fn(&str) -> bool) -> String {
-    super::poll(2 * TIMEOUT, async || get(address, "/metrics", "").await, |page| holds(page)).await.expect(what)
+    super::poll(TIMEOUT, async || get(address, "/metrics", "").await, |page| holds(page)).await.expect(what)
 }
 
 /// The lines of a metrics page for `name` that have all of `labels`.

@@ -1,5 +1,6 @@
 //! Snapshots and stats with defaults for what a test does not care about.
 
+use super::NEVER;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
 use model::stat::{Stat, StatBatch};
@@ -14,8 +15,7 @@ use std::time::Duration;
 pub const EPOCH: Moment = Moment::from_unix_millis(0);
 
 /// Timeouts that no test reaches by accident.
-pub const LONG_TIMEOUTS: Timeouts =
-    Timeouts { total: Duration::from_secs(30), response_start: None, idle: None, upgrade: None };
+pub const LONG_TIMEOUTS: Timeouts = Timeouts { total: NEVER, response_start: None, idle: None, upgrade: None };
 
 /// A revision in the namespace `default`.
 pub fn id(name: &str) -> RevisionId {

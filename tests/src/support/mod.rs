@@ -6,7 +6,6 @@ pub mod binaries;
 mod client;
 pub mod cluster;
 mod counter;
-pub mod cpu;
 mod files;
 pub mod fixtures;
 pub mod host;

@@ -4,8 +4,13 @@ use anyhow::{Context, Result, ensure};
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-/// How long a test waits for something that should happen at once.
-pub const TIMEOUT: Duration = Duration::from_secs(10);
+/// The guard against hanging, and a test's only upper limit on real time.
+///
+/// A timer that must not fire in a test is set to [`NEVER`], so that waiting for it trips this guard.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The length of a timer that must not fire.
+pub const NEVER: Duration = Duration::from_secs(3600);
 
 /// Calls `observe` until `accept` takes its result, and returns that. After `timeout` the error shows the last one.
 pub async fn poll<T: Debug>(
@@ -17,7 +22,6 @@ pub async fn poll<T: Debug>(
     loop {
         let last = observe().await;
         if accept(&last) {
-            report_if_slow(began, timeout);
             return Ok(last);
         }
         tokio::time::sleep(next_pause(began, timeout, last)?).await;
@@ -34,17 +38,9 @@ pub fn poll_blocking<T: Debug>(
     loop {
         let last = observe();
         if accept(&last) {
-            report_if_slow(began, timeout);
             return Ok(last);
         }
         std::thread::sleep(next_pause(began, timeout, last)?);
-    }
-}
-
-/// Marks a wait that would fail on a machine that is three times slower.
-fn report_if_slow(began: Instant, timeout: Duration) {
-    if began.elapsed() > timeout / 3 {
-        eprintln!("slow wait: {:.1?} of {timeout:?}", began.elapsed());
     }
 }
 
@@ -59,9 +55,9 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     poll(TIMEOUT, async || holds(), |holds| *holds).await.expect(what);
 }
 
-/// Waits three times as long, for a condition that depends on other processes. Returns how long that took.
+/// Waits for a condition that depends on other processes. Returns how long that took.
 pub async fn wait_for(what: &str, holds: impl AsyncFnMut() -> bool) -> Result<Duration> {
     let began = Instant::now();
-    poll(3 * TIMEOUT, holds, |holds| *holds).await.with_context(|| what.to_owned())?;
+    poll(TIMEOUT, holds, |holds| *holds).await.with_context(|| what.to_owned())?;
     Ok(began.elapsed())
 }

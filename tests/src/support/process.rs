@@ -72,7 +72,7 @@ impl Process {
     /// Waits for at least `count` lines that contain `text`, and returns all of them.
     pub async fn logged_lines(&self, text: &str, count: usize) -> Vec<String> {
         let matching = |lines: &Vec<String>| Vec::from_iter(lines.iter().filter(|line| line.contains(text)).cloned());
-        matching(&poll(3 * TIMEOUT, async || self.lines(), |lines| matching(lines).len() >= count).await.expect(text))
+        matching(&poll(TIMEOUT, async || self.lines(), |lines| matching(lines).len() >= count).await.expect(text))
     }
 
     /// Waits for a line that contains `text`.
@@ -83,8 +83,7 @@ impl Process {
     /// Blocks until `parse` accepts a line, such as one with a port. Panics if the process exits first.
     pub fn find_line<T>(&self, what: &str, parse: impl Fn(&str) -> Option<T>) -> T {
         let find = |lines: &Vec<String>| lines.iter().find_map(|line| parse(line));
-        // Interpreters are slow to start on a busy machine.
-        let lines = poll_blocking(6 * TIMEOUT, || self.lines(), |lines| find(lines).is_some() || !self.is_running());
+        let lines = poll_blocking(TIMEOUT, || self.lines(), |lines| find(lines).is_some() || !self.is_running());
         find(&lines.expect(what)).unwrap_or_else(|| panic!("exited without {what}: {:#?}", self.lines()))
     }
 
@@ -95,7 +94,7 @@ impl Process {
 
     /// Blocks for a line on standard output, and removes it from there.
     pub fn take_line(&self) -> anyhow::Result<String> {
-        let waited = poll_blocking(4 * TIMEOUT, || self.stdout(), |lines| !lines.is_empty());
+        let waited = poll_blocking(TIMEOUT, || self.stdout(), |lines| !lines.is_empty());
         waited.with_context(|| format!("no output; stderr: {:#?}", self.stderr()))?;
         Ok(self.outputs[0].lock().unwrap().remove(0))
     }
@@ -141,7 +140,7 @@ impl Process {
 
     /// Like [`Process::exit_code_within`], but panics if it keeps running.
     pub async fn exit_code(&self) -> i32 {
-        self.exit_code_within(2 * TIMEOUT).await.unwrap_or_else(|| panic!("no exit: {:#?}", self.lines()))
+        self.exit_code_within(TIMEOUT).await.unwrap_or_else(|| panic!("no exit: {:#?}", self.lines()))
     }
 
     /// Sends SIGTERM, and asserts that it exits with 0.

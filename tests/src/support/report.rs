@@ -1,14 +1,13 @@
 //! The figures of a scenario, each with its limit and verdict.
+//!
+//! A check holds on any host. A goal needs an optimised build and an idle machine, so only campaigns judge it.
 
 use std::fmt;
 use std::time::Duration;
 
 /// Figures and verdicts, in order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Report {
-    /// Limits of times are stretched by this: 1 where the figures themselves
-    /// are the point, 10 where the machine may be busy with anything.
-    slack: u32,
     /// One line a figure.
     pub rows: Vec<Row>,
 }
@@ -24,18 +23,19 @@ pub struct Row {
     pub limit: String,
     /// `None` where it is only told.
     pub passed: Option<bool>,
+    /// The verdict depends on the host's speed.
+    is_goal: bool,
 }
 
 impl Report {
-    /// Without figures.
-    pub fn new(slack: u32) -> Report {
-        Report { slack, rows: Vec::new() }
+    /// A goal for a time.
+    pub fn time(&mut self, what: impl Into<String>, time: Duration, limit: Duration) {
+        self.goal(what, time <= limit, show(time), format!("<= {}", show(limit)));
     }
 
-    /// A time that has a limit.
-    pub fn time(&mut self, what: impl Into<String>, time: Duration, limit: Duration) {
-        let limit = limit * self.slack;
-        self.row(what, show(time), format!("<= {}", show(limit)), Some(time <= limit));
+    /// A goal for any other figure that depends on the host's speed.
+    pub fn goal(&mut self, what: impl Into<String>, is_met: bool, figure: String, limit: String) {
+        self.rows.push(Row { what: what.into(), figure, limit, passed: Some(is_met), is_goal: true });
     }
 
     /// A number that is known beforehand.
@@ -43,15 +43,14 @@ impl Report {
         self.row(what, count.to_string(), wanted.to_string(), Some(count == wanted));
     }
 
-    /// A number that has a limit; slack is for times.
+    /// A number that has a limit.
     pub fn at_most(&mut self, what: impl Into<String>, count: u64, limit: u64) {
         self.row(what, count.to_string(), format!("<= {limit}"), Some(count <= limit));
     }
 
-    /// A share that has a limit, in percent.
+    /// A goal for a share, in percent.
     pub fn percent(&mut self, what: impl Into<String>, percent: f64, limit: f64) {
-        let limit = limit * f64::from(self.slack);
-        self.row(what, format!("{percent:.2} %"), format!("<= {limit:.0} %"), Some(percent <= limit));
+        self.goal(what, percent <= limit, format!("{percent:.2} %"), format!("<= {limit:.0} %"));
     }
 
     /// Something that must hold; `seen` says what was.
@@ -65,24 +64,26 @@ impl Report {
     }
 
     fn row(&mut self, what: impl Into<String>, figure: String, limit: String, passed: Option<bool>) {
-        self.rows.push(Row { what: what.into(), figure, limit, passed });
+        self.rows.push(Row { what: what.into(), figure, limit, passed, is_goal: false });
     }
 
-    /// For tests.
+    /// Judges the checks for a test, and ignores the goals.
     ///
     /// # Panics
     /// Showing everything, when a check failed or there was none.
     pub fn assert(&self) {
-        assert!(self.rows.iter().any(|row| row.passed.is_some()), "the report has no checks:\n{self}");
-        assert!(self.rows.iter().all(|row| row.passed != Some(false)), "\n{self}");
+        let checks = Vec::from_iter(self.rows.iter().filter(|row| !row.is_goal).filter_map(|row| row.passed));
+        assert!(!checks.is_empty(), "the report has no checks:\n{self}");
+        assert!(!checks.contains(&false), "\n{self}");
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Row { what, figure, limit, passed } in &self.rows {
+        for Row { what, figure, limit, passed, is_goal } in &self.rows {
             let verdict = match passed {
                 Some(true) => "ok",
+                Some(false) if *is_goal => "goal missed",
                 Some(false) => "FAILED",
                 None => "",
             };

@@ -3,8 +3,10 @@
 use super::{TIMEOUT, poll};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -78,6 +80,23 @@ pub async fn relay(mut client: TcpStream, upstream: SocketAddr) {
 /// A runtime for the current thread.
 pub fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().expect("a runtime")
+}
+
+/// Lets a test with `start_paused` use sockets. Aborting the returned task ends that.
+///
+/// A paused clock jumps to the next timer whenever all tasks wait, even if they wait for a socket. This task keeps each
+/// jump to a millisecond, and the clock from running ahead of real time. Time then passes only while the runtime's
+/// thread has nothing to do, so a slow host cannot make a timer of that thread overtake its work.
+pub fn pace_clock() -> AbortHandle {
+    let real = Instant::now();
+    let paused = tokio::time::Instant::now();
+    let task = tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            std::thread::sleep(paused.elapsed().saturating_sub(real.elapsed()));
+        }
+    });
+    task.abort_handle()
 }
 
 /// A thread with its own runtime. Dropping it ends all of its tasks.

@@ -8,27 +8,24 @@
 //! Its first output line is its address. SIGTERM starts a drain, whose second stage comes after
 //! `--shutdown-timeout`. It also exits at the end of its input, so that it outlives no test.
 //!
-//! Options: `--limit N` (0), `--held-max N`, `--wait-limit MS`, `--shutdown-timeout MS` (10,000), and
+//! Options: `--limit N` (0), `--held-max N`, `--wait-limit MS`, `--shutdown-timeout MS` (an hour), and
 //! `--wake ADDR --after MS`, which makes that pod ready that long after the first poke.
 
-use super::TestActivator;
+use super::{NEVER, TestActivator};
 use crate::campaign::{Arguments, Failure};
 use runtime::net::fds;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
-
-/// Time after the shutdown timeout to write the last responses.
-const GRACE: Duration = Duration::from_secs(1);
+use tokio::time::sleep;
 
 /// Runs the program.
 pub async fn run(arguments: impl Iterator<Item = String>) -> Result<(), Failure> {
     let mut arguments = Arguments::parse(arguments);
     let (limit, held_max) = (arguments.take("limit")?.unwrap_or(0), arguments.take("held-max")?);
     let wait_limit = arguments.take("wait-limit")?.map(Duration::from_millis);
-    let shutdown_timeout = Duration::from_millis(arguments.take("shutdown-timeout")?.unwrap_or(10_000));
+    let shutdown_timeout = arguments.take("shutdown-timeout")?.map_or(NEVER, Duration::from_millis);
     let mut wake: Option<SocketAddr> = arguments.take("wake")?;
     let wake_after = Duration::from_millis(arguments.take("after")?.unwrap_or(0));
     arguments.finish()?;
@@ -65,9 +62,7 @@ pub async fn run(arguments: impl Iterator<Item = String>) -> Result<(), Failure>
         }
     }
     activator.shutdown.drain();
-    if timeout(shutdown_timeout + GRACE, activator.ended).await.is_err() {
-        activator.shutdown.stop();
-    }
+    activator.ended.await.expect("the activator does not panic");
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use model::compat::Compat;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -108,8 +107,9 @@ async fn a_request_whose_live_app_closes_the_connection_is_retried_by_the_sideca
     assert_eq!(app.received(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_fails_fast_does_not_attract_all_requests() {
+    pace_clock();
     let broken = Arc::new(AtomicUsize::new(0));
     let count = broken.clone();
     let breaks = listen(move |mut stream| {
@@ -169,7 +169,8 @@ async fn only_sidecars_that_identify_as_ours_get_offers() {
     })
     .await;
     // In a cluster, where pods may have any sidecar.
-    let cluster = Cluster::new("cluster.local", "127.0.0.1");
+    let mut cluster = Cluster::new("cluster.local", "127.0.0.1");
+    cluster.probing.answer_max = NEVER;
     let activator = TestActivator::with(1, |config| config.cluster = Some(cluster)).await;
     activator.ready(&[("stock", stock)]).await;
     let asked = timeout(TIMEOUT, received.recv()).await.unwrap().unwrap();
@@ -202,7 +203,7 @@ async fn only_sidecars_that_identify_as_ours_get_offers() {
     activator.ready(&[("ours", piped)]).await;
     assert_ok(&mut send(activator.address, GET).await).await;
     let mut offered = false;
-    while let Ok(Some(head)) = timeout(Duration::from_millis(500), received.recv()).await {
+    while let Ok(head) = received.try_recv() {
         offered |= head.contains("x-zeroscale-offer: ");
     }
     assert!(offered);

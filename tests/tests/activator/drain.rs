@@ -3,36 +3,37 @@
 use rustix::process::Signal;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::lags::print_uncaptured;
 use tests::support::local::{Instance, TestApp};
 use tests::support::websocket::{CLOSE, Socket, TEXT};
-use tests::support::wire::dual::{self, Call, Reply};
+use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::{h1, h2c};
 use tests::support::*;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
-/// `/ws` echoes, `/slow` takes 700 ms, all else is quick.
-async fn app() -> SocketAddr {
-    listen(|stream| async move {
-        let mut first = [0; 7];
-        while stream.peek(&mut first).await.is_ok_and(|seen| (1..7).contains(&seen)) {
-            sleep(Duration::from_millis(1)).await;
-        }
-        if first == *b"GET /ws" {
-            let mut stream = stream;
-            let head = read_head(&mut stream).await;
-            return websocket::serve_echo(stream, &head).await;
-        }
-        dual::serve(stream, |call: Call| async move {
-            if call.path == "/slow" {
-                sleep(Duration::from_millis(700)).await;
-            }
+/// `/ws` echoes, and every other request gets its response once `finish` is cancelled.
+async fn app(finish: CancellationToken) -> SocketAddr {
+    listen(move |stream| serve(stream, finish.clone())).await
+}
+
+async fn serve(mut stream: TcpStream, finish: CancellationToken) {
+    let mut first = [0; 7];
+    while stream.peek(&mut first).await.is_ok_and(|seen| (1..7).contains(&seen)) {
+        sleep(Duration::from_millis(1)).await;
+    }
+    if first == *b"GET /ws" {
+        let head = read_head(&mut stream).await;
+        return websocket::serve_echo(stream, &head).await;
+    }
+    dual::serve(stream, move |_| {
+        let finished = finish.clone().cancelled_owned();
+        async {
+            finished.await;
             Reply::ok("ok")
-        })
-        .await;
+        }
     })
-    .await
+    .await;
 }
 
 fn get(path: &str) -> Vec<u8> {
@@ -41,8 +42,9 @@ fn get(path: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_drain_finishes_requests_and_then_closes_streams_and_websockets() {
-    let sidecar = SidecarProcess::start(app().await, &[("CONTAINER_CONCURRENCY", "3")]);
-    let activator = IsolatedActivator::start("--limit 3 --shutdown-timeout 2500").unwrap();
+    let finish = CancellationToken::new();
+    let sidecar = SidecarProcess::start(app(finish.clone()).await, &[("CONTAINER_CONCURRENCY", "3")]);
+    let activator = IsolatedActivator::start("--limit 3").unwrap();
     activator.pods(&[sidecar.main]).unwrap();
     let address = activator.address;
     // A websocket that never ends, a stream and a request at the pod,
@@ -58,36 +60,41 @@ async fn a_drain_finishes_requests_and_then_closes_streams_and_websockets() {
     let held: Vec<_> = (0..4).map(|_| tokio::spawn(async move { h1::fetch(address, &get("/slow")).await })).collect();
     let (waiting, _) = client.send_request(h2c::request("GET", "/"), true).unwrap();
     activator.until("five wait", |load| load.held == 5).await.unwrap();
-    let began = Instant::now();
     activator.terminate();
     until_closed(address).await;
+    finish.cancel();
     // A GOAWAY: the connection takes no new stream, and ends well after the last.
     let (running, waiting) = (h2c::read(running), h2c::read(waiting));
     let (running, waiting) = (running.await.expect("whole"), waiting.await.expect("whole"));
     assert_eq!((running.status, waiting.status), (200, 200));
     timeout(TIMEOUT, driver).await.expect("it ends").unwrap().expect("a GOAWAY without an error");
     assert!(client.send_request(h2c::request("GET", "/late"), true).is_err(), "no new stream");
-    let streams_ended = began.elapsed();
     assert_eq!(slow.await.unwrap().expect("a response").status, 200);
     for response in held {
         let response = timeout(TIMEOUT, response).await.expect("in time").unwrap().expect("a response");
         assert!(response.whole && response.status == 200, "held ones are served: {}", response.summary());
         assert_eq!(response.field("connection"), "close");
     }
-    // The websocket has the whole time, works on, and is closed with going away.
+    // The websocket outlasts the requests, and the drain ends with it.
     assert_eq!(socket.exchange(TEXT, b"still").await.expect("an echo").payload, b"still");
+    drop(socket);
+    assert_eq!(activator.exit_code().await, 0);
+
+    // A websocket that lasts until the shutdown timeout is closed with going away. It needs a new sidecar, because the
+    // app upgrades no pooled connection.
+    let sidecar = SidecarProcess::start(app(finish).await, &[]);
+    let activator = IsolatedActivator::start("--limit 3 --shutdown-timeout 1000").unwrap();
+    activator.pods(&[sidecar.main]).unwrap();
+    let mut socket = Socket::open(activator.address, "/ws").await.expect("a websocket");
+    let began = Instant::now();
+    activator.terminate();
     let close = timeout(TIMEOUT, socket.reader.next()).await.expect("in time").expect("a frame").expect("a frame");
     assert_eq!((close.opcode, close.code()), (CLOSE, Some(1001)));
-    let closed = began.elapsed();
+    assert!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
     socket.writer.send(CLOSE, &1001_u16.to_be_bytes()).await.expect("it is taken");
     assert_eq!(socket.reader.next().await.expect("a clean end"), None);
     drop(socket);
     assert_eq!(activator.exit_code().await, 0);
-    print_uncaptured(&format!(
-        "streams ended after {streams_ended:.1?}, the websocket after {closed:.1?}, exit {:.1?}",
-        began.elapsed()
-    ));
-    assert!(streams_ended < closed && closed >= Duration::from_millis(2450), "{streams_ended:?} {closed:?}");
     assert!(sidecar.is_running(), "the pod is not ours to end");
 }
 

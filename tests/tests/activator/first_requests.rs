@@ -5,19 +5,19 @@ use tests::support::fixtures::{id, snapshot, spec, view};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// With pods; one more has none.
 const AWAKE: usize = 500;
 
 #[tokio::test]
 async fn first_requests_are_reported_once_in_batches_and_at_zero_immediately() {
-    let _cpu = cpu::reserve();
     let pod = fixtures::pod("p", TestSidecar::start(App::start().await.address, 0).await.address);
     let awake = (0..AWAKE).map(|number| (id(&format!("awake-{number}")), view(spec(0), [pod.clone()])));
     let mut activator = TestActivator::serving(snapshot(awake.chain([(id("asleep"), view(spec(0), []))]))).await;
     let address = activator.address;
 
+    let began = Instant::now();
     let mut client = TcpStream::connect(address).await.unwrap();
     for number in 0..AWAKE {
         let request = format!("GET / HTTP/1.1\r\nHost: awake-{number}.example\r\n\r\n");
@@ -37,5 +37,8 @@ async fn first_requests_are_reported_once_in_batches_and_at_zero_immediately() {
     // Whatever was to be told has been told before the one at zero.
     assert_eq!(counts.len(), AWAKE + 1);
     assert!(counts.values().all(|count| *count == 1.0), "{counts:?}");
-    assert!(pokes < AWAKE, "{pokes} messages");
+    // A batch gathers for 20 ms, unless a second's report or the request at zero flushes it.
+    let took = began.elapsed();
+    let most = took.as_millis() as usize / 20 + took.as_secs() as usize + 3;
+    assert!(pokes <= most, "{pokes} messages in {took:?}");
 }

@@ -5,36 +5,30 @@ use tests::support::*;
 
 #[tokio::test]
 async fn slow_senders_cost_little_each() {
-    let _cpu = cpu::reserve();
-    floods::slow_senders_cost_little_each(Through::Both).await;
+    floods::slow_senders_cost_little_each(Through::Both).await.assert();
 }
 
 #[tokio::test]
 async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not() {
-    let _cpu = cpu::reserve();
-    floods::heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(Through::Both).await;
+    floods::heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(Through::Both).await.assert();
 }
 
 #[tokio::test]
 async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind() {
-    let _cpu = cpu::reserve();
-    floods::ten_thousand_streams_opened_and_reset_leave_nothing_behind(Through::Both).await;
+    floods::ten_thousand_streams_opened_and_reset_leave_nothing_behind(Through::Both).await.assert();
 }
 
 #[tokio::test]
 async fn a_head_that_never_ends_is_cut_off() {
-    let _cpu = cpu::reserve();
-    floods::a_head_that_never_ends_is_cut_off(Through::Both).await;
+    floods::a_head_that_never_ends_is_cut_off(Through::Both).await.assert();
 }
 
 #[tokio::test]
 async fn unread_settings_and_ping_acks_do_not_pile_up() {
-    let _cpu = cpu::reserve();
-    floods::unread_settings_and_ping_acks_do_not_pile_up(Through::Both).await;
+    floods::unread_settings_and_ping_acks_do_not_pile_up(Through::Both).await.assert();
 }
 
 #[tokio::test]
 async fn a_closed_flow_control_window_does_not_buffer_whole_responses() {
-    let _cpu = cpu::reserve();
-    floods::a_closed_flow_control_window_does_not_buffer_whole_responses(Through::Both).await;
+    floods::a_closed_flow_control_window_does_not_buffer_whole_responses(Through::Both).await.assert();
 }

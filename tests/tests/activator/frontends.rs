@@ -94,8 +94,9 @@ async fn an_upgrade_survives_a_refused_connection_and_a_handback() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn under_knative_only_a_tunnel_whose_app_stays_mute_hits_the_response_start_timeout() {
+    pace_clock();
     let app = App::start().await.address;
     let (pod, mut activator) = (TestSidecar::start(app, 0).await, TestActivator::start(0).await);
     activator.spec.timeouts.response_start = Some(Duration::from_secs(1));

@@ -1,6 +1,5 @@
 //! Untrusted clients cannot set internal headers, in any spelling or HTTP version.
 
-use std::time::Duration;
 use tests::support::fixtures::{id, snapshot, spec, view};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
@@ -161,5 +160,5 @@ async fn assert_only_own_is_reported(two: &mut Two) {
             }
         }
     };
-    timeout(TIMEOUT + Duration::from_secs(2), reported).await.expect("it is reported");
+    timeout(TIMEOUT, reported).await.expect("it is reported");
 }

@@ -9,12 +9,12 @@ use std::time::Duration;
 use tests::support::local::processes::resident_bytes;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h1::Conn;
-use tests::support::wire::{EXCHANGE_TIMEOUT, h2c};
+use tests::support::wire::h2c;
 use tests::support::*;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
@@ -138,7 +138,6 @@ async fn requests_pipelined_behind_a_held_one_are_served_in_order() {
 
 #[tokio::test]
 async fn pipelined_input_behind_a_held_request_is_bounded_and_not_lost() {
-    let _cpu = cpu::reserve();
     const REQUESTS: usize = 4000;
     let zero = Zero::start().await;
     // What is made at the first request is no part of it.
@@ -228,7 +227,10 @@ async fn a_connection_is_held_as_often_as_its_service_sleeps() {
 async fn a_slot_passes_to_the_next_request_whenever_a_client_disconnects() {
     let zero = Zero::start().await;
     let mut leavers = 0;
+    let began = Instant::now();
     for round in 0..40 {
+        // The rounds share one guard, because a slot that is not passed on still frees after half a minute.
+        assert!(began.elapsed() < TIMEOUT, "round {round}");
         zero.sleep();
         let path = format!("/gone/{round}");
         let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n");
@@ -328,7 +330,7 @@ async fn a_half_closed_client_is_served_until_it_disconnects() {
         for (_, response) in &requests {
             assert_response(&mut conn, response).await;
         }
-        let (rest, ended) = timeout(EXCHANGE_TIMEOUT, read_to_end(&mut conn.stream)).await.unwrap();
+        let (rest, ended) = read_to_end(&mut conn.stream).await;
         assert_eq!((rest.as_str(), ended), ("", true), "it ends behind the last");
         let seen: BTreeSet<_> = zero.seen().into_iter().collect();
         assert_eq!(seen.len(), requests.len());

@@ -57,8 +57,9 @@ impl Pod {
 }
 
 async fn start(roots: &Roots, pod: &Pod) -> TestActivator {
-    let activator =
-        TestActivator::with(0, |config| config.cluster = Some(Cluster::new("cluster.local", "10.0.0.1"))).await;
+    let mut cluster = Cluster::new("cluster.local", "10.0.0.1");
+    cluster.probing.answer_max = NEVER;
+    let activator = TestActivator::with(0, |config| config.cluster = Some(cluster)).await;
     activator.verify_pods(roots.clone());
     // The revision is older than the roots, so it is removed and added again.
     activator.apply(Snapshot::default()).await;

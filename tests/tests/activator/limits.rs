@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// Stands for a second, so that the tests end sooner.
 const SECOND: Duration = Duration::from_millis(200);
 
-/// The margin between the app's response and the timeout. A stall of the machine must not use it up.
+/// The margin between the app's response and the timeout.
 const STEP: Duration = Duration::from_millis(600);
 
 /// An app that takes two steps to respond; its sidecar's first-byte timeout is three.
@@ -42,9 +42,9 @@ async fn started_late(
     (response, began.elapsed(), activator)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cold_start_does_not_count_towards_the_apps_timeouts() {
-    let _cpu = cpu::reserve();
+    pace_clock();
     let (response, took, _bench) = started_late(|_| {}, Compat::Better).await;
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     assert!(took >= 4 * STEP, "{took:?}");
@@ -62,9 +62,9 @@ async fn a_cold_start_does_not_count_towards_the_apps_timeouts() {
     assert!(total / 1000.0 <= took.as_secs_f64(), "no more than the client saw: {timing}, {took:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cold_start_counts_towards_timeouts_in_strict_mode_or_with_charge_wait() {
-    let _cpu = cpu::reserve();
+    pace_clock();
     let strict = started_late(|config| config.compat = Compat::Strict, Compat::Strict).await;
     let alone = started_late(|config| config.charge_wait = true, Compat::Better).await;
     for (response, took, _bench) in [&strict, &alone] {
@@ -101,8 +101,9 @@ async fn each_timeout_has_its_own_reason() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn retry_after_estimates_the_remaining_start_time() {
+    pace_clock();
     let (app, pod) = TestSidecar::gated(1).await;
     let activator = TestActivator::with(1, |config| config.held_per_revision_max = 1).await;
     let refused = async || read_until(&mut send(activator.address, GET).await, "full\n").await;
@@ -140,8 +141,9 @@ fn trouble(text: &str) -> Option<Trouble> {
     Some(Trouble { kind: TroubleKind::StartFailed, text: text.into(), since: fixtures::EPOCH })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn while_starts_fail_one_request_at_a_time_tries_again() {
+    pace_clock();
     let (app, pod) = TestSidecar::gated(1).await;
     let activator = TestActivator::start(1).await;
     activator.publish(&[], Path::Activator, trouble("first")).await;
@@ -161,6 +163,8 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
                 Ok(response) => assert!(response.contains("start_failed"), "{response}"),
                 Err(_) => return client,
             }
+            // Paused time passes only while the thread is idle.
+            sleep(Duration::from_millis(10)).await;
         }
     };
     let mut held = try_again().await;
@@ -181,8 +185,11 @@ async fn while_starts_fail_one_request_at_a_time_tries_again() {
 async fn wakes_per_caller_are_limited() {
     let pod = TestSidecar::start(App::start().await.address, 0).await;
     let activator = TestActivator::with(0, |config| config.wakes_per_caller_max = Some(3)).await;
-    let (mut served, mut limited) = (0, 0);
-    for _ in 0..8 {
+    let mut served = 0;
+    let began = Instant::now();
+    // The limit counts per second of real time, so the wakes go on until enough of them share a second.
+    loop {
+        assert!(began.elapsed() < TIMEOUT, "{served} wakes were served, and none was refused");
         activator.publish(&[], Path::Activator, None).await;
         let mut client = send(activator.address, GET).await;
         let wakes = async { until("it is held", || activator.held() == 1).await };
@@ -190,20 +197,22 @@ async fn wakes_per_caller_are_limited() {
             () = wakes => {
                 activator.ready(&[("p", pod.address)]).await;
                 assert_ok(&mut client).await;
-                // Awake: as many as they like.
-                for _ in 0..10 {
-                    assert_ok(&mut send(activator.address, GET).await).await;
+                if served == 0 {
+                    // Requests to a revision that is awake do not count.
+                    for _ in 0..10 {
+                        assert_ok(&mut send(activator.address, GET).await).await;
+                    }
                 }
                 served += 1;
             }
             response = read_head(&mut client) => {
                 let ours = response.starts_with("HTTP/1.1 429") && response.contains("wake_limited");
                 assert!(ours && response.contains("retry-after: "), "{response}");
-                limited += 1;
+                break;
             }
         }
     }
-    assert!(served >= 3 && limited >= 1, "{served} served, {limited} refused");
+    assert!(served >= 3, "{served} served");
 }
 
 #[tokio::test]

@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::local::jitter::lateness;
 use tests::support::*;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -83,7 +82,7 @@ async fn ask(activator: &TestActivator, path: &str, count: usize) {
 /// Until all have been asked, shares are of those that have.
 async fn all_asked(pods: &[App], by: usize) {
     until("all are asked", || pods.iter().all(|pod| pod.probes() >= by)).await;
-    sleep(QUICK * 10 + lateness()).await;
+    sleep(QUICK * 10).await;
 }
 
 /// Waits until each activator has so many pods to choose from.
@@ -97,8 +96,9 @@ fn users(pods: &[App]) -> Vec<String> {
     pods.iter().map(|pod| pod.by_path(Counter::received).into_keys().collect::<Vec<_>>().join("+")).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn activators_divide_knative_pods_without_overlap() {
+    pace_clock();
     for compat in [Compat::Better, Compat::Strict] {
         let (fleet, pods) = (fleet(2, 1, compat).await, stock(5, QUICK).await);
         for activator in &fleet {
@@ -121,8 +121,9 @@ async fn activators_divide_knative_pods_without_overlap() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_fewer_knative_pods_than_activators_each_uses_one_up_to_its_limit() {
+    pace_clock();
     let (fleet, pods) = (fleet(3, 2, Compat::Better).await, stock(2, QUICK * 4).await);
     for activator in &fleet {
         show(activator, &ready(&pods)).await;
@@ -177,8 +178,9 @@ async fn pods_with_our_sidecar_are_shared_except_in_strict_mode() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_passes_its_probe_gets_requests_before_the_platform_reports_it_ready() {
+    pace_clock();
     let pod = App::knative_pod(ANY_PORT, QUICK).await;
     pod.set_ready(false);
     let activator = start(0, 1, |_| {}, Compat::Better).await;
@@ -211,11 +213,11 @@ async fn a_pod_that_passes_its_probe_gets_requests_before_the_platform_reports_i
     until("it has the request", || pod.by_path(Counter::received).len() == 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_hanging_probe_delays_other_pods_only_in_strict_mode() {
-    let _cpu = cpu::reserve();
     const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
     const EVERY: Duration = Duration::from_millis(200);
+    pace_clock();
     // It takes connections, and says nothing.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = listener.local_addr().unwrap();
@@ -239,7 +241,7 @@ async fn a_hanging_probe_delays_other_pods_only_in_strict_mode() {
         ask(&activator, "y", 1).await;
     }
     println!("beside a silent pod served after {took:?}");
-    assert!(took[0] < took[1] && took[1] >= RESPONSE_TIMEOUT, "{took:?}");
+    assert!(took[0] < RESPONSE_TIMEOUT && took[1] >= RESPONSE_TIMEOUT, "{took:?}");
 }
 
 #[tokio::test]
@@ -258,8 +260,9 @@ async fn a_new_pod_at_the_same_address_is_probed_again() {
     until("it has the request", || pod.by_path(Counter::received).contains_key("y")).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_pod_is_ejected_and_its_share_moves_until_it_returns() {
+    pace_clock();
     let (fleet, pods) = (fleet(2, 1, Compat::Better).await, stock(2, QUICK).await);
     for activator in &fleet {
         show(activator, &ready(&pods)).await;
@@ -282,8 +285,9 @@ async fn a_dead_pod_is_ejected_and_its_share_moves_until_it_returns() {
     assert_eq!((back.by_path(Counter::received)["a"], pods[1].by_path(Counter::received)["a"]), (20, 20));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pods_behind_a_mesh_are_reached_through_the_private_service() {
+    pace_clock();
     for (compat, mesh) in
         [(Compat::Better, MeshMode::Auto), (Compat::Strict, MeshMode::Auto), (Compat::Better, MeshMode::Enabled)]
     {
@@ -309,8 +313,9 @@ async fn pods_behind_a_mesh_are_reached_through_the_private_service() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reachable_pods_replace_the_private_service() {
+    pace_clock();
     let (service, address) = (App::knative_pod(ANY_PORT, QUICK).await, closed_address());
     let mut activator = start(0, 1, |_| {}, Compat::Better).await;
     activator.network.private_service = Some(service.address);
@@ -321,7 +326,7 @@ async fn reachable_pods_replace_the_private_service() {
     // It is tried each five seconds.
     until("it is tried", || pod.probes() > 0).await;
     until("it is used", || activator.load()[0].pods == 1).await;
-    sleep(QUICK * 10 + lateness()).await;
+    sleep(QUICK * 10).await;
     ask(&activator, "y", 3).await;
     assert_eq!(
         (pod.by_path(Counter::received).get("y"), service.by_path(Counter::received).get("y")),
@@ -329,8 +334,9 @@ async fn reachable_pods_replace_the_private_service() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_mesh_ready_pods_need_no_probe_and_ours_are_shared() {
+    pace_clock();
     let (mut activators, mut apps, mut pods) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..2 {
         let mut activator = start(number, 1, |cluster| cluster.probing.mesh = MeshMode::Disabled, Compat::Better).await;
@@ -356,10 +362,10 @@ async fn without_a_mesh_ready_pods_need_no_probe_and_ours_are_shared() {
 
 /// Seven revisions with a hundred pods each that take connections and say
 /// nothing; and one whose pod is there.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn probes_are_bounded_and_hanging_pods_do_not_starve_others() {
-    let _cpu = cpu::reserve();
     const OUT_MAX: usize = 256;
+    pace_clock();
     let connections = Counter::default();
     let counter = connections.clone();
     let server = TcpServer::start(([0, 0, 0, 0], 0).into(), move |mut stream| {

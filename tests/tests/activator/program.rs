@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tests::replay::cases::case::Tls;
 use tests::replay::cases::tls::{Mounted, secure};
-use tests::support::local::jitter::lateness;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
@@ -129,11 +128,18 @@ async fn two_activators_divide_the_pods_of_a_file_by_address() {
     let settings = "  containerConcurrency: 1\n  activators: [10.1.0.1, 10.1.0.2]\n";
     files.publish(settings, &pods_in_file);
 
-    let program = |ip| ActivatorProcess::start(&files, &[("POD_IP", ip)]);
+    let program = |ip| ActivatorProcess::start(&files, &[("POD_IP", ip), ("PROBE_TIMEOUT", "1h")]);
     let programs = [program("10.1.0.1"), program("10.1.0.2")];
-    until("all are asked", || pods.iter().all(|pod| pod.probes() >= 2)).await;
-    // Before both are known, either is everybody's.
-    tokio::time::sleep(Duration::from_millis(100) + lateness()).await;
+    // Until an activator knows its own pod, it uses the other one.
+    for (program, pod) in programs.iter().zip(pods) {
+        let reaches_own_pod = async || {
+            let before = pod.received();
+            assert_ok(&mut send(program.http, "GET / HTTP/1.1\r\nhost: rev.default.svc.cluster.local\r\n\r\n").await)
+                .await;
+            pod.received() > before
+        };
+        wait_for("the activator knows its pod", reaches_own_pod).await.unwrap();
+    }
     for (program, name) in programs.iter().zip(["a", "b"]) {
         for _ in 0..10 {
             let request = format!("GET /{name} HTTP/1.1\r\nhost: rev.default.svc.cluster.local\r\n\r\n");
@@ -141,7 +147,7 @@ async fn two_activators_divide_the_pods_of_a_file_by_address() {
         }
     }
     for (pod, name) in pods.iter().zip(["a", "b"]) {
-        assert_eq!(pod.by_path(Counter::received), [(name.to_owned(), 10)].into());
+        assert_eq!(pod.by_path(Counter::received).get(name), Some(&10));
     }
 }
 
@@ -251,7 +257,7 @@ async fn requests_are_held_under_tls_as_in_the_clear() {
 
 #[tokio::test]
 async fn after_sigterm_it_serves_for_the_quiet_period_and_exits_0() {
-    let program = start(&[("ZEROSCALE_DRAIN_SETTLE", "3s")]);
+    let program = start(&[("ZEROSCALE_DRAIN_SETTLE", "1h")]);
     program.signal(Signal::TERM);
     let mut told = String::new();
     while !told.contains("received SIGTERM from kubelet") {
@@ -260,12 +266,16 @@ async fn after_sigterm_it_serves_for_the_quiet_period_and_exits_0() {
     }
     assert!(exchange(program.http, PROBE).await.ends_with("activator"), "an autoscaler is answered still");
     assert!(program.is_running());
-    assert_eq!(program.exit_code().await, 0);
+
+    let program = start(&[("ZEROSCALE_DRAIN_SETTLE", "1s")]);
+    let began = std::time::Instant::now();
+    program.assert_stops().await;
+    assert!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn a_second_signal_ends_it_at_once_with_one() {
-    let program = start(&[]);
+    let program = start(&[("ZEROSCALE_DRAIN_SETTLE", "1h")]);
     program.signal(Signal::TERM);
     until_kubelet_gets(&program, "received SIGTERM from kubelet").await;
     program.signal(Signal::INT);

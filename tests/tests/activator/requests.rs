@@ -114,8 +114,9 @@ async fn held_requests_that_disconnect_with_the_active_one_never_reach_the_app()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_queue_and_a_wait_timeout_each_give_503_with_a_reason() {
+    pace_clock();
     let activator = TestActivator::with(1, |config| {
         config.held_per_revision_max = 2;
         config.wait_max = Duration::from_millis(300);
@@ -230,8 +231,9 @@ async fn a_long_body_is_read_only_when_the_app_has_the_request() {
     assert_eq!(app.bodies()[0].len(), 1_000_000);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn on_the_direct_path_requests_are_neither_held_nor_counted_here() {
+    pace_clock();
     let (app, pod) = TestSidecar::gated(0).await;
     let mut activator = TestActivator::start(0).await;
     activator.publish(&[("p", pod.address, PodPhase::Ready)], Path::Direct, None).await;
@@ -250,7 +252,6 @@ async fn on_the_direct_path_requests_are_neither_held_nor_counted_here() {
         }
     };
     let stat = timeout(TIMEOUT, counted).await.unwrap();
-    // The count is per second, so a late report scales it.
     assert_eq!((stat.request_count.round(), stat.proxied_request_count), (1.0, 0.0));
     let told = timeout(Duration::from_millis(1200), activator.stats.next()).await;
     assert!(told.is_err(), "{told:?}");
@@ -303,7 +304,7 @@ async fn internal_headers_from_clients_and_apps_are_ignored() {
 #[tokio::test]
 async fn a_drain_serves_what_is_held_and_then_ends() {
     let (app, pod) = TestSidecar::gated(1).await;
-    let activator = TestActivator::start(1).await;
+    let activator = TestActivator::with(1, |config| config.tunnel_timeout = NEVER).await;
     let mut client = send(activator.address, GET).await;
     until("it waits", || activator.held() == 1).await;
     activator.shutdown.drain();
@@ -311,13 +312,12 @@ async fn a_drain_serves_what_is_held_and_then_ends() {
     activator.ready(&[("p", pod.address)]).await;
     let (response, ended) = read_to_end(&mut client).await;
     assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok") && ended, "{response}");
-    let began = Instant::now();
     timeout(TIMEOUT, activator.ended).await.expect("the drain ends").unwrap();
-    assert!(began.elapsed() < Duration::from_secs(5));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_request_at_zero_is_reported_again_until_a_pod_exists() {
+    pace_clock();
     let mut activator = TestActivator::start(1).await;
     let began = Instant::now();
     let _client = send(activator.address, GET).await;

@@ -6,24 +6,20 @@ use tests::support::*;
 
 #[tokio::test]
 async fn over_http1_the_app_never_gets_two_requests_for_one() {
-    let _cpu = cpu::reserve();
     smuggling::run(Through::Both, list::all()).await.assert();
 }
 
 #[tokio::test]
 async fn over_http2_the_app_never_gets_two_requests_for_one() {
-    let _cpu = cpu::reserve();
     smuggling::run(Through::Both, list_h2::all()).await.assert();
 }
 
 #[tokio::test]
 async fn an_early_response_always_arrives() {
-    let _cpu = cpu::reserve();
     early_answer::run(Through::Both, 20).await.unwrap().assert();
 }
 
 #[tokio::test]
 async fn an_early_response_always_arrives_after_a_cold_start() {
-    let _cpu = cpu::reserve();
     early_answer::run(Through::BothFromZero, 10).await.unwrap().assert();
 }

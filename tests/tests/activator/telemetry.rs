@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tests::support::otlp::{Got, Span, collector};
 use tests::support::*;
 use tokio::net::TcpListener;
@@ -255,10 +255,10 @@ async fn each_request_to_a_revision_has_its_line_with_the_pod_and_the_trace() {
         stage.process.logged_lines("|LOG", 2).await[1].starts_with("GET /u other.default"),
         "the fallback is a revision's too"
     );
-    // Nobody has answered it: no pod has it.
-    stage.pods(&[]);
-    metrics_with(stage.process.metrics, "no pod", |page| page.contains("kn_revision_request_active")).await;
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    // No pod gets this request. No series shows the pods, so a second revision shows that the snapshot is applied.
+    let snapshot = snapshot_text(REVISION, &[]).replace("...", "- name: default/witness\n...");
+    write_atomically(&stage.files.snapshots, &snapshot);
+    metrics_with(stage.process.metrics, "no pod", |page| page.contains("kn_revision_name=\"witness\"")).await;
     let leaver = send(stage.http, &request("/gone", "")).await;
     stage.held(1).await;
     drop(leaver);
@@ -403,14 +403,15 @@ async fn in_strict_mode_series_are_per_pod_and_wakes_have_no_span() {
 #[tokio::test]
 async fn a_hanging_collector_does_not_delay_shutdown_and_a_failed_start_names_invalid_settings() {
     let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let stage = Stage::start(&[("OBSERVABILITY_CONFIG", &tracing(hanging.local_addr().unwrap(), 1.0))]).await;
+    let config = tracing(hanging.local_addr().unwrap(), 1.0);
+    let export_timeout = NEVER.as_millis().to_string();
+    let stage =
+        Stage::start(&[("OBSERVABILITY_CONFIG", &config), ("OTEL_EXPORTER_OTLP_TIMEOUT", &export_timeout)]).await;
     let leaver = send(stage.http, &request("/", "")).await;
     stage.held(1).await;
     drop(leaver);
     stage.held(0).await;
-    let began = Instant::now();
     stage.process.assert_stops().await;
-    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     let config = r#"{"metrics":{"protocol":"pigeon"},"tracing":{"protocol":"smoke"},"requestLogTemplate":7}"#;
     let process =
         Process::spawn(Command::new(binaries::activator().unwrap()).env_clear().env("OBSERVABILITY_CONFIG", config));

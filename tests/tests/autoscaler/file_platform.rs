@@ -133,13 +133,13 @@ async fn no_request_is_lost_while_the_file_is_rewritten_under_load() {
         sleep(Duration::from_millis(50)).await;
         good(&mut activators, &path, &with(&|_| true)).await;
     }
+    until("enough requests are sent", || tally.sent.load(Ordering::SeqCst) > 200).await;
     tally.over.store(true, Ordering::SeqCst);
     for client in clients {
         timeout(TIMEOUT, client).await.expect("each has its answer").unwrap();
     }
     let lost = tally.lost.lock().unwrap();
     assert!(lost.is_empty(), "{} of {}: {:?}", lost.len(), tally.sent.load(Ordering::SeqCst), lost.first());
-    assert!(tally.sent.load(Ordering::SeqCst) > 200);
 }
 
 #[tokio::test]
@@ -184,7 +184,7 @@ async fn from_zero_and_back_over_three_processes() {
         let status = get(admin, "/status", "").await;
         assert!(status.contains("\"revision\":\"default/rev\"") && status.contains("\"fault\":null"), "{status}");
         // A window of 6 s, and the drain.
-        poll(4 * TIMEOUT, async || host.pods(), |pods| *pods == 0).await.expect("it returns to zero");
+        poll(TIMEOUT, async || host.pods(), |pods| *pods == 0).await.expect("it returns to zero");
     }
     let metrics = get(admin, "/metrics", "").await;
     for name in ["zeroscale_autoscaler_stat_messages_total{call=\"report\"}", "zeroscale_file_good 1"] {

@@ -13,8 +13,6 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-/// A report, a tick, and a machine that is busy with other tests.
-const SOON: Duration = Duration::from_secs(10);
 /// The shortest window, of zeros alone.
 const WINDOW: Duration = Duration::from_secs(6);
 
@@ -58,9 +56,9 @@ impl Orders {
     }
 
     /// Waits until it is as it should be.
-    async fn come(&self, name: &str, longest: Duration, is_right: impl Fn(u32) -> bool) -> Duration {
+    async fn come(&self, name: &str, is_right: impl Fn(u32) -> bool) -> Duration {
         let began = Instant::now();
-        if let Err(error) = poll(longest, async || self.wanted(name), |wanted| wanted.is_some_and(&is_right)).await {
+        if let Err(error) = poll(TIMEOUT, async || self.wanted(name), |wanted| wanted.is_some_and(&is_right)).await {
             panic!("{name}: {error}: {}", get(self.1, "/status", "").await);
         }
         began.elapsed()
@@ -136,19 +134,19 @@ async fn a_frozen_activators_requests_keep_counting_and_delay_no_decision() {
     let alone = requests(at_third, "alone", 1).await;
     let at_hung = requests(at_third, "shared", 2).await;
     let steady = requests(at_second, "shared", 1).await;
-    orders.come("shared", SOON, |wanted| wanted >= 3).await;
-    orders.come("alone", SOON, |wanted| wanted == 1).await;
-    assert_eq!(inside.load(Ordering::SeqCst), 4);
+    orders.come("shared", |wanted| wanted >= 3).await;
+    orders.come("alone", |wanted| wanted == 1).await;
+    until("the pods have all four", || inside.load(Ordering::SeqCst) == 4).await;
 
     third.signal(Signal::STOP);
     let stopped = Instant::now();
     let rise = requests(at_first, "shared", 5).await;
-    let rose = orders.come("shared", SOON, |wanted| wanted >= 7).await;
+    let rose = orders.come("shared", |wanted| wanted >= 7).await;
     drop(rise);
     // The three that are left, and what panic keeps for a window.
-    let fell = orders.come("shared", SOON + 4 * WINDOW, |wanted| wanted == 3).await;
+    let fell = orders.come("shared", |wanted| wanted == 3).await;
     drop(steady);
-    let idle = orders.come("shared", SOON + 2 * WINDOW, |wanted| wanted == 2).await;
+    let idle = orders.come("shared", |wanted| wanted == 2).await;
     println!("rose in {rose:?}, fell in {fell:?}, idle but for the hung one in {idle:?}");
     // Longer than a window of zeros: nothing goes whose requests sit there.
     while stopped.elapsed() < 5 * WINDOW {
@@ -160,11 +158,11 @@ async fn a_frozen_activators_requests_keep_counting_and_delay_no_decision() {
     // (see `policy::reporters`). It goes on, and all is as it says again.
     third.signal(Signal::CONT);
     let open = requests(at_third, "shared", 2).await;
-    orders.come("shared", SOON + TIMEOUT, |wanted| wanted == 4).await;
+    orders.come("shared", |wanted| wanted == 4).await;
     assert_eq!(orders.wanted("alone"), Some(1));
     drop((alone, at_hung, open));
     for name in ["alone", "shared"] {
-        orders.come(name, SOON + 4 * WINDOW, |wanted| wanted == 0).await;
+        orders.come(name, |wanted| wanted == 0).await;
     }
     pushing.abort();
     platform.abort();

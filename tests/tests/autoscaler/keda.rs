@@ -1,11 +1,18 @@
 //! KEDA's external scaler, called by Python's grpcio, with a real activator that holds requests.
 
+use autoscaler::{Autoscaler, Config, Links, keda};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::Duration;
+use tests::support::wire::h2c;
 use tests::support::*;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
 
 fn put_world(files: &PlatformFiles, target: u32, pods: &[PodEntry]) {
     let scale = format!("  scale: {{target: {target}, targetUtilizationPercentage: 50, window: 6s}}\n");
@@ -39,7 +46,7 @@ impl Client {
     }
 
     fn until(&self, method: &str, holds: impl Fn(&Value) -> bool) {
-        poll_blocking(4 * TIMEOUT, || self.call(method, Value::Null), holds).expect(method);
+        poll_blocking(TIMEOUT, || self.call(method, Value::Null), holds).expect(method);
     }
 }
 
@@ -48,7 +55,7 @@ async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
     let files = PlatformFiles::default();
     put_world(&files, 5, &[]);
     let stats = closed_address().to_string();
-    // With this tick, only the request itself can cause a prompt push.
+    // With the longest tick, the responses cannot depend on one.
     let flags = ["--stats-listen", &stats, "--tick", "60s"];
     let (first, address) = autoscaler(&files, &flags);
     let (Some(calls), Some(pushes)) = (Client::start(address, &[]), Client::start(address, &[])) else { return };
@@ -56,12 +63,8 @@ async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
     let door = activator.http;
 
     assert_eq!(pushes.call("StreamIsActive", Value::Null)["active"], false);
-    let sent = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
     let mut held = vec![send(door, GET).await];
-    let push = pushes.next();
-    let delay = push["time"].as_f64().unwrap() - sent;
-    println!("figure: request to push: {:.1} ms", delay * 1000.0);
-    assert!(push["active"] == true && delay < 1.0, "{push} after {delay} s");
+    assert_eq!(pushes.next()["active"], true);
     assert_eq!(pushes.next()["active"], true, "it is repeated while there is no pod");
 
     for _ in 1..7 {
@@ -86,6 +89,39 @@ async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
     drop(held);
     calls.until("IsActive", |response| response["active"] == false);
     assert_eq!(calls.call("GetMetrics", Value::Null)["metrics"], json!([["concurrency", 0, 0.0]]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_at_zero_is_pushed_before_the_stream_looks_again() {
+    /// A stream checks the load every two seconds by itself.
+    const PUSH_MAX: Duration = Duration::from_secs(1);
+    /// The gRPC message of a `ScaledObjectRef` for `default/rev`.
+    const OBJECT: &[u8] = b"\0\0\0\0\x0e\x0a\x03rev\x12\x07default";
+    pace_clock();
+    let snapshot = fixtures::snapshot([(fixtures::id("rev"), fixtures::view(fixtures::spec(0), []))]);
+    let (_world, world) = watch::channel(Arc::new(snapshot));
+    let (orders, _given) = mpsc::channel(16);
+    let (sink, stats) = stats::link();
+    let autoscaler = Autoscaler::new(Config { tick: NEVER, ..Config::default() });
+    let listener = tokio::net::TcpListener::bind(ANY_PORT).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let settings = keda::Settings { tls: None, streams_max: 1 };
+    tokio::spawn(keda::serve(listener, autoscaler.clone(), world.clone(), settings, Shutdown::new()));
+    tokio::spawn(autoscaler::run(autoscaler, Links { world, orders, stats }, Shutdown::new()));
+
+    let mut call = h2c::request("POST", "/externalscaler.ExternalScaler/StreamIsActive");
+    call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
+    let (response, mut request) = h2c::Client::open(address).await.unwrap().begin(call, false).await.unwrap();
+    request.send_data(OBJECT.into(), true).unwrap();
+    let mut pushes = timeout(TIMEOUT, response).await.unwrap().unwrap().into_body();
+    let idle = timeout(TIMEOUT, pushes.data()).await.unwrap().unwrap().unwrap();
+    assert_eq!(idle[5..], [0; 0]);
+
+    let began = Instant::now();
+    sink.send(fixtures::batch(1.0, "rev", true));
+    let active = timeout(TIMEOUT, pushes.data()).await.unwrap().unwrap().unwrap();
+    assert_eq!(active[5..], [0x08, 1]);
+    assert!(began.elapsed() < PUSH_MAX, "{:?}", began.elapsed());
 }
 
 #[test]

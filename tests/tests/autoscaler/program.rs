@@ -42,7 +42,7 @@ async fn its_ports_respond_like_knatives_and_shutdown_closes_websockets() {
             sleep(Duration::from_millis(500)).await;
         }
     };
-    let page = timeout(3 * TIMEOUT, known).await.expect("both count");
+    let page = timeout(TIMEOUT, known).await.expect("both count");
     for name in [
         "kn_revision_pods_desired{",
         "kn_revision_pods_requested{",

@@ -7,22 +7,31 @@ use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
 use model::stat::StatBatch;
 use model::world::Path;
 use policy::revision::RevisionSpec;
-use policy::world::{RevisionView, Snapshot};
+use policy::world::{Pod, RevisionView, Snapshot};
 use runtime::clock;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::scenarios::scraped::pods::{Pods, well};
+use tests::support::wire::dual::{self, Reply};
 use tests::support::*;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 const WINDOW: Duration = Duration::from_secs(6);
 
-fn snapshot(pods: usize) -> Arc<Snapshot> {
-    let pod = |number: usize| fixtures::pod(&format!("well-{number}"), (well(number), 8012).into());
+/// Starts a pod with a load of 2. It shares the test's thread, and so its clock.
+async fn pod(number: usize) -> Pod {
+    let name = format!("well-{number}");
+    let stat = proto::encode(&proto::stats::Stat::of(&fixtures::stat(&name, 2.0, 0.0), WINDOW));
+    let reply = Reply::ok(stat).with("content-type", "application/protobuf");
+    let respond = move |_| std::future::ready(reply.clone());
+    let server = TcpServer::start(closed_address(), move |stream| dual::serve(stream, respond.clone())).await;
+    fixtures::pod(&name, server.address)
+}
+
+fn snapshot(pods: Vec<Pod>) -> Arc<Snapshot> {
     let limit = Duration::from_secs(300);
     let spec = RevisionSpec {
         service: "rev".into(),
@@ -40,7 +49,7 @@ fn snapshot(pods: usize) -> Arc<Snapshot> {
             progress_deadline: limit,
         },
     };
-    let view = RevisionView { path: Path::Direct, ..fixtures::view(spec, (0..pods).map(pod)) };
+    let view = RevisionView { path: Path::Direct, ..fixtures::view(spec, pods) };
     Arc::new(fixtures::snapshot([(fixtures::id("rev"), view)]))
 }
 
@@ -59,9 +68,9 @@ fn stable(autoscaler: &Autoscaler) -> Option<f64> {
 /// Four pods, of which the first two push from the fifth second on until the
 /// tenth; returns all averages that were decided on.
 async fn mixed(compat: Compat) -> Vec<f64> {
-    let pods = Pods::start();
-    pods.carry(2.0);
-    let (_world, world) = watch::channel(snapshot(4));
+    let pods = futures::future::join_all((0..4).map(pod)).await;
+    let port = pods[0].address.port();
+    let (_world, world) = watch::channel(snapshot(pods));
     let (orders, mut given) = mpsc::channel(16);
     tokio::spawn(async move { while given.recv().await.is_some() {} });
     let (sink, stats) = stats::link();
@@ -71,7 +80,7 @@ async fn mixed(compat: Compat) -> Vec<f64> {
     let shutdown = Shutdown::new();
     let links = Links { world, orders, stats };
     tokio::spawn(autoscaler::run(autoscaler.clone(), links, shutdown.clone()));
-    let settings = Settings { port: pods.port, ..Settings::new(compat) };
+    let settings = Settings { port, ..Settings::new(compat) };
     tokio::spawn(scrape::run(autoscaler.clone(), settings, Budget::unlimited(), shutdown.clone()));
     until("the first decision", || stable(&autoscaler).is_some()).await;
     // Pushes come at any time of a second, on average.
@@ -90,14 +99,15 @@ async fn mixed(compat: Compat) -> Vec<f64> {
     seen
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_pushes_is_counted_exactly_once() {
+    pace_clock();
     let seen = mixed(Compat::Better).await;
     println!("{seen:?}");
     let most = seen.iter().copied().fold(0.0, f64::max);
     assert!(most <= 8.0, "more than the pods carry: {seen:?}");
     // Between the last push and when it is asked again a second is amiss, of
-    // two pods: 4 of 8, in one of six seconds; in two on a machine that lags.
+    // two pods: 4 of 8, in at most two of six seconds.
     assert!(seen.iter().all(|average| *average >= 8.0 - 2.0 * 4.0 / 6.0 - 0.01), "{seen:?}");
     assert_eq!(seen[2], 8.0, "{seen:?}");
 }

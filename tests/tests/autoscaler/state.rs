@@ -13,10 +13,9 @@ async fn a_new_autoscaler_goes_on_where_the_old_one_ended() {
     for round in 0..2 {
         let autoscaler = AutoscalerProcess::start(&files, &["--state", &path], &[]);
         let admin = autoscaler.port("admin");
-        let told =
-            poll(3 * TIMEOUT, async || get(admin, "/status", "").await, |status| status.contains("\"wanted\":3"))
-                .await
-                .unwrap();
+        let told = poll(TIMEOUT, async || get(admin, "/status", "").await, |status| status.contains("\"wanted\":3"))
+            .await
+            .unwrap();
         assert!(told.contains("\"mode\":\"stable\"") && told.contains("\"stable\":25.0"), "{round}: {told}");
         autoscaler.assert_stops().await;
         let left = state::read(path.as_ref()).unwrap();

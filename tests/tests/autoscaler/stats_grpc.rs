@@ -74,8 +74,9 @@ fn counts(batch: &StatBatch) -> Vec<f64> {
     batch.stats.iter().map(|(_, stat)| stat.request_count).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn batches_arrive_in_order_and_a_poke_at_once() {
+    pace_clock();
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
     let mut uplink = Uplink::start(ingest.address);
     uplink.connected(true).await;
@@ -153,8 +154,9 @@ async fn a_poke_that_was_on_its_way_when_the_link_broke_is_sent_again() {
     assert_eq!((counts(&got), got.poke), (vec![1.0], true));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_report_from_a_clock_that_is_slightly_ahead_counts_for_its_own_second() {
+    pace_clock();
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
     let mut uplink = Uplink::start(ingest.address);
     uplink.connected(true).await;
@@ -165,8 +167,9 @@ async fn a_report_from_a_clock_that_is_slightly_ahead_counts_for_its_own_second(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_activator_flushes_its_stats_at_shutdown() {
+    pace_clock();
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
     let mut uplink = Uplink::start(ingest.address);
     uplink.connected(true).await;
@@ -197,12 +200,13 @@ fn is_status(response: Result<impl std::fmt::Debug, CallError>, expected: u32, w
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_limit_has_its_grpc_status() {
     const RESOURCE_EXHAUSTED: u32 = 8;
     const OUT_OF_RANGE: u32 = 11;
     const UNIMPLEMENTED: u32 = 12;
     const UNAVAILABLE: u32 = 14;
+    pace_clock();
     let limits = Limits { connections: 4, streams: 2, message_bytes: 100, rate: 10 };
     let mut ingest = Ingest::start("127.0.0.1:0", limits).await;
     let address = ingest.address;
@@ -268,7 +272,7 @@ async fn silent_connections_neither_stay_nor_lock_out_an_activator() {
     let mut silent = tokio::net::TcpStream::connect(ingest.address).await.unwrap();
     let mut activator = report(ingest.address).await;
     assert_eq!(timeout(TIMEOUT, activator.next()).await.unwrap(), Ok(Event::Accepted));
-    timeout(3 * TIMEOUT, tokio::io::copy(&mut silent, &mut tokio::io::sink())).await.unwrap().unwrap();
+    timeout(TIMEOUT, tokio::io::copy(&mut silent, &mut tokio::io::sink())).await.unwrap().unwrap();
     activator.send(&message(1)).unwrap();
     assert!(matches!(timeout(TIMEOUT, activator.next()).await.unwrap(), Ok(Event::Message(_))));
 }

@@ -197,8 +197,9 @@ async fn a_full_stats_queue_applies_backpressure_and_loses_nothing() {
     assert_eq!(server.stats.dropped(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_silent_connection_times_out_and_one_that_pings_does_not() {
+    pace_clock();
     let server = Server::start(Limits { silence: Duration::from_millis(1500), ..Limits::default() });
     let (mut silent, mut here) = (server.open().await, server.open().await);
     let began = Instant::now();
@@ -229,7 +230,7 @@ async fn timestamps_are_the_senders_but_never_in_the_future() {
 
 #[tokio::test]
 async fn shutdown_sends_1012_and_does_not_wait_long_for_a_silent_client() {
-    let server = Server::start(Limits::default());
+    let server = Server::start(Limits { silence: NEVER, ..Limits::default() });
     let mut polite = Vec::new();
     for _ in 0..20 {
         polite.push(server.open().await);
@@ -244,7 +245,7 @@ async fn shutdown_sends_1012_and_does_not_wait_long_for_a_silent_client() {
         assert!(timeout(TIMEOUT, socket.reader.next()).await.expect("in time").unwrap().is_none());
     }
     let answered = began.elapsed();
-    timeout(3 * TIMEOUT, server.shutdown.finished()).await.expect("it ends");
+    timeout(TIMEOUT, server.shutdown.finished()).await.expect("it ends");
     println!("all were told within {answered:?}, the end took {:?}", began.elapsed());
     assert!(TcpStream::connect(server.address).await.is_err());
 }

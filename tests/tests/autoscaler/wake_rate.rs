@@ -1,44 +1,61 @@
 //! Scaling from zero on the requests-per-second metric.
 
-use crate::support::push_stats;
-use proto::stats::{WireStatMessage, WireStatMessages};
-use std::net::SocketAddr;
+use autoscaler::{Autoscaler, Config, Links};
+use model::revision::Metric;
+use model::stat::StatBatch;
+use policy::world::{Order, Snapshot};
+use runtime::clock;
+use runtime::shutdown::Shutdown;
+use runtime::telemetry::stats::{self, StatSink, StatSource};
 use std::sync::Arc;
 use std::time::Duration;
 use tests::support::*;
-use tokio::time::{Instant, sleep};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
 
 const REVISION: &str = "  scale: {metric: rps, window: 6s, grace: 0s, activation: 1}\n";
 const WINDOW: Duration = Duration::from_secs(6);
 /// Its pod: at zero it is gone, and nobody says anything.
 const POD: &str = "rev-1";
-/// What it takes where nothing else runs, and ten times as much where
-/// something does: a tick is 2 s away, and no wake may wait for one.
-const WAKE_MAX: Duration = Duration::from_millis(100 * 10);
-const ROUNDS: usize = 3;
+/// In paused time. No wake may wait for a tick or a report, which are up to 2 s and 1 s away.
+const WAKE_MAX: Duration = Duration::from_millis(100);
+const ROUNDS: u32 = 3;
+
+/// The settings of [`REVISION`], with or without its pod.
+fn snapshot(has_pod: bool, version: u64) -> Arc<Snapshot> {
+    let mut spec = fixtures::spec(0);
+    spec.scale.metric = Metric::Rps;
+    spec.scale.stable_window = WINDOW;
+    spec.windows.stable = WINDOW;
+    spec.windows.panic = Duration::from_secs(1);
+    let pods = has_pod.then(|| fixtures::pod(POD, closed_address()));
+    Arc::new(Snapshot { version, ..fixtures::snapshot([(fixtures::id("rev"), fixtures::view(spec, pods))]) })
+}
 
 /// Has a pod there while one is wanted. It says that nothing came but through
 /// an activator.
-async fn host(files: Arc<PlatformFiles>, stats: SocketAddr) {
-    let pod = (POD, App::knative_pod(ANY_PORT, Duration::ZERO).await.address, "ready");
-    let stat = Some(proto::stats::Stat::of_pod(POD));
-    let message = WireStatMessage { namespace: b"default".to_vec(), name: b"rev".to_vec(), stat };
-    let message = proto::encode(&WireStatMessages { messages: vec![message] });
-    loop {
+async fn host(world: watch::Sender<Arc<Snapshot>>, wanted: watch::Receiver<u32>, sink: StatSink) {
+    for version in 2.. {
         sleep(Duration::from_millis(500)).await;
-        let is_wanted = files.wanted("rev").is_some_and(|wanted| wanted > 0);
-        let pods = if is_wanted { std::slice::from_ref(&pod) } else { &[] };
-        files.publish(REVISION, pods);
-        if !is_wanted {
-            continue;
+        let is_wanted = *wanted.borrow() > 0;
+        world.send_replace(snapshot(is_wanted, version));
+        if is_wanted {
+            let stats = vec![(fixtures::id("rev"), fixtures::stat(POD, 0.0, 0.0))];
+            sink.send(StatBatch { at: clock::now(), stats, poke: false });
         }
-        push_stats(stats, &message).await.unwrap();
     }
 }
 
-/// Waits for the first order for a pod.
-async fn awake(files: &PlatformFiles) {
-    until("it wakes", || files.wanted("rev") > Some(0)).await;
+async fn follow_orders(mut orders: mpsc::Receiver<Order>, wanted: watch::Sender<u32>) {
+    while let Some(order) = orders.recv().await {
+        wanted.send_replace(order.wanted);
+    }
+}
+
+async fn forward(mut source: StatSource, sink: StatSink) {
+    while let Some(batch) = source.next().await {
+        sink.send(batch);
+    }
 }
 
 #[tokio::test]
@@ -54,36 +71,36 @@ async fn a_request_for_an_unknown_revision_wakes_it_once_the_autoscaler_knows_it
         // Time to be told of it, and to report it.
         sleep(Duration::from_millis(1500)).await;
         files.publish(&settings, &[]);
-        awake(&files).await;
+        until("it wakes", || files.wanted("rev") > Some(0)).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_request_after_idle_windows_wakes_at_once_each_time() {
-    let files = Arc::new(PlatformFiles::with(REVISION, &[]));
-    let autoscaler = AutoscalerProcess::start(&files, &[], &[]);
-    let stats = autoscaler.port("stats");
-    let hosting = tokio::spawn(host(files.clone(), stats));
-    let mut took = Vec::new();
+    let (publish, world) = watch::channel(snapshot(false, 1));
+    let (orders, given) = mpsc::channel(16);
+    let (want, mut wanted) = watch::channel(0);
+    let (sink, stats) = stats::link();
+    tokio::spawn(autoscaler::run(Autoscaler::new(Config::default()), Links { world, orders, stats }, Shutdown::new()));
+    tokio::spawn(follow_orders(given, want));
+    tokio::spawn(host(publish, wanted.clone(), sink.clone()));
     for round in 0..ROUNDS {
-        // A new process each time; the last one is killed, not asked to end.
-        let running = ActivatorProcess::reporting(&files, "activator-1", stats).await;
-        if round > 0 {
-            poll(TIMEOUT + 15 * WINDOW, async || files.wanted("rev"), |wanted| *wanted == Some(0)).await.unwrap();
-            sleep(3 * WINDOW).await;
-        }
-        // At any time of the second, and of the tick.
-        sleep(Duration::from_millis(370 * round as u64)).await;
+        // Each round has a new activator, and the last one ends without a final report.
+        let activator = TestActivator::start(0).await;
+        let forwarding = tokio::spawn(forward(activator.stats, sink.clone()));
+        timeout(25 * WINDOW, wanted.wait_for(|pods| *pods == 0)).await.expect("it returns to zero").unwrap();
+        // The requests come at different times of the second, and of the tick.
+        sleep(3 * WINDOW + round * Duration::from_millis(370)).await;
+        let pacing = pace_clock();
         let began = Instant::now();
-        let request = send(running.http, "GET / HTTP/1.1\r\nhost: shop.example\r\n\r\n").await;
-        awake(&files).await;
-        took.push(began.elapsed());
+        let request = send(activator.address, GET).await;
+        timeout(TIMEOUT, wanted.wait_for(|pods| *pods > 0)).await.expect("it wakes").unwrap();
+        assert!(began.elapsed() <= WAKE_MAX, "round {round}: {:?}", began.elapsed());
         drop(request);
-        // It tells that nobody waits any more, before it is gone.
+        // The activator reports that nobody waits any more, before it is gone.
         sleep(Duration::from_millis(2500)).await;
-        drop(running);
+        pacing.abort();
+        forwarding.abort();
+        activator.shutdown.stop();
     }
-    hosting.abort();
-    println!("{took:?} from a request to its order");
-    assert!(took.iter().all(|took| *took <= WAKE_MAX), "{took:?}");
 }

@@ -26,7 +26,7 @@ fn json(admin: SocketAddr, arguments: &[&str]) -> Value {
 
 /// What is told once so many pods are ordered.
 fn when_wanted(admin: SocketAddr, pods: u32) -> Value {
-    poll_blocking(6 * TIMEOUT, || json(admin, &["rev"]), |report| report["decision"]["wanted"] == pods).unwrap()
+    poll_blocking(TIMEOUT, || json(admin, &["rev"]), |report| report["decision"]["wanted"] == pods).unwrap()
 }
 
 fn moment(seconds: &Value) -> Moment {
@@ -51,7 +51,7 @@ async fn why_explains_current_and_past_decisions_across_restarts() {
 
     let autoscaler = start();
     let admin = autoscaler.port("admin");
-    poll_blocking(6 * TIMEOUT, || why(admin, &["rev"]), |(code, ..)| *code == Some(0)).unwrap();
+    poll_blocking(TIMEOUT, || why(admin, &["rev"]), |(code, ..)| *code == Some(0)).unwrap();
     let three = when_wanted(admin, 3);
     let samples = three["inputs"]["stable"]["samples"].as_array().unwrap();
     assert!(samples.len() == 60 && samples.contains(&Value::from(25.0)), "{three:#}");
@@ -80,13 +80,13 @@ async fn why_explains_current_and_past_decisions_across_restarts() {
     // Killed once that is in the file.
     let history = state::history_of(path.as_ref());
     let read = async || std::fs::read_to_string(&history).unwrap_or_default();
-    poll(6 * TIMEOUT, read, |text| text.contains("\"max-scale\",3,2")).await.unwrap();
+    poll(TIMEOUT, read, |text| text.contains("\"max-scale\",3,2")).await.unwrap();
     drop(autoscaler);
     // Then ended in order.
     for round in 0..2 {
         let autoscaler = start();
         let admin = autoscaler.port("admin");
-        poll_blocking(6 * TIMEOUT, || why(admin, &["rev"]), |(code, ..)| *code == Some(0)).unwrap();
+        poll_blocking(TIMEOUT, || why(admin, &["rev"]), |(code, ..)| *code == Some(0)).unwrap();
         let old = json(admin, &["default/rev", "--at", &then]);
         assert_eq!((&old["decision"]["wanted"], &old["after"]["wanted"]), (&3.into(), &2.into()), "{round}: {old:#}");
         assert_eq!(old["history_since"], three["history_since"], "{round}");

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use tests::replay::http::row::Row;
 use tests::replay::http::{better, table};
-use tests::support::cpu;
+
+const UNTIMED: &str = "--no-upper-limits";
 
 fn recorded() -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors/activator/http.jsonl");
@@ -28,16 +29,14 @@ fn replay(test: &str, text: &str, options: &[&str]) -> (i32, String) {
 
 #[test]
 fn every_row_is_as_recorded_or_better() {
-    let _cpu = cpu::reserve();
-    let (code, out) = replay("all", &recorded(), &[]);
+    let (code, out) = replay("all", &recorded(), &[UNTIMED]);
     assert_eq!(code, 0, "{out}");
     assert!(out.ends_with("\n60 passed, 0 failed, 3 skipped\n"), "{out}");
 }
 
 #[test]
 fn the_default_mode_differs_where_that_is_named_and_nowhere_else() {
-    let _cpu = cpu::reserve();
-    let (code, out) = replay("default", &recorded(), &["--mode", "default"]);
+    let (code, out) = replay("default", &recorded(), &[UNTIMED, "--mode", "default"]);
     assert_eq!(code, 0, "{out}");
     assert!(!out.contains("named as different in the default mode, but is as recorded"), "{out}");
     for (row, reason) in table::DIFFERENT_BY_DEFAULT {
@@ -47,7 +46,6 @@ fn the_default_mode_differs_where_that_is_named_and_nowhere_else() {
 
 #[test]
 fn a_broken_row_makes_replay_fail() {
-    let _cpu = cpu::reserve();
     let plain = recorded().lines().next().unwrap().to_owned();
     for (number, (was, is)) in [
         ("200 OK", "201 OK"),
@@ -56,21 +54,31 @@ fn a_broken_row_makes_replay_fail() {
         ("K-Proxy-Request: activator", "K-Proxy-Request: a"),
         ("127.0.0.1", "127.0.0.2"),
         ("SPANID-00", "SPANID-01"),
-        (r#""elapsed_ms_rounded": 0"#, r#""elapsed_ms_rounded": 900"#),
+        (r#""elapsed_ms_rounded": 0"#, r#""elapsed_ms_rounded": 3600000"#),
     ]
     .into_iter()
     .enumerate()
     {
         assert!(plain.contains(was));
-        let (code, out) = replay(&format!("broken-{number}"), &plain.replace(was, is), &[]);
+        let (code, out) = replay(&format!("broken-{number}"), &plain.replace(was, is), &[UNTIMED]);
         assert_eq!(code, 1, "{is}: {out}");
         assert!(out.contains("htp-001: FAILED: "), "{out}");
     }
 }
 
 #[test]
+fn a_late_row_fails_only_where_upper_limits_apply() {
+    // The pod of this row pauses for longer than `replay` allows beyond the recorded time.
+    let slow = recorded().lines().find(|line| line.contains("htp-046")).unwrap().to_owned();
+    let late = slow.replace(r#""elapsed_ms_rounded": 1600"#, r#""elapsed_ms_rounded": 0"#);
+    let (code, out) = replay("late", &late, &[]);
+    assert!(code == 1 && out.contains("htp-046: FAILED: elapsed: "), "{out}");
+    let (code, out) = replay("late", &late, &[UNTIMED]);
+    assert_eq!(code, 0, "{out}");
+}
+
+#[test]
 fn checks_of_flaws_fail_on_the_recording_and_those_of_quirks_hold() {
-    let _cpu = cpu::reserve();
     for row in rows().iter().filter(|row| row.verdict != "match") {
         let recorded = row.as_recorded();
         let checks: Vec<_> = better::of(&row.id).collect();

@@ -6,6 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tests::support::{TIMEOUT, poll_blocking};
 
 /// A folder of the test's own with a script as its sidecar.
 struct Bench {
@@ -30,6 +31,7 @@ impl Bench {
         let lines: Vec<String> = rows.iter().map(Value::to_string).collect();
         fs::write(&file, lines.join("\n")).unwrap();
         let output = Command::new(env!("CARGO_BIN_EXE_replay"))
+            .arg("--no-upper-limits")
             .args(options)
             .arg(&file)
             .env("ZEROSCALE_BIN_DIR", self.folder.join("bin"))
@@ -104,7 +106,7 @@ fn the_sidecar_gets_the_environment_of_the_row_and_no_other() {
 
 #[test]
 fn cases_at_the_same_time_have_ports_of_their_own() {
-    let bench = Bench::new("ports", "exec sleep 30");
+    let bench = Bench::new("ports", "exec sleep 3600");
     let steps = json!([
         { "op": "send", "port": 8080, "data": "GET / HTTP/1.1\r\n\r\n" },
         { "op": "sleep", "ms": 300 },
@@ -120,14 +122,18 @@ fn cases_at_the_same_time_have_ports_of_their_own() {
 #[test]
 fn nothing_of_a_case_stays_behind() {
     const MARK: &str = "86401.25";
-    let bench = Bench::new("leftovers", &format!("sleep {MARK} & exec sleep {MARK}"));
-    let (code, out) = bench.replay(&[row("leaves", json!([{ "op": "sleep", "ms": 300 }]))], &[]);
+    let bench = Bench::new("leftovers", &format!("sleep {MARK} & echo started; exec sleep {MARK}"));
+    let started = json!({ "op": "stdout", "expect": { "lines": [{ "text": "started" }] } });
+    let (code, out) = bench.replay(&[row("leaves", json!([started]))], &[]);
     assert_eq!(code, 0, "{out}");
-    std::thread::sleep(std::time::Duration::from_millis(200));
+    poll_blocking(TIMEOUT, || processes_with(MARK), |left| *left == 0).unwrap();
+}
+
+/// How many processes have `mark` in their command line.
+fn processes_with(mark: &str) -> usize {
     let command_lines =
         fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| fs::read(entry.path().join("cmdline")).ok());
-    let left = command_lines.filter(|line| String::from_utf8_lossy(line).contains(MARK)).count();
-    assert_eq!(left, 0);
+    command_lines.filter(|line| String::from_utf8_lossy(line).contains(mark)).count()
 }
 
 #[test]
@@ -145,7 +151,7 @@ fn cases_can_be_picked_and_are_printed_step_by_step() {
 
 #[test]
 fn a_named_difference_of_the_default_mode_is_no_failure() {
-    let bench = Bench::new("named", "exec sleep 30");
+    let bench = Bench::new("named", "exec sleep 3600");
     let name = "request-log-aborted";
     let connects = json!({ "op": "connect", "expect": { "connected": true } });
     let mut named = row(name, json!([{ "op": "sleep", "ms": 1 }, connects]));
@@ -164,6 +170,7 @@ fn a_named_difference_of_the_default_mode_is_no_failure() {
 fn the_real_sidecar_matches_the_recorded_edge_cases() {
     let sidecar = tests::support::binaries::queue_proxy().unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_replay"))
+        .arg("--no-upper-limits")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("edge-cases"))
         .env("ZEROSCALE_BIN_DIR", sidecar.parent().unwrap())
         .output()

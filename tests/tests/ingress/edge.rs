@@ -117,11 +117,12 @@ async fn the_wake_limit_counts_the_client_behind_a_trusted_proxy() {
     let wake = async |service: u32, clients: String| {
         ingress.send(&format!("GET s{service}/"), &[("x-forwarded-for", &clients)]).await.source()
     };
-    let mut forging = Vec::new();
     for number in 0..10 {
         assert_eq!(wake(number, format!("192.0.2.{number}")).await, "503 wait_timeout");
-        forging.push(wake(10 + number, format!("192.0.2.{number}, 198.51.100.1")).await);
     }
+    // These are sent together, because the limit counts per second.
+    let forging = (0..10).map(|number| wake(10 + number, format!("192.0.2.{number}, 198.51.100.1")));
+    let forging = futures::future::join_all(forging).await;
     assert!(forging.contains(&"429 wake_limited".to_owned()), "{forging:?}");
 }
 
@@ -161,9 +162,13 @@ async fn only_a_local_client_sees_why_a_start_failed() {
 #[tokio::test]
 async fn an_unfinished_head_times_out() {
     let ingress = Ingress::start(&File::default(), &[("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "300ms")]).await;
-    for sent in ["G", "GET / HTTP/1.1\r\nho"] {
-        assert_eq!(read_to_end(&mut send(ingress.http, sent).await).await, (String::new(), true));
-    }
+    // The rounds share one guard, which they would trip with the default timeout of 10 s.
+    let rounds = async {
+        for sent in ["G", "GET / HTTP/1.1\r\nho"].repeat(4) {
+            assert_eq!(read_to_end(&mut send(ingress.http, sent).await).await, (String::new(), true));
+        }
+    };
+    tokio::time::timeout(TIMEOUT, rounds).await.expect("the setting applies");
 }
 
 #[tokio::test]
@@ -171,7 +176,7 @@ async fn idle_connections_close_and_busy_ones_do_not() {
     let (app, mut file) =
         (App::gated().await, File::with(&["{name: s, hosts: s, rules: [{backends: [{upstream: s}]}]}"]).await);
     file.upstreams.push(upstream("s", &[app.address]));
-    let ingress = Ingress::start(&file, &[("ZEROSCALE_INGRESS_IDLE_TIMEOUT", "200ms")]).await;
+    let ingress = Ingress::start(&file, &[("ZEROSCALE_INGRESS_IDLE_TIMEOUT", "3s")]).await;
     let mut busy = send(ingress.http, &encode("GET s/", &[])).await;
     let (mut http1, mut http2) = (send(ingress.http, GET).await, frames::open(ingress.http, &[]).await.unwrap());
     assert!(read_to_end(&mut http1).await.1 && read_to_end(&mut http2).await.1);

@@ -17,7 +17,6 @@ use tokio::time::timeout;
 
 /// `fills_budget`: the requests wait, and together exceed the budget for that.
 async fn flood(shape: Shape, fills_budget: bool) {
-    let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let (requests, growth_max) = if is_full_size() { (10_000, 220 << 20) } else { (2500, 110 << 20) };
     let app = floods::app().await;
@@ -118,7 +117,6 @@ fn all_shapes() -> Vec<(Shape, usize, bool)> {
 /// At full size the limit is the default one, for a cgroup of 256 MiB. Otherwise it is a quarter of that, like the flood.
 /// Some requests must be refused with `reason`.
 async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order: impl FnOnce(&mut Vec<usize>)) {
-    let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let (divisor, limit) = if is_full_size() { (1, "") } else { (4, "44") };
     let app = floods::app().await;
@@ -220,7 +218,6 @@ async fn pipelined_input_for_a_stalled_app() {
 
 #[tokio::test]
 async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
-    let _cpu = cpu::reserve();
     let server = silent().await;
     let mut file = File::with(&[crate::support::ALL_TO_A, &external_auth("healthy", always(200).await)]).await;
     file.routes.extend((0..AUTH_ROUTES).map(|number| external_auth(&format!("auth{number}"), server)));
@@ -240,7 +237,6 @@ async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
 
 #[tokio::test]
 async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
-    let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let mut file = File { revisions: vec![revision("r", "hosts: [r]", &[])], ..File::default() };
     let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
@@ -258,7 +254,6 @@ async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
 
 #[tokio::test]
 async fn idle_connections_cannot_use_up_the_limit() {
-    let _cpu = cpu::reserve();
     runtime::net::fds::raise().unwrap();
     let file = File::with(&[crate::support::ALL_TO_A]).await;
     let ingress = Ingress::start(&file, &[("ZEROSCALE_MEMORY_MIB_MAX", "16")]).await;
@@ -282,7 +277,6 @@ async fn idle_connections_cannot_use_up_the_limit() {
 
 #[tokio::test]
 async fn http2_connections_pay_for_the_streams_that_they_once_had() {
-    let _cpu = cpu::reserve();
     let fixed = format!("{{responses: [{{pathPrefix: /, body: {}}}]}}", "a".repeat(16_000));
     let file = File::with(&[&guarded("fixed", &fixed, "upstream: a")]).await;
     let ingress = Ingress::start(&file, &[("ZEROSCALE_WORKERS", "2"), ("ZEROSCALE_MEMORY_MIB_MAX", "44")]).await;

@@ -51,6 +51,8 @@ async fn the_read_and_send_timeouts_each_end_only_their_own_wait() {
     let mut file = File::with(&[
         &route("a", "{read: 200ms, send: 1h}", "upstream: a"),
         &route("r", "{read: 200ms}", "revision: default/r"),
+        &route("slow-a", "{read: 5s, send: 1h}", "upstream: a"),
+        &route("slow-r", "{read: 5s}", "revision: default/r"),
         &route("deaf", "{read: 1h, send: 200ms}", "upstream: deaf"),
     ])
     .await;
@@ -65,16 +67,18 @@ async fn the_read_and_send_timeouts_each_end_only_their_own_wait() {
         for response in ingress.send_each_way(&format!("GET {host}/hang"), &[]).await {
             assert_eq!(response.source(), "504 idle_timeout");
         }
-        for (path, source) in [("/", host), ("/hang", "504 idle_timeout")] {
-            let mut client = h1::Conn::open(ingress.http).await.unwrap();
-            let head = encode(&format!("POST {host}{path}"), &[("transfer-encoding", "chunked")]);
-            client.send((head + "1\r\nx\r\n").as_bytes()).await.unwrap();
-            // The pause is the input: a slow client is not the upstream's fault.
-            tokio::time::sleep(Duration::from_millis(600)).await;
-            client.send(b"0\r\n\r\n").await.unwrap();
-            assert_eq!(Response::from(client.response().await.unwrap()).source(), source, "{host}{path}");
-        }
     }
+    let upload_slowly = async |url: &str| {
+        let mut client = h1::Conn::open(ingress.http).await.unwrap();
+        let head = encode(&format!("POST {url}"), &[("transfer-encoding", "chunked")]);
+        client.send((head + "1\r\nx\r\n").as_bytes()).await.unwrap();
+        // The pause is the input: a slow client is not the upstream's fault.
+        tokio::time::sleep(Duration::from_secs(7)).await;
+        client.send(b"0\r\n\r\n").await.unwrap();
+        Response::from(client.response().await.unwrap()).source()
+    };
+    let sources = futures::future::join_all(["slow-a/", "slow-r/", "a/hang", "r/hang"].map(upload_slowly)).await;
+    assert_eq!(sources, ["a", "r", "504 idle_timeout", "504 idle_timeout"]);
     let (mut client, mut writer) = h1::Conn::open(ingress.http).await.unwrap().with_writer().unwrap();
     let request = encode("POST deaf/", &[("content-length", "64000000")]) + &"x".repeat(64_000_000);
     tokio::spawn(async move { writer.write_all(request.as_bytes()).await });

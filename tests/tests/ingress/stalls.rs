@@ -7,15 +7,16 @@ use http_proxy::server::client_timeouts::ClientTimeouts;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::wire::frames::{self, END_STREAM, GET, fields, frame, kind};
-use tests::support::wire::{EXCHANGE_TIMEOUT, h1, h2c};
+use tests::support::wire::{h1, h2c};
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-const STALL: Duration = Duration::from_secs(1);
+/// The same timers must fire for a stalled client and spare a slow one, so they leave that seconds to spare.
+const STALL: Duration = Duration::from_secs(5);
 const BOTH: [(&str, &str); 3] =
-    [("ZEROSCALE_BODY_TIMEOUT", "1s"), ("ZEROSCALE_SEND_TIMEOUT", "1s"), ("ZEROSCALE_ACCESS_LOG", "true")];
+    [("ZEROSCALE_BODY_TIMEOUT", "5s"), ("ZEROSCALE_SEND_TIMEOUT", "5s"), ("ZEROSCALE_ACCESS_LOG", "true")];
 /// More than the kernel's buffers take.
 const LARGE: usize = 64 << 20;
 
@@ -76,7 +77,7 @@ async fn sidecar(limit: u32, timeout: Option<Duration>, total: Duration) -> Sock
 async fn entries(variables: &[(&str, &str)], timeout: Option<Duration>, total: Duration) -> (Ingress, [SocketAddr; 3]) {
     let rule = format!("timeouts: {{request: {total:?}}}, backends");
     let file = File {
-        revisions: vec![revision("r", "", &[sidecar(0, timeout, 3 * EXCHANGE_TIMEOUT).await])],
+        revisions: vec![revision("r", "", &[sidecar(0, timeout, NEVER).await])],
         listeners: vec!["{port: SECOND}".into()],
         upstreams: vec![upstream("a", &[app().await])],
         routes: vec![
@@ -100,10 +101,7 @@ async fn at_each([a, b, c]: [SocketAddr; 3], check: impl AsyncFn(SocketAddr)) {
 
 /// Waits for a reset without reading.
 async fn until_reset(client: &TcpStream) {
-    timeout(EXCHANGE_TIMEOUT, client.ready(tokio::io::Interest::ERROR))
-        .await
-        .expect("the connection is reset")
-        .unwrap();
+    timeout(TIMEOUT, client.ready(tokio::io::Interest::ERROR)).await.expect("the connection is reset").unwrap();
 }
 
 /// Asks for `/large` over HTTP/2 with this window.
@@ -117,7 +115,7 @@ async fn large_by_http2(to: SocketAddr, window: u32) -> TcpStream {
 async fn until_frame(client: &mut TcpStream, wanted: u8) {
     let mut unread = Vec::new();
     let reading = async { while frames::next(client, &mut unread).await.expect("it is open").kind != wanted {} };
-    timeout(EXCHANGE_TIMEOUT, reading).await.expect("the frame comes");
+    timeout(TIMEOUT, reading).await.expect("the frame comes");
 }
 
 async fn stop_reading(to: SocketAddr) {
@@ -129,7 +127,7 @@ async fn stop_reading(to: SocketAddr) {
 
 #[tokio::test]
 async fn a_client_that_stops_reading_is_cut_off_at_the_send_timeout() {
-    let (ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
+    let (ingress, all) = entries(&BOTH, Some(STALL), NEVER).await;
     at_each(all, stop_reading).await;
     for entry in ingress.logged("/large", 6).await {
         assert_eq!(entry["aborted"], "send_timeout", "{entry}");
@@ -140,14 +138,13 @@ async fn a_client_that_stops_reading_is_cut_off_at_the_send_timeout() {
 #[tokio::test]
 async fn a_client_that_stops_reading_is_cut_off_at_the_requests_timeout() {
     // The sockets must fill before the timeout, or the response ends with an ordinary close.
-    let _cpu = cpu::reserve();
-    let (_ingress, all) = entries(&[], None, 2 * STALL).await;
+    let (_ingress, all) = entries(&[("ZEROSCALE_SEND_TIMEOUT", "1h")], None, STALL).await;
     at_each(all, stop_reading).await;
 }
 
 #[tokio::test]
 async fn a_body_that_stops_arriving_gets_408() {
-    let (ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
+    let (ingress, all) = entries(&BOTH, Some(STALL), NEVER).await;
     at_each(all, async |to| {
         let http1 = async |rest: &str| {
             let response =
@@ -167,8 +164,7 @@ async fn a_body_that_stops_arriving_gets_408() {
 
 #[tokio::test]
 async fn slow_and_quiet_clients_and_those_that_we_hold_back_are_not_cut_off() {
-    let _cpu = cpu::reserve();
-    let (_ingress, all) = entries(&BOTH, Some(STALL), 3 * EXCHANGE_TIMEOUT).await;
+    let (_ingress, all) = entries(&BOTH, Some(STALL), NEVER).await;
     at_each(all, async |to| {
         let slow_upload = async {
             let mut client = send(to, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 25\r\n\r\n").await;
@@ -213,7 +209,7 @@ async fn slow_and_quiet_clients_and_those_that_we_hold_back_are_not_cut_off() {
 
 #[tokio::test]
 async fn a_missing_small_body_takes_no_slot() {
-    let (pod, alone) = (sidecar(1, None, 3 * EXCHANGE_TIMEOUT).await, sidecar(1, None, 3 * EXCHANGE_TIMEOUT).await);
+    let (pod, alone) = (sidecar(1, None, NEVER).await, sidecar(1, None, NEVER).await);
     let file =
         File { revisions: vec![revision("r", "fallback: true, containerConcurrency: 1", &[pod])], ..File::default() };
     let ingress = Ingress::start(&file, &[]).await;
@@ -247,10 +243,9 @@ async fn a_slow_or_broken_upload_ejects_no_pod() {
 
 #[tokio::test]
 async fn upload_progress_restarts_the_idle_timeout() {
-    let _cpu = cpu::reserve();
     let pod = TestSidecar::with(app().await, 0, |config, _| config.timeouts.idle = Some(STALL)).await.address;
     let file =
-        File { revisions: vec![revision("r", "fallback: true, timeouts: {idle: 1s}", &[pod])], ..File::default() };
+        File { revisions: vec![revision("r", "fallback: true, timeouts: {idle: 5s}", &[pod])], ..File::default() };
     let ingress = Ingress::start(&file, &[]).await;
     let mut client = send(ingress.http, "PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 30\r\n\r\n").await;
     for _ in 0..30 {
@@ -264,16 +259,21 @@ async fn upload_progress_restarts_the_idle_timeout() {
 async fn an_unfinished_http2_head_times_out() {
     let ingress = Ingress::start(&File::default(), &[("ZEROSCALE_INGRESS_HEADER_TIMEOUT", "300ms")]).await;
     let head = frames::head(1, END_STREAM, &fields(GET));
-    for sent in [&head[..20], &frame(kind::HEADERS, END_STREAM, 1, &fields(GET))] {
-        let mut client = frames::open(ingress.http, &[]).await.unwrap();
-        client.write_all(sent).await.unwrap();
-        assert!(read_to_end(&mut client).await.1);
-    }
+    let unfinished = frame(kind::HEADERS, END_STREAM, 1, &fields(GET));
+    // The rounds share one guard, which they would trip with the default timeout of 10 s.
+    let rounds = async {
+        for sent in [&head[..20], &unfinished].repeat(4) {
+            let mut client = frames::open(ingress.http, &[]).await.unwrap();
+            client.write_all(sent).await.unwrap();
+            assert!(read_to_end(&mut client).await.1);
+        }
+    };
+    timeout(TIMEOUT, rounds).await.expect("the setting applies");
 }
 
 #[tokio::test]
 async fn a_connection_that_cancels_too_many_streams_is_retired() {
-    let (_ingress, all) = entries(&[], None, 3 * EXCHANGE_TIMEOUT).await;
+    let (_ingress, all) = entries(&[], None, NEVER).await;
     at_each(all, async |to| {
         let (mut client, mut unread) = (frames::open(to, &[]).await.unwrap(), Vec::new());
         let post = fields(&[(":method", "POST"), GET[1], GET[2], GET[3]]);

@@ -168,7 +168,7 @@ impl Ingress {
     }
 
     pub(crate) async fn until(&self, holds: impl AsyncFn() -> bool) {
-        poll(6 * TIMEOUT, holds, |holds| *holds).await.unwrap_or_else(|_| panic!("{:#?}", self.process.lines()));
+        poll(TIMEOUT, holds, |holds| *holds).await.unwrap_or_else(|_| panic!("{:#?}", self.process.lines()));
     }
 
     /// `request` is `METHOD host/target`.
@@ -227,6 +227,9 @@ pub(crate) async fn output(mut command: Command) -> Option<String> {
 
 pub(crate) fn curl(arguments: &[&str]) -> Command {
     let mut command = Command::new("curl");
-    command.args(["--disable", "--silent", "--fail", "--noproxy", "*", "--max-time", "30"]).args(arguments);
+    command
+        .args(["--disable", "--silent", "--fail", "--noproxy", "*", "--max-time"])
+        .arg(TIMEOUT.as_secs().to_string())
+        .args(arguments);
     command
 }

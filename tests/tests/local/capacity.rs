@@ -34,7 +34,7 @@ async fn warm_up(instance: &Instance) {
         body(instance, "/").await;
         began.elapsed()
     };
-    poll(3 * TIMEOUT, latency, |latency| *latency < Duration::from_millis(130)).await.unwrap();
+    poll(TIMEOUT, latency, |latency| *latency < Duration::from_millis(130)).await.unwrap();
 }
 
 /// Sends 25 requests a second, from clients that wait a second.
@@ -91,7 +91,7 @@ async fn under_a_closed_loop_status_and_why_say_that_it_is_saturated() {
             tokio::time::sleep(Duration::from_millis(500)).await;
             printed(&instance, command).await
         };
-        let text = poll(3 * TIMEOUT, advice, |text| text.contains("seem saturated")).await.unwrap();
+        let text = poll(TIMEOUT, advice, |text| text.contains("seem saturated")).await.unwrap();
         assert!(text.contains("try container-concurrency 1"), "{text}");
     }
     assert_eq!(instance.status().await.unwrap().revisions[0].wanted, Some(1));

@@ -2,11 +2,15 @@
 
 use rustix::process::Signal;
 use std::net::TcpListener;
+use std::time::Duration;
 use tests::support::local::client::Request;
 use tests::support::local::instance::{Ended, run_to_end};
 use tests::support::local::{Instance, TestApp};
 use tests::support::*;
 use tokio::task::JoinHandle;
+
+/// The length of a request that is to finish during a shutdown.
+const SHORT: Duration = Duration::from_millis(1500);
 
 /// Lines of our own, without what the log says.
 fn lines(ended: &Ended) -> Vec<&str> {
@@ -60,13 +64,13 @@ async fn a_taken_port_is_named_and_nothing_is_started() {
     assert_eq!(app.journal().0, [], "no app was started");
 }
 
-/// An instance with a request inside its app.
-async fn busy() -> (Instance, TestApp, JoinHandle<bool>) {
+/// An instance with a request inside its app, which streams for `time`.
+async fn busy(time: Duration) -> (Instance, TestApp, JoinHandle<bool>) {
     let app = TestApp::new("").unwrap();
-    let instance = Instance::start("--window 6s", &app.command).await.unwrap();
+    let instance = Instance::start("--window 6s --shutdown-timeout 1h", &app.command).await.unwrap();
     let address = instance.address;
     let request = tokio::spawn(async move {
-        let ask = Request::get("long").path("/stream/1500");
+        let ask = Request::get("long").path(format!("/stream/{}", time.as_millis()));
         ask.send(address).await.is_ok_and(|response| response.is_good())
     });
     wait_for("the app has it", async || app.journal().of("begin").count() == 1).await.unwrap();
@@ -75,7 +79,7 @@ async fn busy() -> (Instance, TestApp, JoinHandle<bool>) {
 
 #[tokio::test]
 async fn term_lets_requests_finish_and_ends_with_0() {
-    let (instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy(SHORT).await;
     instance.signal(Signal::TERM).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -87,14 +91,14 @@ async fn term_lets_requests_finish_and_ends_with_0() {
 
 #[tokio::test]
 async fn int_ends_with_130_and_a_second_one_at_once() {
-    let (instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy(SHORT).await;
     instance.signal(Signal::INT).unwrap();
     let ended = instance.ended().await.unwrap();
     assert_eq!(ended.code, Some(130), "{}", ended.stderr);
     assert!(request.await.unwrap(), "the request ended whole: {}", ended.stderr);
     assert_eq!(instance.processes(), []);
 
-    let (instance, _app, request) = busy().await;
+    let (instance, _app, request) = busy(NEVER).await;
     instance.signal(Signal::INT).unwrap();
     wait_for("it ends", async || std::net::TcpStream::connect(instance.address).is_err()).await.unwrap();
     instance.signal(Signal::INT).unwrap();
@@ -109,7 +113,7 @@ async fn requests_are_not_waited_for_beyond_the_shutdown_timeout() {
     let app = TestApp::new("").unwrap();
     let instance = Instance::start("--window 6s --shutdown-timeout 200ms", &app.command).await.unwrap();
     let address = instance.address;
-    let request = tokio::spawn(async move { Request::get("long").path("/stream/60000").send(address).await });
+    let request = tokio::spawn(async move { Request::get("long").path("/stream/3600000").send(address).await });
     wait_for("the app has it", async || app.journal().of("begin").count() == 1).await.unwrap();
     instance.signal(Signal::TERM).unwrap();
     let ended = instance.ended().await.unwrap();

@@ -4,11 +4,14 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tests::support::host::Host;
 use tests::support::local::instance::run_to_end;
 use tests::support::*;
+
+/// A viewer keeps its place for 5 s after its last request, by a clock that counts milliseconds.
+const LEASE: Duration = Duration::from_millis(4990);
 
 /// Runs one of the Playwright scripts in `crates/dashboard/web/test/`.
 fn in_chromium(script: &str) {
@@ -17,7 +20,6 @@ fn in_chromium(script: &str) {
         return tests::skip(&format!("{name} is not installed"));
     }
     let programs = [binaries::zeroscale().unwrap(), binaries::testapp().unwrap()];
-    let _cpu = cpu::reserve();
     let run = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/dashboard/web/run");
     // The output is not captured, so the measured times appear in CI's log.
     assert!(Command::new(run).args(["test", script]).args(programs).status().unwrap().success());
@@ -125,11 +127,16 @@ async fn every_route_needs_the_token_and_a_loopback_host() {
 #[tokio::test]
 async fn viewers_beyond_the_limit_are_rejected_until_others_leave() {
     let ui = Ui::start(&["ui"]).await;
+    let began = Instant::now();
     for viewer in 0..32 {
         assert!(ui.updates(&format!("viewer={viewer}")).await.starts_with("HTTP/1.1 200 "));
     }
-    assert_rejected(&ui.updates("viewer=late").await, 503, "viewers_full");
+    let late = ui.updates("viewer=late").await;
+    if began.elapsed() < LEASE {
+        assert_rejected(&late, 503, "viewers_full");
+    }
     wait_for("a place", async || ui.updates("viewer=late").await.starts_with("HTTP/1.1 200 ")).await.unwrap();
+    assert!(began.elapsed() >= LEASE, "{:?}", began.elapsed());
 }
 
 #[tokio::test]
@@ -171,7 +178,7 @@ async fn an_autoscaler_and_two_activators_add_up_and_each_loss_shows() {
 
     let doors = [first.http, second.http];
     assert!(request(doors[0], "GET /", "web").await.starts_with("HTTP/1.1 200 "));
-    let slow = "GET /work/60000 HTTP/1.1\r\nhost: web\r\n\r\n";
+    let slow = "GET /work/3600000 HTTP/1.1\r\nhost: web\r\n\r\n";
     let _requests = [send(doors[0], slow).await, send(doors[1], slow).await];
     let both = service("both requests", |web| {
         web["ready"] == 1 && web["in_flight"] == 2.0 && web["rate"].as_f64() > Some(0.0)

@@ -100,7 +100,11 @@ async fn hup_is_ignored_under_nohup() {
 
 #[tokio::test]
 async fn hup_does_not_cut_a_drain_short() {
-    let instance = run("", "serve(listen(), lambda _: (200, print('working', flush=True) or wait_for('go')))").await;
+    let instance = run(
+        "--shutdown-timeout 1h",
+        "serve(listen(), lambda _: (200, print('working', flush=True) or wait_for('go')))",
+    )
+    .await;
     tokio::join!(body(&instance, "/"), async {
         until_logged(&instance, "working").await;
         instance.signal(Signal::TERM).unwrap();

@@ -3,7 +3,6 @@
 mod capacity;
 mod command_line;
 mod dashboard;
-mod fidelity;
 mod forwarding;
 mod hosts;
 mod input;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
-use tests::support::{binaries, cpu};
+use tests::support::binaries;
 
 /// Runs a shell command in `directory`, requires success and returns its output.
 fn sh(directory: &Path, command: &str) -> String {
@@ -135,7 +135,6 @@ fn each_image_passes_the_smoke_test() {
     if run(may_enter).is_empty() {
         return tests::skip("it takes dpkg, and root or a user namespace to enter an image's file system");
     }
-    let _cpu = cpu::reserve();
     link_programs(directory.path());
     run(r#""$DEPLOY/images" images; "$DEPLOY/images" images zeroscale"#);
     assert_eq!(run(r#""$DEPLOY/smoke-test" images/*.tar"#).lines().count(), 4);
@@ -146,7 +145,6 @@ fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
     if ["skopeo", "dpkg-query"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
         return tests::skip("skopeo or dpkg is not installed");
     }
-    let _cpu = cpu::reserve();
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
     link_programs(directory.path());

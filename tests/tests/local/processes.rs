@@ -48,9 +48,21 @@ async fn a_command_that_cannot_run_is_reported_before_any_request() {
 
 #[tokio::test]
 async fn a_port_forwarder_is_not_ready_before_the_app_behind_it() {
-    let _cpu = tests::support::cpu::reserve();
-    let script = "server = listen()\nfor _ in range(3): server.accept()[0].close()\nserve(server)";
-    body(&run("", script).await, "/").await;
+    // A probe waits 20 ms for the first close and 100 ms for a later one. After that it passes by design.
+    let script = "
+before = time.monotonic()
+server = listen()
+for limit in [0.02, 0.1, float('inf')]:
+    connection = server.accept()[0]
+    accepted = time.monotonic()
+    connection.close()
+    if time.monotonic() - before >= limit: print('closed late', flush=True)
+    before = accepted
+serve(server)";
+    let instance = run("", script).await;
+    if !post(&instance, "/").await.is_good() {
+        until_logged(&instance, "closed late").await;
+    }
 }
 
 #[tokio::test]
@@ -118,7 +130,7 @@ async fn max_scale_counts_a_process_that_is_still_stopping() {
 import signal
 signal.signal(signal.SIGTERM, lambda *_: (wait_for('go'), os._exit(0)))
 serve(listen())";
-    let instance = run("--max-scale 1 --window 6s --stop-timeout 60s", script).await;
+    let instance = run("--max-scale 1 --window 6s --stop-timeout 1h", script).await;
     let first = body(&instance, "/").await;
     instance.until_status("it stops", |status| status.pods("terminating") == 1).await.unwrap();
     let (second, ()) = tokio::join!(body(&instance, "/"), async {

@@ -2,25 +2,18 @@
 
 use std::time::Duration;
 use tests::scenarios::local::start_failures::{crashes, missing_command, never_opens};
-use tests::support::cpu;
-
-/// The campaign judges the times. Here they only tell a refusal from a request that is held for a trial's 10 s.
-const SLACK: u32 = 50;
 
 #[tokio::test]
 async fn a_missing_command_is_reported_immediately_and_used_once_it_exists() {
-    let _cpu = cpu::reserve();
-    missing_command(SLACK).await.unwrap().assert();
+    missing_command().await.unwrap().assert();
 }
 
 #[tokio::test]
 async fn three_crashes_are_reported_with_the_apps_output_until_it_is_fixed() {
-    let _cpu = cpu::reserve();
-    crashes(SLACK).await.unwrap().assert();
+    crashes().await.unwrap().assert();
 }
 
 #[tokio::test]
 async fn a_port_that_never_opens_is_reported_at_the_start_timeout_until_it_does() {
-    let _cpu = cpu::reserve();
-    never_opens(Duration::from_secs(1), SLACK).await.unwrap().assert();
+    never_opens(Duration::from_secs(1)).await.unwrap().assert();
 }

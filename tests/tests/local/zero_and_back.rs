@@ -4,9 +4,6 @@ use std::ffi::OsString;
 use std::process::Command;
 use tests::scenarios::local::zero_and_back;
 
-/// Busy machines are slow: ten times the figures.
-const SLACK: u32 = 10;
-
 #[tokio::test]
 async fn a_common_server_starts_at_the_first_request_ends_when_idle_and_wakes_again() {
     if Command::new("python3").arg("--version").output().is_err() {
@@ -14,5 +11,5 @@ async fn a_common_server_starts_at_the_first_request_ends_when_idle_and_wakes_ag
         return;
     }
     let command = ["python3", "-m", "http.server", "{port}"].map(OsString::from);
-    zero_and_back::run(&command, 2, SLACK).await.unwrap().assert();
+    zero_and_back::run(&command, 2).await.unwrap().assert();
 }

@@ -48,7 +48,7 @@ async fn a_burst_passes_through_a_small_listen_backlog() {
 #[tokio::test]
 async fn idle_connections_starve_neither_requests_nor_probes() {
     let app = serial_app(usize::MAX, OK);
-    let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":10}}"#, app.port());
+    let probe = format!(r#"{{"httpGet":{{"port":{}}},"periodSeconds":1,"timeoutSeconds":3600}}"#, app.port());
     let readiness = Readiness::parse(&probe, false, app, Compat::Better).unwrap();
     let proxies = Proxies::with(app, |config, _| config.readiness = readiness).await;
     for entry in proxies.entries() {
@@ -95,9 +95,10 @@ async fn after_an_early_response_the_close_is_announced_or_the_connection_goes_o
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_websocket_that_times_out_gets_a_close_frame() {
     const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\n\r\n";
+    pace_clock();
     let app = listen(|mut socket| async move {
         read_head(&mut socket).await;
         let _ = socket.write_all(format!("HTTP/1.1 101 Switching\r\n{UPGRADE}").as_bytes()).await;
@@ -115,8 +116,9 @@ async fn a_websocket_that_times_out_gets_a_close_frame() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn with_hold_slot_the_app_does_not_see_a_disconnect() {
+    pace_clock();
     let (tell, mut seen) = tokio::sync::mpsc::unbounded_channel();
     let app = listen(move |stream| {
         tell.send(stream).unwrap();
@@ -158,8 +160,9 @@ async fn accepted_connections_run_a_keepalive_timer() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lingering_port_serves_its_backlog_and_then_closes_idle_connections() {
+    pace_clock();
     let (listener, shutdown) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Shutdown::new());
     let address = listener.local_addr().unwrap();
     let (mut late, mut idle) = (Conn::open(address).await.unwrap(), Conn::open(address).await.unwrap());

@@ -55,9 +55,10 @@ impl Upstream {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_requests_of_every_client_reach_every_app() {
     use Upstream::*;
+    pace_clock();
     for app in [Both, Http1, Http1WithoutStatusLine, Http1Silent, Http2] {
         for (entry, concurrent) in [(0, 1), (1, 3)] {
             let mut cases = JoinSet::new();
@@ -101,9 +102,10 @@ async fn a_wrong_setting_fails_instead_of_waiting() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
     static POSTS: AtomicUsize = AtomicUsize::new(0);
+    pace_clock();
     let app = listen(|mut socket| async move {
         if has_preface(&socket).await {
             dual::serve(socket, |_| async { Reply::ok("repeated") }).await;
@@ -116,9 +118,10 @@ async fn a_post_dropped_by_an_app_that_speaks_both_is_not_repeated() {
     assert_eq!(POSTS.load(Ordering::SeqCst), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+    pace_clock();
     let app = listen(|mut socket| async move {
         match CONNECTIONS.fetch_add(1, Ordering::SeqCst) {
             0 => drop(socket.read(&mut [0; 4096]).await),
@@ -132,9 +135,10 @@ async fn an_http2_app_whose_first_settings_were_lost_is_recognised() {
     assert_eq!(CONNECTIONS.load(Ordering::SeqCst), 3, "the request, the probe, and the request in HTTP/2");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_app_that_is_replaced_may_change_its_version() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+    pace_clock();
     let app = listen(|mut socket| async move {
         if CONNECTIONS.fetch_add(1, Ordering::SeqCst) == 0 {
             read_head(&mut socket).await;

@@ -19,8 +19,9 @@ async fn proxies(app: impl Future<Output = std::net::SocketAddr>) -> Proxies {
     Proxies::with(app.await, |_, options| options.app_protocol = http_proxy::client::AppProtocol::H2c).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn streams_beyond_goaway_are_retried_however_often_it_comes() {
+    pace_clock();
     for code in [0, 11] {
         let app = listen(move |socket| async move {
             let mut peer = Peer::server(socket, &[]).await;
@@ -39,10 +40,11 @@ async fn streams_beyond_goaway_are_retried_however_often_it_comes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_upload_is_retried_from_its_first_byte() {
     static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
     const LENGTH: usize = 1_000_000;
+    pace_clock();
     let app = listen(|socket| async move {
         if CONNECTIONS.fetch_add(1, SeqCst) > 0 {
             return dual::serve(socket, |call| async move { Reply::ok((call.body == payload(LENGTH)).to_string()) })

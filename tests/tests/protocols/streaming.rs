@@ -1,19 +1,19 @@
 //! Streams, upgrades and gRPC through both proxies, with a ready pod and from zero.
 
+use serde_json::json;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tests::support::apps::{RealApp, grpc_client};
-use tests::support::lags::{Lags, print_uncaptured};
-use tests::support::testapp::monotonic_ns;
 use tests::support::websocket::{CLOSE, PING, PONG, Socket, TEXT};
 use tests::support::wire::h1::Conn;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::sleep;
+use tokio::sync::Notify;
 
 const WAYS: [Through; 2] = [Through::Both, Through::BothFromZero];
 
 const EVENTS: usize = 10;
+/// The app sends nothing more until its last event has arrived, so an event that is held back stops the stream.
+static EVENT_ARRIVED: Notify = Notify::const_new();
 
 /// `/ws` echoes frames, `/raw` speaks bytes, `/events` streams, `/upload`
 /// counts a body, all else answers at once.
@@ -29,10 +29,9 @@ async fn app() -> SocketAddr {
                 "/events" => {
                     let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n";
                     stream.write_all(head.as_bytes()).await.unwrap();
-                    for _ in 0..EVENTS {
-                        sleep(Duration::from_millis(50)).await;
-                        let event = format!("data: {}\n\n", monotonic_ns());
-                        stream.write_all(event.as_bytes()).await.unwrap();
+                    for number in 0..EVENTS {
+                        stream.write_all(format!("data: {number}\n\n").as_bytes()).await.unwrap();
+                        EVENT_ARRIVED.notified().await;
                     }
                     return;
                 }
@@ -83,19 +82,11 @@ async fn events_are_passed_on_one_by_one() {
     for way in WAYS {
         let chain = Chain::start(way, app().await, &[]);
         let mut client = send(chain.main, "GET /events HTTP/1.1\r\nhost: a\r\n\r\n").await;
-        let mut lags = Lags::default();
-        let (mut seen, mut rest, mut count) = (String::new(), String::new(), 0);
-        while count < EVENTS {
-            seen.push_str(&read_until(&mut client, "\n\n").await);
-            rest.push_str(&std::mem::take(&mut seen));
-            while let Some((_, after)) = rest.split_once("data: ") {
-                let Some((sent, after)) = after.split_once("\n\n") else { break };
-                lags.seen(sent.parse().expect("a time"));
-                rest = after.to_owned();
-                count += 1;
-            }
+        for number in 0..EVENTS {
+            let event = format!("data: {number}\n\n");
+            assert!(read_until(&mut client, &event).await.contains(&event), "{way:?}: {event}");
+            EVENT_ARRIVED.notify_one();
         }
-        lags.assert_timely(&format!("events, {way:?}"), EVENTS);
     }
 }
 
@@ -146,13 +137,11 @@ async fn grpc(way: Through, app: SocketAddr, scenario: &'static str) -> serde_js
     let output = output.await.expect("it ends");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{way:?} {scenario}: {text}");
-    print_uncaptured(&format!("{way:?}, grpc {scenario}: {}", text.trim()));
     serde_json::from_str(text.trim()).expect("it says what it saw")
 }
 
 #[tokio::test]
 async fn grpc_of_all_four_kinds() {
-    let _cpu = cpu::reserve();
     let Some(app) = RealApp::grpc() else { return };
     for way in WAYS {
         let calls = ["unary", "client_stream", "server_stream", "both_ways", "half"].map(|scenario| {
@@ -166,14 +155,9 @@ async fn grpc_of_all_four_kinds() {
         let [unary, client_stream, server_stream, both_ways, half] = &seen[..] else { panic!("five") };
         assert_eq!((unary["good"].as_u64(), &unary["large"]), (Some(200), &true.into()), "{way:?}");
         assert_eq!(client_stream["sum"], 199 * 200 / 2, "{way:?}");
-        for (stream, lags) in [(server_stream, "lags"), (both_ways, "there"), (both_ways, "back")] {
-            assert_eq!(stream["code"], "OK", "{way:?}");
-            // Each message by itself, before the next one is sent: 200 ms later.
-            let lags: Vec<u64> = stream[lags].as_array().expect("lags").iter().filter_map(|lag| lag.as_u64()).collect();
-            let mut sorted = lags.clone();
-            sorted.sort_unstable();
-            assert!(lags.len() == 10 && sorted[5] < 100_000_000, "{way:?}: {lags:?}");
-        }
-        assert_eq!((&half["code"], &half["messages"]), (&"DATA_LOSS".into(), &serde_json::json!(["one", "two"])));
+        // The next message is sent only when the last has arrived.
+        assert_eq!(*server_stream, json!({"code": "OK", "numbers": Vec::from_iter(0..10)}), "{way:?}");
+        assert_eq!(*both_ways, json!({"code": "OK", "good": 10}), "{way:?}");
+        assert_eq!((&half["code"], &half["messages"]), (&"DATA_LOSS".into(), &json!(["one", "two"])));
     }
 }

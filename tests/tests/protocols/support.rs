@@ -11,7 +11,7 @@ use queue_proxy::{Config, Options};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tests::support::wire::frames::{self, ACK, END_STREAM, Frame, PREFACE, fields, frame, kind};
-use tests::support::wire::{EXCHANGE_TIMEOUT, h1, h2c};
+use tests::support::wire::{h1, h2c};
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -176,7 +176,7 @@ impl Peer {
     /// The next HEADERS, DATA or RST_STREAM frame.
     pub(crate) async fn next(&mut self) -> Option<Frame> {
         loop {
-            let next = timeout(EXCHANGE_TIMEOUT, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
+            let next = timeout(TIMEOUT, frames::next(&mut self.socket, &mut self.unread)).await.ok()??;
             match next.kind {
                 kind::SETTINGS if next.flags == 0 => self.write(&frame(kind::SETTINGS, ACK, 0, &[])).await,
                 kind::HEADERS | kind::DATA | kind::RST_STREAM => return Some(next),

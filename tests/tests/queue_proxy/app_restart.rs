@@ -18,21 +18,40 @@ async fn given_up(program: &SidecarProcess, request: &str) -> Duration {
 
 #[tokio::test]
 async fn connecting_to_the_app_is_retried_for_the_configured_time() {
-    let _cpu = cpu::reserve();
     let post = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\n\r\nhello";
     let with_default = SidecarProcess::start(closed_address(), &[]);
     let short = SidecarProcess::start(closed_address(), &[("ZEROSCALE_CONNECT_RETRY", "500ms")]);
     let strict = SidecarProcess::start(closed_address(), &[("ZEROSCALE_COMPAT", "strict")]);
     let off = SidecarProcess::start(closed_address(), &[("ZEROSCALE_CONNECT_RETRY", "0s")]);
-    let (long, half, none) = tokio::join!(given_up(&with_default, post), given_up(&short, GET), given_up(&off, post),);
-    let near = |took: Duration, from: u64, to: u64| (u128::from(from)..u128::from(to)).contains(&took.as_millis());
-    assert!(near(long, 2500, 4500), "by default for 3 s: {long:?}");
-    assert!(near(half, 400, 1500), "{half:?}");
-    assert!(near(none, 0, 300), "{none:?}");
-    let began = Instant::now();
+    let late_app = closed_address();
+    let patient = SidecarProcess::start(late_app, &[("ZEROSCALE_CONNECT_RETRY", "1h")]);
+    let mut waiting = send(patient.main, post).await;
+    let (long, half, _) = tokio::join!(given_up(&with_default, post), given_up(&short, GET), given_up(&off, post));
+    assert!(long >= Duration::from_secs(3), "by default: {long:?}");
+    assert!(half >= Duration::from_millis(500), "{half:?}");
     let response = read_until(&mut send(strict.main, GET).await, "\r\n\r\n").await;
     assert!(response.starts_with("HTTP/1.1 502"), "{response}");
-    assert!(near(began.elapsed(), 0, 300), "not in strict mode: {:?}", began.elapsed());
+    let _app = App::at(late_app).await;
+    assert_ok(&mut waiting).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn connecting_to_the_app_ends_with_the_configured_time() {
+    pace_clock();
+    let off = TestSidecar::with(closed_address(), 0, |config, _| config.connect_retry = Duration::ZERO).await;
+    let began = Instant::now();
+    assert_eq!(h1::fetch(off.address, GET.as_bytes()).await.unwrap().status, 502);
+    assert!(began.elapsed() < Duration::from_millis(300), "{:?}", began.elapsed());
+
+    let retry = Duration::from_millis(500);
+    let sidecar = TestSidecar::with(closed_address(), 0, |config, _| config.connect_retry = retry).await;
+    let client = h2c::Client::open(sidecar.address).await.unwrap();
+    let began = Instant::now();
+    let (http1, http2) =
+        tokio::join!(h1::fetch(sidecar.address, GET.as_bytes()), client.fetch(h2c::request("GET", "/")));
+    assert_eq!(http1.unwrap().status, 502);
+    assert_eq!(http2.unwrap().status, 502);
+    assert!((retry..retry * 3).contains(&began.elapsed()), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
@@ -42,24 +61,20 @@ async fn connecting_to_the_app_is_retried_over_http2() {
     let began = Instant::now();
     let response = client.fetch(h2c::request("GET", "/")).await.unwrap();
     assert_eq!((response.status, response.field("x-zeroscale-reason")), (502, "connect_failed"));
-    assert!((400..1500).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
+    assert!(began.elapsed() >= Duration::from_millis(500), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn a_client_that_disconnects_during_connect_retries_frees_its_slot() {
-    let changes = [("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_CONNECT_RETRY", "10s")];
+    let changes = [("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_CONNECT_RETRY", "1h")];
     let program = SidecarProcess::start(closed_address(), &changes);
     let first = send(program.main, GET).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    // It has the only slot: an offer finds none free ...
     let offer = "GET / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: 0011223344556677\r\n\r\n";
-    let response = h1::fetch(program.main, offer.as_bytes()).await.unwrap();
-    assert!(response.field("x-zeroscale-handback").starts_with("0011223344556677 full"), "{response:?}");
-    drop(first);
-    // ... until it has left.
     let handback =
         async || h1::fetch(program.main, offer.as_bytes()).await.unwrap().field("x-zeroscale-handback").to_owned();
-    poll(Duration::from_secs(3), handback, |reason| reason.starts_with("0011223344556677 not-sent")).await.unwrap();
+    poll(TIMEOUT, handback, |reason| reason.starts_with("0011223344556677 full")).await.expect("it has the only slot");
+    drop(first);
+    poll(TIMEOUT, handback, |reason| reason.starts_with("0011223344556677 not-sent")).await.expect("its slot is free");
 }
 
 #[tokio::test]
@@ -68,7 +83,7 @@ async fn the_exit_of_the_app_ends_a_connection_attempt() {
         let exited = CancellationToken::new();
         let activity = Arc::new(Activity::default());
         let sidecar = TestSidecar::with(closed_address(), 0, |config, options| {
-            config.connect_retry = 100 * TIMEOUT;
+            config.connect_retry = NEVER;
             options.hold_slot = hold_slot;
             options.activity = Some(activity.clone());
             options.app_exited = Some(exited.clone());

@@ -12,10 +12,12 @@ use tests::support::cluster::peers;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::*;
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// What a client calls the service.
 const HOST: &str = "shop.rec.example.com";
 const STOP_HOOK: u16 = 8022;
+const KUBELET_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The recorded Deployment of that name, once.
 fn deployment(name: &str) -> Deployment {
@@ -65,7 +67,7 @@ impl Pod {
     }
 
     fn until(&self, what: &str, holds: impl Fn(&Pod) -> bool) {
-        let held = poll_blocking(2 * TIMEOUT, || holds(self), |holds| *holds || !self.sidecar.process.is_running());
+        let held = poll_blocking(TIMEOUT, || holds(self), |holds| *holds || !self.sidecar.process.is_running());
         assert!(held.unwrap_or(false), "{what}: {:#?}", self.sidecar.process.lines());
     }
 
@@ -110,7 +112,10 @@ fn serves(name: &str) {
         assert_eq!(open(&pod.network.node, port), wanted, "port {port}");
     }
     // An eager probe goes on asking for longer than the kubelet waits.
-    assert!([0, 503].contains(&pod.readiness()), "there is no app yet");
+    let probe = pod.deployment.sidecar["readinessProbe"].clone();
+    let early =
+        pod.network.node.run(move || async move { timeout(KUBELET_TIMEOUT, peers::kubelet_probe(POD, &probe)).await });
+    assert!(early.ok().is_none_or(|response| response.status == 503), "there is no app yet");
     let (app, _app_thread) = start_app(&pod);
     pod.until("the kubelet's probe passes", |pod| pod.readiness() == 200);
     let main = SocketAddr::from((POD, serving));
@@ -149,7 +154,7 @@ fn reports(pod: &Pod, enough: impl Fn(&[Stat]) -> bool + Send + 'static) -> Vec<
             }
             enough(&told)
         };
-        poll(2 * TIMEOUT, async || peers::scrape(address).await, collect).await.unwrap();
+        poll(TIMEOUT, async || peers::scrape(address).await, collect).await.unwrap();
         told
     })
 }
@@ -192,7 +197,7 @@ fn the_hook_answers(pod: &Pod) {
     assert_eq!(pod.readiness(), 200, "no TERM came: the pod stays");
 }
 
-/// Hook and TERM, as when a pod is deleted: it is gone within the grace period.
+/// Hook and TERM, as when a pod is deleted: its quiet period leaves most of the grace period.
 /// Only where that is short.
 fn it_ends_with_the_pod(pod: Pod) {
     let grace = Duration::from_secs(pod.deployment.grace_seconds);
@@ -200,12 +205,15 @@ fn it_ends_with_the_pod(pod: Pod) {
         return;
     }
     let hook = pod.deployment.app["lifecycle"]["preStop"].clone();
+    let sidecar = &pod.sidecar.process;
+    let began = Instant::now();
     let hook = pod.network.node.spawn(move || async move { peers::kubelet_hook(POD, &hook).await });
-    pod.until("probes fail", |pod| pod.readiness() == 503);
-    pod.sidecar.process.terminate();
+    runtime().block_on(sidecar.logged_lines("Attached drain handler", 2));
+    assert!(pod.readiness() == 503 || began.elapsed() >= Duration::from_millis(990), "probes fail for a second");
+    sidecar.terminate();
     assert_eq!(hook.join().unwrap().status, 200);
-    let code = runtime().block_on(pod.sidecar.process.exit_code_within(grace));
-    assert_eq!(code, Some(0), "{:#?}", pod.sidecar.process.lines());
+    assert_eq!(runtime().block_on(sidecar.exit_code()), 0, "{:#?}", sidecar.lines());
+    runtime().block_on(sidecar.logged(&format!("Sleeping {} ", model::duration::text(grace / 3))));
 }
 
 /// Namespaces are made of processes: none may stay.

@@ -1,36 +1,29 @@
 //! Shutdown: the quiet period, in-flight requests, tunnels, and the order in which ports close.
 
-use rustix::process::Signal;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::local::jitter::lateness;
 use tests::support::wire::h1;
 use tests::support::*;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const PROBE: &str = "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n\r\n";
 const INGRESS: &str = "GET / HTTP/1.1\r\nhost: a\r\nk-network-probe: probe\r\nk-network-hash: h\r\n\r\n";
 const HOOK: &str = "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\n\r\n";
-const SLOW: &str = "GET /work/1500 HTTP/1.1\r\nhost: a\r\n\r\n";
+const HOOK_ATTACHED: &str = "Attached drain handler from user-container";
+const LEASE_PORT: (&str, &str) = SidecarProcess::LEASE_PORT;
 
-/// A sidecar with a quiet time of `settle`, which has been told to end.
-async fn ending(settle: &str, before: impl AsyncFnOnce(&SidecarProcess)) -> (SidecarProcess, Instant) {
-    lateness();
-    let program = SidecarProcess::start(App::start().await.address, &[("ZEROSCALE_DRAIN_SETTLE", settle)]);
-    before(&program).await;
-    let began = Instant::now();
-    program.terminate();
-    (program, began)
+/// A sidecar with a quiet period of `settle`, in front of an app that responds at once.
+async fn settling(settle: &str) -> SidecarProcess {
+    SidecarProcess::start(App::start().await.address, &[("ZEROSCALE_DRAIN_SETTLE", settle), LEASE_PORT])
 }
 
-/// In milliseconds; later by as much as this machine delays a handful of steps.
-fn within(took: Duration, from: u64, to: u64) -> bool {
-    let late = lateness() * 10;
-    took >= Duration::from_millis(from) && took < Duration::from_millis(to) + late
+#[track_caller]
+fn assert_at_least(began: Instant, millis: u64) {
+    assert!(began.elapsed() >= Duration::from_millis(millis), "{:?}", began.elapsed());
 }
 
 /// The status line of a response on a connection of its own.
@@ -42,9 +35,10 @@ async fn status(address: SocketAddr, request: &str) -> String {
 
 #[tokio::test]
 async fn without_traffic_it_exits_after_the_quiet_period_and_logs_that() {
-    let (program, began) = ending("500ms", async |_| {}).await;
-    assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 490, 1500), "{:?}", began.elapsed());
+    let program = settling("500ms").await;
+    let began = Instant::now();
+    program.assert_stops().await;
+    assert_at_least(began, 490);
     let lines = program.lines();
     for said in [
         "Received TERM signal, attempting to gracefully shutdown servers.",
@@ -55,216 +49,236 @@ async fn without_traffic_it_exits_after_the_quiet_period_and_logs_that() {
     }
 }
 
+/// Connections at every stage before a request.
+async fn idle_connections(main: SocketAddr) -> Vec<TcpStream> {
+    let mut idle = Vec::new();
+    for sent in ["", "GET / HTTP/1.1\r\nhost: half", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
+        idle.push(send(main, sent).await);
+    }
+    // Connections are accepted in order, so this response shows that the sidecar has the others.
+    let mut kept = send(main, GET).await;
+    assert_ok(&mut kept).await;
+    idle.push(kept);
+    idle
+}
+
 #[tokio::test]
 async fn idle_connections_delay_shutdown_only_by_their_linger() {
-    let mut held = Vec::new();
-    let (program, began) = ending("500ms", async |program| {
-        let mut kept = send(program.main, GET).await;
-        assert!(read_until(&mut kept, "ok").await.contains("200 OK"));
-        held.push(kept);
-        held.push(send(program.main, "").await);
-        held.push(send(program.main, "GET / HTTP/1.1\r\nhost: half").await);
-        held.push(send(program.main, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await);
-        // A collector that never finishes its question, and one that reads no response.
-        held.push(send(program.metrics, "GET /metr").await);
-        held.push(send(program.metrics, "GET /metrics HTTP/1.1\r\nhost: a\r\n\r\n").await);
-        held.push(send(program.admin, "GET /wai").await);
-        sleep(Duration::from_millis(50)).await;
-    })
-    .await;
-    assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 2490, 4000), "{:?}", began.elapsed());
+    let program = settling("500ms").await;
+    // A collector that never finishes its question, and one that reads no response.
+    let _unfinished = send(program.metrics, "GET /metr").await;
+    let _unread = send(program.metrics, "GET /metrics HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    let _unfinished_hook = send(program.admin, "GET /wai").await;
+    let _idle = idle_connections(program.main).await;
+    let began = Instant::now();
+    program.assert_stops().await;
+    assert_at_least(began, 2490);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_linger_of_idle_connections_is_short() {
+    pace_clock();
+    let sidecar = TestSidecar::start(App::start().await.address, 0).await;
+    let _idle = idle_connections(sidecar.address).await;
+    let began = Instant::now();
+    sidecar.shutdown.drain();
+    timeout(TIMEOUT, sidecar.ended).await.unwrap().unwrap();
+    assert!((2000..3500).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn probes_fail_during_the_quiet_period_and_requests_extend_it() {
-    let (program, began) = ending("800ms", async |_| {}).await;
+    let program = settling("800ms").await;
+    program.lease("1h").await;
+    program.begin_drain().await;
     sleep(Duration::from_millis(400)).await;
+    let requested = Instant::now();
     assert!(status(program.main, GET).await.starts_with("HTTP/1.1 200"), "late requests are served");
     for probe in [PROBE, INGRESS] {
         let mut stream = send(program.main, probe).await;
         let response = read_until(&mut stream, "down\n").await;
         assert!(response.starts_with("HTTP/1.1 503") && response.ends_with("\r\n\r\nshutting down\n"), "{response}");
     }
-    sleep(Duration::from_millis(300)).await;
-    // This one does not count.
-    assert!(status(program.main, PROBE).await.starts_with("HTTP/1.1 503"));
+    program.lease("0").await;
+    // Probes that counted would keep the port open for 200 s.
+    let probe = async || h1::fetch(program.main, PROBE.as_bytes()).await.map(|response| response.status).ok();
+    let last = poll(TIMEOUT, probe, |status| *status != Some(503)).await.expect("the port closes");
+    assert_eq!(last, None);
+    assert_at_least(requested, 790);
     assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 1190, 2100), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn steady_traffic_extends_the_drain_to_two_thirds_of_the_timeout_at_most() {
-    let program = SidecarProcess::start(App::start().await.address, &[("REVISION_TIMEOUT_SECONDS", "3")]);
-    let address = program.main;
-    let client = tokio::spawn(async move {
-        let mut served = 0;
-        // Until the port is closed; no request may be lost on the way.
-        loop {
-            let Ok(mut stream) = TcpStream::connect(address).await else { return served };
+    let program = SidecarProcess::start(App::start().await.address, &[("REVISION_TIMEOUT_SECONDS", "3"), LEASE_PORT]);
+    program.lease("1h").await;
+    let began = Instant::now();
+    program.begin_drain().await;
+    // The quiet period is a second, so a request after that extends it to the limit.
+    sleep(Duration::from_secs(1)).await;
+    assert_ok(&mut send(program.main, GET).await).await;
+    program.lease("0").await;
+    let traffic = async {
+        while let Ok(mut stream) = TcpStream::connect(program.main).await {
             stream.write_all(GET.as_bytes()).await.unwrap();
-            let response = read_until(&mut stream, "ok").await;
-            assert!(response.starts_with("HTTP/1.1 200"), "{response}");
-            served += 1;
+            assert_ok(&mut stream).await;
             sleep(Duration::from_millis(50)).await;
         }
-    });
-    sleep(Duration::from_millis(200)).await;
-    let began = Instant::now();
-    program.assert_stops().await;
-    assert!(within(began.elapsed(), 1990, 2900), "{:?}", began.elapsed());
-    assert!(client.await.unwrap() > 20);
+    };
+    timeout(TIMEOUT, traffic).await.expect("the port closes");
+    assert_at_least(began, 1990);
+    assert_eq!(program.exit_code().await, 0);
 }
 
 #[tokio::test]
 async fn requests_in_flight_finish_while_only_the_main_port_is_closed() {
-    let mut held = Vec::new();
-    let (program, began) = ending("300ms", async |program| {
-        held.push(send(program.main, SLOW).await);
-        sleep(Duration::from_millis(100)).await;
-    })
-    .await;
-    sleep(Duration::from_millis(600)).await;
-    assert!(TcpStream::connect(program.main).await.is_err(), "the main port is closed first");
+    let app = App::gated().await;
+    let program = SidecarProcess::start(app.address, &[("ZEROSCALE_DRAIN_SETTLE", "300ms")]);
+    let mut client = send(program.main, GET).await;
+    until("the request is at the app", || app.in_flight() == 1).await;
+    program.terminate();
+    until_closed(program.main).await;
+    // The other ports get the time to close, which they must not use.
+    sleep(Duration::from_millis(300)).await;
     let scrape = "GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
     assert!(status(program.metrics, scrape).await.starts_with("HTTP/1.1 200"), "the scraped port is closed last");
     assert!(status(program.admin, HOOK).await.starts_with("HTTP/1.1 200"), "the quiet time is over: no wait");
-    let (response, ended) = read_to_end(&mut held[0]).await;
+    app.release();
+    let (response, ended) = read_to_end(&mut client).await;
     assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok") && ended, "{response}");
     assert!(response.to_lowercase().contains("connection: close"), "{response}");
     assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 1300, 2400), "{:?}", began.elapsed());
+}
+
+async fn with_tunnel(tunnel_timeout: &str) -> (SidecarProcess, TcpStream) {
+    let changes = [("ZEROSCALE_DRAIN_SETTLE", "200ms"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", tunnel_timeout)];
+    let program = SidecarProcess::start(App::start().await.address, &changes);
+    let mut tunnel = send(program.main, UPGRADE).await;
+    assert!(read_until(&mut tunnel, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
+    (program, tunnel)
 }
 
 #[tokio::test]
 async fn a_tunnel_delays_shutdown_until_its_timeout() {
-    let changes = [("ZEROSCALE_DRAIN_SETTLE", "200ms"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "1s")];
-    let program = SidecarProcess::start(App::start().await.address, &changes);
-    let mut tunnel = send(program.main, UPGRADE).await;
-    assert!(read_until(&mut tunnel, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
-    let began = Instant::now();
+    let (program, mut tunnel) = with_tunnel("1h").await;
     program.terminate();
-    sleep(Duration::from_millis(700)).await;
+    until_closed(program.main).await;
+    // The tunnel gets the time to close, which it must not use.
+    sleep(Duration::from_millis(500)).await;
     tunnel.write_all(b"still").await.unwrap();
-    let mut echo = [0; 5];
-    tunnel.read_exact(&mut echo).await.unwrap();
-    assert_eq!(&echo, b"still");
-    assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 1190, 2200), "{:?}", began.elapsed());
+    assert_eq!(read_until(&mut tunnel, "still").await, "still");
+
+    let (program, _tunnel) = with_tunnel("1s").await;
+    let began = Instant::now();
+    program.assert_stops().await;
+    assert_at_least(began, 1190);
 }
 
 #[tokio::test]
 async fn the_drain_hook_without_sigterm_is_cancelled_after_a_second() {
-    let program = SidecarProcess::start(App::start().await.address, &[]);
-    for _ in 0..2 {
+    let program = settling("1h").await;
+    for calls in 1..=2 {
         let began = Instant::now();
-        let hook = status(program.admin, HOOK);
-        let between = async {
-            sleep(Duration::from_millis(300)).await;
-            assert!(status(program.main, PROBE).await.starts_with("HTTP/1.1 503"));
-            assert!(status(program.main, GET).await.starts_with("HTTP/1.1 200"));
+        let hook = async {
+            assert!(status(program.admin, HOOK).await.starts_with("HTTP/1.1 200"));
+            assert_at_least(began, 990);
+            assert!(status(program.main, PROBE).await.starts_with("HTTP/1.1 200"), "ready again");
         };
-        let (response, ()) = tokio::join!(hook, between);
-        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
-        assert!(within(began.elapsed(), 990, 1500), "{:?}", began.elapsed());
-        assert!(status(program.main, PROBE).await.starts_with("HTTP/1.1 200"), "ready again");
+        let meanwhile = async {
+            program.logged_lines(HOOK_ATTACHED, calls).await;
+            assert!(status(program.main, GET).await.starts_with("HTTP/1.1 200"));
+            let after = poll(TIMEOUT, async || probed(&program).await, |status| *status != 503).await.unwrap();
+            assert_eq!(after, 200);
+            assert_at_least(began, 990);
+        };
+        tokio::join!(hook, meanwhile);
     }
-    assert!(program.lines().iter().any(|line| line.contains("Attached drain handler from user-container")));
 }
 
 #[tokio::test]
 async fn the_hook_with_term_returns_when_the_quiet_time_is_over() {
-    let changes = [("ZEROSCALE_DRAIN_SETTLE", "1500ms")];
-    let program = SidecarProcess::start(App::start().await.address, &changes);
+    let program = settling("1500ms").await;
+    program.lease("1h").await;
     let began = Instant::now();
+    // TERM would have to follow the hook within a second, so that order is tested in paused time.
+    program.begin_drain().await;
     let mut hook = send(program.admin, "POST /wait-for-drain HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n").await;
-    sleep(Duration::from_millis(300)).await;
-    program.terminate();
+    program.logged(HOOK_ATTACHED).await;
+    program.lease("0").await;
     let (response, ended) = read_to_end(&mut hook).await;
     assert!(response.starts_with("HTTP/1.1 200") && response.contains("content-length: 0") && ended, "{response}");
     assert!(
         !response.to_lowercase().contains("connection: close"),
         "it went out before its port was closed: {response}"
     );
-    assert!(within(began.elapsed(), 1490, 2000), "{:?}", began.elapsed());
+    assert_at_least(began, 1490);
     assert_eq!(program.exit_code().await, 0);
 }
 
 #[tokio::test]
 async fn an_http2_client_gets_goaway_without_an_error() {
-    let program = SidecarProcess::start(App::start().await.address, &[("ZEROSCALE_DRAIN_SETTLE", "300ms")]);
+    let program = settling("300ms").await;
     let stream = TcpStream::connect(program.main).await.unwrap();
-    let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+    let (mut client, mut connection) = h2::client::handshake(stream).await.unwrap();
+    let mut pings = connection.ping_pong().unwrap();
     let driver = tokio::spawn(connection);
-    let began = Instant::now();
+    timeout(TIMEOUT, pings.ping(h2::Ping::opaque())).await.expect("the sidecar has the connection").unwrap();
     program.terminate();
-    sleep(Duration::from_millis(600)).await;
+    timeout(TIMEOUT, driver).await.expect("the connection ends").unwrap().expect("it ends without an error");
     let request = http::Request::get("http://a/x").body(()).unwrap();
-    // After the GOAWAY a client opens no stream here.
-    let refused = match client.send_request(request, true) {
-        Err(_) => true,
-        Ok((response, _)) => response.await.is_err(),
-    };
-    assert!(refused);
-    driver.await.unwrap().expect("the connection ended with a GOAWAY without an error");
+    let refusal = client.send_request(request, true).unwrap_err();
+    assert!(refusal.is_go_away() && refusal.reason() == Some(h2::Reason::NO_ERROR), "{refusal:?}");
     assert_eq!(program.exit_code().await, 0);
-    assert!(within(began.elapsed(), 290, 1500), "{:?}", began.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_that_arrived_before_the_close_are_served() {
+    pace_clock();
+    let quiet = Duration::from_secs(2);
+    let rules = policy::drain::Rules::new(model::compat::Compat::Better, Some(quiet), None);
+    let sidecar = TestSidecar::with(App::start().await.address, 0, |config, _| config.drain = rules).await;
     let mut kept = Vec::new();
-    let (program, _) = ending("2s", async |program| {
-        for _ in 0..8 {
-            let mut stream = send(program.main, GET).await;
-            assert!(read_until(&mut stream, "ok").await.contains("200 OK"));
-            kept.push(stream);
-        }
-    })
-    .await;
-    program.logged("Sleeping 2s").await;
-    // It finds at once that the quiet time is over and that requests are there.
-    program.signal(Signal::STOP);
-    for stream in &mut kept {
-        stream.write_all(GET.as_bytes()).await.unwrap();
+    for _ in 0..8 {
+        let mut stream = send(sidecar.address, GET).await;
+        assert_ok(&mut stream).await;
+        kept.push(stream);
     }
-    sleep(Duration::from_millis(2500)).await;
-    program.signal(Signal::CONT);
-    for stream in &mut kept {
-        let response = read_until(stream, "ok").await;
-        assert!(response.starts_with("HTTP/1.1 200"), "{response:?}");
+    sidecar.shutdown.drain();
+    sleep(quiet / 2).await;
+    // Nothing yields before the jump, so the sidecar finds the requests and the end of the quiet period together.
+    for stream in &kept {
+        assert_eq!(stream.try_write(GET.as_bytes()).unwrap(), GET.len());
     }
-    assert_eq!(program.exit_code().await, 0);
+    tokio::time::advance(quiet).await;
+    for stream in &mut kept {
+        assert_ok(stream).await;
+    }
+    drop(kept);
+    timeout(TIMEOUT, sidecar.ended).await.unwrap().unwrap();
 }
 
-/// Readiness as the activator asks for it: its status, and how long it took.
-async fn probed(program: &SidecarProcess) -> (u16, Duration) {
-    let began = Instant::now();
-    let response = h1::fetch(program.main, PROBE.as_bytes()).await.expect("probes are always answered");
-    (response.status, began.elapsed())
+/// The status of a readiness probe.
+async fn probed(program: &SidecarProcess) -> u16 {
+    h1::fetch(program.main, PROBE.as_bytes()).await.expect("probes are always answered").status
 }
 
 #[tokio::test]
 async fn an_app_that_is_restarted_with_the_hook_and_without_term_is_ready_with_the_next_probe() {
     let app = App::at(closed_address()).await;
     let program = SidecarProcess::start(app.address, &[]);
-    assert_eq!(probed(&program).await.0, 200);
+    assert_eq!(probed(&program).await, 200);
     // What the kubelet does when a container is to be restarted, not the pod.
     assert!(status(program.admin, HOOK).await.starts_with("HTTP/1.1 200"));
     app.stop().await;
     let returned = async {
         sleep(Duration::from_secs(3)).await;
         App::at(app.address).await;
-        Instant::now()
     };
     // One asks while the app is down, and waits; what it is told may be either.
-    let (waiting, returned) = tokio::join!(h1::fetch(program.main, PROBE.as_bytes()), returned);
+    let (waiting, ()) = tokio::join!(h1::fetch(program.main, PROBE.as_bytes()), returned);
     assert!([200, 503].contains(&waiting.unwrap().status));
-    let (ready, took) = probed(&program).await;
-    assert_eq!(ready, 200, "the first probe after its return");
-    assert!(took < Duration::from_millis(1000), "{took:?}");
+    assert_eq!(probed(&program).await, 200, "the first probe after its return");
     assert!(status(program.main, GET).await.starts_with("HTTP/1.1 200"), "and it is served");
-    assert!(returned.elapsed() < Duration::from_secs(2), "{:?}", returned.elapsed());
 }
 
 /// A collector that accepts and says nothing.
@@ -290,19 +304,22 @@ async fn hanging_collectors_do_not_delay_shutdown() {
             r#"{{"protocol":"{protocol}","endpoint":"http://{collector}/v1/x","exportInterval":100000000,"samplingRate":1}}"#
         );
         let observability = format!(r#"{{"requestMetrics":{exporter},"tracing":{exporter}}}"#);
-        let changes = [("ZEROSCALE_DRAIN_SETTLE", "500ms"), ("OBSERVABILITY_CONFIG", observability.as_str())];
+        let changes = [
+            ("ZEROSCALE_DRAIN_SETTLE", "500ms"),
+            ("OBSERVABILITY_CONFIG", observability.as_str()),
+            ("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000"),
+        ];
         let program = SidecarProcess::start(App::start().await.address, &changes);
         assert!(status(program.main, GET).await.starts_with("HTTP/1.1 200"));
         until("the collector is spoken to", || connections.load(Ordering::SeqCst) > 0).await;
         let began = Instant::now();
         program.assert_stops().await;
-        assert!(within(began.elapsed(), 490, 1500), "{protocol}: {:?}", began.elapsed());
+        assert_at_least(began, 490);
     }
 }
 
 #[tokio::test]
 async fn a_stalled_metrics_reader_does_not_delay_shutdown() {
-    let _cpu = cpu::reserve();
     let port = closed_address();
     let observability = format!(r#"{{"requestMetrics":{{"protocol":"prometheus","endpoint":"{port}"}}}}"#);
     let changes = [("ZEROSCALE_DRAIN_SETTLE", "500ms"), ("OBSERVABILITY_CONFIG", observability.as_str())];
@@ -316,7 +333,7 @@ async fn a_stalled_metrics_reader_does_not_delay_shutdown() {
     }
     let began = Instant::now();
     program.assert_stops().await;
-    assert!(within(began.elapsed(), 490, 1500), "{:?}", began.elapsed());
+    assert_at_least(began, 490);
 }
 
 #[tokio::test]
@@ -337,6 +354,6 @@ async fn an_injected_sidecar_ends_a_request_without_a_timeout_at_the_drains_boun
     tokio::time::pause();
     let began = Instant::now();
     sidecar.shutdown.drain();
-    tokio::time::timeout(Duration::from_secs(330), sidecar.ended).await.expect("it ends in the grace period").unwrap();
+    timeout(Duration::from_secs(330), sidecar.ended).await.expect("it ends in the grace period").unwrap();
     assert!(began.elapsed() >= Duration::from_secs(300), "{:?}", began.elapsed());
 }

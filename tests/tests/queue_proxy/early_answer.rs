@@ -5,6 +5,5 @@ use tests::support::*;
 
 #[tokio::test]
 async fn an_early_response_always_arrives() {
-    let _cpu = cpu::reserve();
     early_answer::run(Through::Sidecar, 40).await.unwrap().assert();
 }

@@ -3,10 +3,10 @@
 
 use fastrand::Rng;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// What an app does with a request; told to it in the target.
 #[derive(Clone, Copy, Debug)]
@@ -212,7 +212,6 @@ async fn exchange(stream: &mut TcpStream, request: &[u8], rng: &mut Rng, slow: b
 
 #[tokio::test]
 async fn the_fast_path_and_the_general_path_give_the_same_exchange() {
-    let _cpu = cpu::reserve();
     let address = listen(app).await;
     let sidecar = TestSidecar::start(address, 10).await;
     let mut rng = Rng::with_seed(5);
@@ -241,7 +240,7 @@ async fn the_fast_path_and_the_general_path_give_the_same_exchange() {
             let head = format!("{method} {target} HTTP/1.1\r\nhost: app.example\r\n{way}{framing}\r\n");
             let request = [head.as_bytes(), &bytes(body_bytes, round)].concat();
             let exchanged = exchange(stream, &request, &mut rng, slow);
-            let one = tokio::time::timeout(Duration::from_secs(60), exchanged).await;
+            let one = timeout(TIMEOUT, exchanged).await;
             let one = one.unwrap_or_else(|_| panic!("round {round}, {behavior:?}: no end"));
             if !one.goes_on {
                 *stream = connect(sidecar.address).await;
@@ -261,7 +260,6 @@ async fn the_fast_path_and_the_general_path_give_the_same_exchange() {
 /// Long responses are spliced, all through one pipe.
 #[tokio::test]
 async fn concurrent_long_responses_reach_their_own_clients_despite_stalls_and_disconnects() {
-    let _cpu = cpu::reserve();
     let sidecar = TestSidecar::start(listen(app).await, 4).await;
     let mut clients = tokio::task::JoinSet::new();
     for seed in 0..8 {
@@ -281,16 +279,17 @@ async fn concurrent_long_responses_reach_their_own_clients_despite_stalls_and_di
                 let mut stream = TcpStream::connect(sidecar.address).await.unwrap();
                 if rng.u8(..5) == 0 {
                     stream.write_all(request.as_bytes()).await.unwrap();
-                    stream.read_exact(&mut vec![0; expected / 4]).await.unwrap();
+                    timeout(TIMEOUT, stream.read_exact(&mut vec![0; expected / 4])).await.expect("a slot").unwrap();
                     continue;
                 }
-                let got = exchange(&mut stream, request.as_bytes(), &mut rng, seed % 2 == 0).await;
+                let exchanged = exchange(&mut stream, request.as_bytes(), &mut rng, seed % 2 == 0);
+                let got = timeout(TIMEOUT, exchanged).await.expect("slots come back");
                 assert_eq!((got.body.len(), got.goes_on), (expected, expected == length), "{request}");
                 assert!(got.body == all[..expected], "{request}: other bytes");
             }
         });
     }
-    tokio::time::timeout(Duration::from_secs(120), clients.join_all()).await.expect("slots come back");
+    clients.join_all().await;
 }
 
 const PATHS: [&str; 2] = ["", "te: trailers\r\n"];
@@ -387,6 +386,6 @@ async fn connection_close_ends_after_one_complete_response_even_with_a_pipelined
 
 async fn read_all(stream: &mut TcpStream) -> String {
     let mut text = String::new();
-    tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut text)).await.expect("a close").unwrap();
+    timeout(TIMEOUT, stream.read_to_string(&mut text)).await.expect("a close").unwrap();
     text
 }

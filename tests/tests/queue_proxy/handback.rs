@@ -5,102 +5,68 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tests::support::report::{Report, median_and_worst};
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h1::{self, Conn};
 use tests::support::wire::h2c;
 use tests::support::*;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// Offers of each kind.
 const OFFERS: usize = 50;
 const BODY_BYTES: usize = 1 << 20;
-/// An offer that cannot be served is back within that.
-const BACK: Duration = Duration::from_millis(5);
-/// Busy machines are slow: ten times the figure.
-const SLACK: u32 = 10;
 
 const NONCE: &str = "0011223344556677";
 
 /// A marked POST whose body is never sent: a response can only come from the
 /// head. As our activator does, it waits for a word before it sends a body.
-async fn offer_http1(sidecar: SocketAddr, nonce: &str) -> (Duration, u16, String) {
+async fn offer_http1(sidecar: SocketAddr, nonce: &str) -> (u16, String) {
     let head = format!(
         "POST /offer HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: {nonce}\r\nexpect: 100-continue\r\ncontent-length: {BODY_BYTES}\r\n\r\n"
     );
     let mut conn = Conn::open(sidecar).await.unwrap();
-    let began = Instant::now();
     conn.send(head.as_bytes()).await.unwrap();
-    let first = timeout(Duration::from_secs(10), conn.head()).await.expect("it answers without a body").unwrap();
+    let first = timeout(TIMEOUT, conn.head()).await.expect("it answers without a body").unwrap();
     assert_ne!(first.status(), Some(100), "the body is asked for before it is known that it can be used");
-    (began.elapsed(), first.status().unwrap(), first.get("x-zeroscale-handback").unwrap_or_default().to_owned())
+    (first.status().unwrap(), first.get("x-zeroscale-handback").unwrap_or_default().to_owned())
 }
 
-async fn offer_http2(client: &h2c::Client, nonce: &str) -> (Duration, u16, String) {
+async fn offer_http2(client: &h2c::Client, nonce: &str) -> (u16, String) {
     let mut head = h2c::request("POST", "/offer");
     head.headers_mut().insert("x-zeroscale-offer", nonce.parse().unwrap());
     head.headers_mut().insert("content-length", BODY_BYTES.into());
-    let began = Instant::now();
     let (response, _stream) = client.begin(head, false).await.unwrap();
-    let response =
-        timeout(Duration::from_secs(10), h2c::read(response)).await.expect("it answers without a body").unwrap();
-    (began.elapsed(), response.status, response.field("x-zeroscale-handback").to_owned())
+    let response = timeout(TIMEOUT, h2c::read(response)).await.expect("it answers without a body").unwrap();
+    (response.status, response.field("x-zeroscale-handback").to_owned())
 }
 
 /// Makes offers in both versions; all must come back for that reason.
-async fn all_come_back(report: &mut Report, program: &SidecarProcess, why: &str) {
+async fn all_come_back(program: &SidecarProcess, why: &str) {
     let client = h2c::Client::open(program.main).await.unwrap();
-    // Once for what is made at the first request.
-    offer_http1(program.main, NONCE).await;
-    offer_http2(&client, NONCE).await;
-    for version in ["HTTP/1.1", "HTTP/2"] {
-        let (mut times, mut faults) = (Vec::new(), Vec::new());
-        for number in 0..OFFERS {
-            let nonce = format!("{number:016x}");
-            let (took, status, mark) = match version {
-                "HTTP/1.1" => offer_http1(program.main, &nonce).await,
-                _ => offer_http2(&client, &nonce).await,
-            };
-            times.push(took);
-            let mut words = mark.split(' ');
-            let good = status == 503
-                && words.next() == Some(&nonce)
-                && words.next() == Some(why)
-                && words.next().is_some_and(|free| free.starts_with("free="));
-            if !good {
-                faults.push(format!("{status} {mark:?}"));
-            }
+    for number in 0..OFFERS {
+        let nonce = format!("{number:016x}");
+        let http1 = offer_http1(program.main, &nonce).await;
+        let http2 = offer_http2(&client, &nonce).await;
+        for (version, (status, mark)) in [("HTTP/1.1", http1), ("HTTP/2", http2)] {
+            assert!(status == 503 && mark.starts_with(&format!("{nonce} {why} free=")), "{version}: {status} {mark:?}");
         }
-        report.holds(format!("{why}, {version}: handed back"), faults.is_empty(), format!("{faults:?}"));
-        let (median, worst) = median_and_worst(times);
-        report.time(format!("{why}, {version}: median"), median, BACK);
-        report.note(format!("{why}, {version}: worst"), format!("{worst:?}"));
     }
 }
 
 #[tokio::test]
 async fn an_offer_is_handed_back_immediately_when_the_app_is_down() {
-    let _cpu = cpu::reserve();
     for limit in ["0", "1"] {
-        let mut report = Report::new(SLACK);
-        let program = SidecarProcess::start(closed_address(), &[("CONTAINER_CONCURRENCY", limit)]);
-        all_come_back(&mut report, &program, "not-sent").await;
-        println!("limit {limit}\n{report}");
-        report.assert();
+        let changes = [("CONTAINER_CONCURRENCY", limit), ("ZEROSCALE_CONNECT_RETRY", "1h")];
+        all_come_back(&SidecarProcess::start(closed_address(), &changes), "not-sent").await;
     }
 }
 
 #[tokio::test]
 async fn an_offer_is_handed_back_immediately_when_all_slots_are_taken() {
-    let _cpu = cpu::reserve();
     let app = App::gated().await;
     let program = SidecarProcess::start(app.address, &[("CONTAINER_CONCURRENCY", "1")]);
     let _first = send(program.main, "GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
     until("the slot is taken", || app.in_flight() == 1).await;
-    let mut report = Report::new(SLACK);
-    all_come_back(&mut report, &program, "full").await;
-    println!("{report}");
-    report.assert();
+    all_come_back(&program, "full").await;
     assert_eq!(app.received(), 1, "nothing of the offers reached the app");
 }
 

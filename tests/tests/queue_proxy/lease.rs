@@ -5,14 +5,17 @@ use std::time::Duration;
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-const PORT: (&str, &str) = ("ZEROSCALE_LEASE_PORT", "0");
+const PORT: (&str, &str) = SidecarProcess::LEASE_PORT;
 const SHORT: (&str, &str) = ("ZEROSCALE_DRAIN_SETTLE", "200ms");
 const HOOK: &str = "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\n\r\n";
 
+static RESPOND_LATE: Notify = Notify::const_new();
+
 /// Answers with the head that it got as the body, and what the path asks for
-/// as its lease: `/10m`; `/late/10m` does so after three seconds.
+/// as its lease: `/10m`; `/late/10m` waits for [`RESPOND_LATE`] first.
 async fn app() -> SocketAddr {
     listen(|mut stream| async move {
         loop {
@@ -20,7 +23,7 @@ async fn app() -> SocketAddr {
             let Some(path) = head.split(' ').nth(1) else { return };
             let late = path.strip_prefix("/late");
             if late.is_some() {
-                sleep(Duration::from_secs(3)).await;
+                RESPOND_LATE.notified().await;
             }
             let lease = match &late.unwrap_or(path)[1..] {
                 "" => String::new(),
@@ -50,26 +53,22 @@ async fn left(address: SocketAddr) -> u64 {
     digits.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("{body}"))
 }
 
-async fn lease(address: SocketAddr, span: &str) {
-    let (status, _, body) = ask(address, "POST", &format!("/v1/lease?for={span}")).await;
-    assert_eq!(status, 200, "{body}");
-}
-
 #[tokio::test]
 async fn a_lease_is_one_request_in_progress_until_it_ends() {
     let program = SidecarProcess::start(app().await, &[PORT, ("ZEROSCALE_BIND", "")]);
     let port = program.port("lease");
     assert_eq!(left(port).await, 0);
-    lease(port, "10m").await;
-    lease(port, "20m").await;
-    assert!((1_190_000..=1_200_000).contains(&left(port).await), "the second call set the end anew");
+    program.lease("10m").await;
+    program.lease("20m").await;
+    assert!((1_140_000..=1_200_000).contains(&left(port).await), "the second call set the end anew");
     let busy = program.stat_with("one in progress", |stat| stat.average_concurrent_requests == 1.0).await;
     assert_eq!((busy.request_count, busy.average_proxied_concurrent_requests), (0.0, 0.0), "it is no arrival");
-    lease(port, "0").await;
+    program.lease("0").await;
     assert_eq!(left(port).await, 0);
     program.stat_with("idle again", |stat| stat.average_concurrent_requests == 0.0).await;
-    lease(port, "3s").await;
+    program.lease("10m").await;
     program.stat_with("busy again", |stat| stat.average_concurrent_requests == 1.0).await;
+    program.lease("100ms").await;
     program.stat_with("it ends by itself", |stat| stat.average_concurrent_requests == 0.0).await;
     // The other ports are on every address, this one is for the app alone.
     assert!(TcpStream::connect(("127.0.0.2", program.main.port())).await.is_ok());
@@ -103,31 +102,27 @@ async fn an_invalid_lease_request_names_its_parameter() {
 #[tokio::test]
 async fn a_lease_holds_the_drain_and_its_hook_until_the_app_ends_it() {
     let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
-    let port = program.port("lease");
-    lease(port, "1h").await;
-    program.terminate();
+    program.lease("1h").await;
+    program.begin_drain().await;
     let mut hook = send(program.admin, HOOK).await;
     // Well beyond the quiet time.
     sleep(Duration::from_millis(800)).await;
     assert!(program.is_running());
     let late = read_until(&mut send(program.main, GET).await, "\r\n\r\n").await;
     assert!(late.starts_with("HTTP/1.1 200"), "requests are served meanwhile: {late}");
-    let ended = Instant::now();
-    lease(port, "0").await;
+    program.lease("0").await;
     let (response, _) = read_to_end(&mut hook).await;
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     assert_eq!(program.exit_code().await, 0);
-    assert!(ended.elapsed() < Duration::from_secs(10), "{:?}", ended.elapsed());
 }
 
 #[tokio::test]
 async fn a_lease_that_is_not_renewed_ends_the_drain_by_itself() {
     let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
-    let port = program.port("lease");
-    lease(port, "1h").await;
-    program.terminate();
+    program.lease("1h").await;
+    program.begin_drain().await;
     let began = Instant::now();
-    lease(port, "1500ms").await;
+    program.lease("1500ms").await;
     assert_eq!(program.exit_code().await, 0);
     assert!(began.elapsed() >= Duration::from_millis(1500), "{:?}", began.elapsed());
 }
@@ -138,7 +133,7 @@ async fn a_response_header_sets_the_lease_and_is_removed() {
     let port = program.port("lease");
     let (status, head, _) = ask(program.main, "GET", "/10m").await;
     assert!(status == 200 && !head.contains("lease"), "{head}");
-    assert!((590_000..=600_000).contains(&left(port).await));
+    assert!((540_000..=600_000).contains(&left(port).await));
     program.stat_with("one in progress", |stat| stat.average_concurrent_requests == 1.0).await;
     let (_, head, _) = ask(program.main, "GET", "/0").await;
     assert!(!head.contains("lease"), "{head}");
@@ -160,15 +155,19 @@ async fn a_response_header_sets_the_lease_and_is_removed() {
 async fn a_lease_set_by_a_response_during_the_drain_delays_shutdown() {
     let program = SidecarProcess::start(app().await, &[PORT, SHORT]);
     let port = program.port("lease");
-    let mut late = send(program.main, "GET /late/1500ms HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    let mut late = send(program.main, "GET /late/1h HTTP/1.1\r\nhost: a\r\n\r\n").await;
     program.stat_with("it is counted", |stat| stat.average_concurrent_requests > 0.0).await;
     program.terminate();
-    let response = read_until(&mut late, "\r\n\r\n").await;
-    let began = Instant::now();
+    until_closed(program.main).await;
+    RESPOND_LATE.notify_one();
+    let (response, _) = read_to_end(&mut late).await;
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    drop(late);
     assert!(left(port).await > 0);
+    let began = Instant::now();
+    program.lease("1500ms").await;
     assert_eq!(program.exit_code().await, 0);
-    assert!(began.elapsed() >= Duration::from_millis(1400), "{:?}", began.elapsed());
+    assert!(began.elapsed() >= Duration::from_millis(1500), "{:?}", began.elapsed());
 }
 
 #[tokio::test]

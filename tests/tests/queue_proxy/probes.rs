@@ -85,9 +85,12 @@ async fn internal_headers_and_the_drain_hook_need_their_own_secrets() {
     }
     let probe = PROBE.replacen("\r\n", "\r\nx-zeroscale-secret: peer\r\n", 1);
     assert!(response(program.main, &probe).await.contains("200 OK"), "no drain has begun");
+    let began = Instant::now();
     let _hook =
         send(program.admin, "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\nx-zeroscale-secret: drain\r\n\r\n").await;
-    poll(TIMEOUT, async || response(program.main, &probe).await, |it| it.starts_with("HTTP/1.1 503")).await.unwrap();
+    program.logged("Attached drain handler").await;
+    let fails = response(program.main, &probe).await.starts_with("HTTP/1.1 503");
+    assert!(fails || began.elapsed() >= policy::drain::HOOK_WATCH, "probes fail until the drain is cancelled");
 }
 
 #[tokio::test]
@@ -95,7 +98,7 @@ async fn http_probes_follow_redirects_and_configured_headers_count() {
     let seen = App::start().await;
     let app = seen.address;
     let json = r#"{"httpGet":{"path":"/status/302","httpHeaders":[{"name":"Host","value":"shop.example"},
-        {"name":"X-A","value":"1"},{"name":"User-Agent","value":"me/1"}]},"periodSeconds":1}"#;
+        {"name":"X-A","value":"1"},{"name":"User-Agent","value":"me/1"}]},"periodSeconds":1,"timeoutSeconds":3600}"#;
     for (mode, host, agent) in
         [("better", "shop.example".to_owned(), "me/1"), ("strict", app.to_string(), "kube-probe//")]
     {
@@ -110,29 +113,37 @@ async fn http_probes_follow_redirects_and_configured_headers_count() {
             assert!(head.contains("connection: close") && head.contains("accept-encoding: gzip"), "{head}");
         }
     }
-    assert!(!ready(app, r#"{"httpGet":{"path":"/status/500"},"periodSeconds":1}"#, &[]).await);
+    assert!(!ready(app, r#"{"httpGet":{"path":"/status/500"},"periodSeconds":1,"timeoutSeconds":3600}"#, &[]).await);
+    // The app waits for the end of a head, so this probe fails by its timeout.
     assert!(!ready(app, r#"{"httpGet":{"path":"/","scheme":"HTTPS"},"periodSeconds":1}"#, &[]).await);
 }
 
 #[tokio::test]
 async fn callers_share_one_probe_and_a_disconnect_does_not_cancel_it() {
-    let seen = App::start().await;
-    let app = seen.address;
-    let json = r#"{"httpGet":{"path":"/work/500"},"periodSeconds":1}"#;
-    let program = SidecarProcess::start(app, &[("SERVING_READINESS_PROBE", json)]);
-    drop(send(program.main, PROBE).await);
+    let app = App::gated().await;
+    let json = r#"{"httpGet":{"path":"/"},"periodSeconds":1,"timeoutSeconds":3600}"#;
+    let program = SidecarProcess::start(app.address, &[("SERVING_READINESS_PROBE", json)]);
+    let leaver = send(program.main, PROBE).await;
+    until("the probe is at the app", || app.in_flight() == 1).await;
+    drop(leaver);
+    // The sidecar gets the time to cancel the probe, which it must not use.
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let (one, two) = tokio::join!(response(program.main, PROBE), response(program.main, PROBE));
-    assert!(one.starts_with("HTTP/1.1 200") && two.starts_with("HTTP/1.1 200"));
-    assert_eq!(seen.received(), 1, "one probe was sent");
+    let callers = [send(program.main, PROBE).await, send(program.main, PROBE).await];
+    // The sidecar's one thread takes connections in order, so this response shows that both callers wait.
+    response(program.main, "GET / HTTP/1.1\r\nhost: a\r\nk-network-probe: probe\r\nk-network-hash: h\r\n\r\n").await;
+    app.release_all();
+    for mut caller in callers {
+        assert!(read_until(&mut caller, "\r\n\r\n").await.starts_with("HTTP/1.1 200"));
+    }
+    assert_eq!(app.received(), 1, "one probe was sent");
 }
 
 #[tokio::test]
 async fn several_containers_must_all_pass_and_exec_never_does() {
     let app = App::start().await.address;
     let several = [("ENABLE_MULTI_CONTAINER_PROBES", "true")];
-    let tcp = r#"{"tcpSocket":{},"periodSeconds":1}"#;
-    let broken = r#"{"httpGet":{"path":"/status/500"},"periodSeconds":1}"#;
+    let tcp = r#"{"tcpSocket":{},"periodSeconds":1,"timeoutSeconds":3600}"#;
+    let broken = r#"{"httpGet":{"path":"/status/500"},"periodSeconds":1,"timeoutSeconds":3600}"#;
     assert!(ready(app, &format!("[{tcp},{tcp}]"), &several).await);
     assert!(!ready(app, &format!("[{tcp},{broken}]"), &several).await);
     assert!(!ready(app, r#"{"exec":{"command":["true"]}}"#, &[]).await);
@@ -149,11 +160,9 @@ async fn an_eager_probe_is_held_until_the_app_is_up() {
     let asked = response(program.main, PROBE);
     let up = async {
         tokio::time::sleep(Duration::from_millis(700)).await;
-        let listener = TcpListener::bind(app).await.unwrap();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        drop(listener);
+        TcpListener::bind(app).await.unwrap()
     };
-    let (response, ()) = tokio::join!(asked, up);
+    let (response, _listener) = tokio::join!(asked, up);
     assert!(response.starts_with("HTTP/1.1 200"), "{response} after {:?}", began.elapsed());
 }
 
@@ -183,7 +192,7 @@ async fn http2_app(status: u8) -> (SocketAddr, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn grpc_probes_call_the_health_service() {
-    let json = r#"{"grpc":{"service":"svc.X"},"periodSeconds":1}"#;
+    let json = r#"{"grpc":{"service":"svc.X"},"periodSeconds":1,"timeoutSeconds":3600}"#;
     assert!(ready(http2_app(1).await.0, json, &[]).await);
     assert!(!ready(http2_app(2).await.0, json, &[]).await);
     let http1 = App::start().await.address;
@@ -192,7 +201,7 @@ async fn grpc_probes_call_the_health_service() {
 
 #[tokio::test]
 async fn auto_detection_finds_http2_and_probes_an_http1_app_once() {
-    let json = r#"{"httpGet":{"path":"/ready"},"periodSeconds":1}"#;
+    let json = r#"{"httpGet":{"path":"/ready"},"periodSeconds":1,"timeoutSeconds":3600}"#;
     let detect = ("ENABLE_HTTP2_AUTO_DETECTION", "true");
     for (mode, requests) in [("better", 1), ("strict", 2)] {
         let (app, seen) = http2_app(1).await;

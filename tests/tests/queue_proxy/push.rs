@@ -4,6 +4,7 @@ use proto::push::{PUSH, PushReply};
 use proto::stats::{Stat, WireStatMessage, WireStatMessages};
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,14 +12,12 @@ use tests::replay::cases::env::BASE;
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic_prost::ProstCodec;
 
 const SHORT: (&str, &str) = ("ZEROSCALE_DRAIN_SETTLE", "200ms");
-/// The sidecar's longest pause between two tries, and what they may take.
-const BACK_OFF_MAX: Duration = Duration::from_secs(20);
 const ADDR: &str = "ZEROSCALE_STATS_ADDR";
 
 /// What a receiver has seen, over all its lives.
@@ -41,6 +40,17 @@ impl Seen {
         let calls = self.calls.lock().unwrap();
         let [message] = &calls[index].messages[..] else { panic!("one stat a call: {calls:?}") };
         message.clone()
+    }
+
+    /// The seconds between the last two stats, by the sidecar's clock.
+    fn last_interval(&self) -> f64 {
+        let count = self.count();
+        let [before, last] = [count - 2, count - 1].map(|index| self.of_call(index).stat.expect("a stat"));
+        last.process_uptime - before.process_uptime
+    }
+
+    fn has(&self, stat: &Stat) -> bool {
+        self.calls.lock().unwrap().iter().any(|call| call.messages[0].stat.as_ref() == Some(stat))
     }
 
     async fn take(self: Arc<Self>, messages: WireStatMessages) -> PushReply {
@@ -100,15 +110,7 @@ async fn pushing(address: SocketAddr, changes: &[(&str, &str)]) -> (SidecarProce
 /// Waits for so many more calls.
 async fn got(seen: &Seen, more: usize) {
     let before = seen.count();
-    poll(BACK_OFF_MAX + TIMEOUT, async || seen.count() - before, |count| *count >= more).await.expect("more stats");
-}
-
-/// It ends sooner than it would have given a call up; all that it has written.
-async fn ends_soon(program: SidecarProcess) -> Vec<String> {
-    let began = Instant::now();
-    program.assert_stops().await;
-    assert!(began.elapsed() < Duration::from_millis(1900), "{:?}", began.elapsed());
-    program.lines()
+    poll(TIMEOUT, async || seen.count() - before, |count| *count >= more).await.expect("more stats");
 }
 
 #[tokio::test]
@@ -116,29 +118,24 @@ async fn each_second_the_stat_that_is_scraped_is_pushed_too() {
     for mode in ["better", "strict"] {
         let seen = Arc::new(Seen::default());
         let receiver = Receiver::start("127.0.0.1:0", &seen);
+        let began = Instant::now();
         let (program, app) =
             pushing(receiver.address, &[("ZEROSCALE_COMPAT", mode), ("SERVING_REVISION", "rev-7")]).await;
         let running = send(program.main, GET).await;
         until("the request is at the app", || app.in_flight() == 1).await;
-        let began = Instant::now();
         got(&seen, 4).await;
         let took = began.elapsed();
-        assert!((2_500..9_000).contains(&took.as_millis()), "one a second: four in {took:?}");
+        assert!(took >= Duration::from_millis(3_900), "one a second: four in {took:?}");
+        until("two reports in a row are pushed", || seen.last_interval() < 1.5).await;
         let message = seen.of_call(seen.count() - 1);
         assert_eq!(message.revision().name.as_ref(), "rev-7");
         let stat = message.stat.expect("a stat");
         assert_eq!((stat.average_concurrent_requests, stat.timestamp), (1.0, 0), "{stat:?}");
         assert_eq!(stat.observed().pod_name.as_ref(), "pod-1");
-        // The receiver may have got the next one meanwhile, but some scrape is like some push.
-        let scraped: Stat = program.stat().await;
-        until("that one is pushed", || {
-            let calls = seen.calls.lock().unwrap();
-            calls.iter().any(|call| call.messages[0].stat.as_ref() == Some(&scraped))
-        })
-        .await;
+        program.stat_with("a stat that was pushed", |scraped| seen.has(scraped)).await;
         app.release();
         drop(running);
-        ends_soon(program).await;
+        program.assert_stops().await;
     }
 }
 
@@ -166,7 +163,8 @@ async fn a_restarted_receiver_is_reconnected_and_gets_no_old_stats() {
     got(&seen, 3).await;
     let first = seen.of_call(before).stat.expect("a stat");
     assert!(first.process_uptime >= newest.process_uptime, "{first:?}, not older than {newest:?}");
-    let lines = ends_soon(program).await;
+    program.assert_stops().await;
+    let lines = program.lines();
     assert_eq!(lines.iter().filter(|line| line.contains("stats cannot be pushed")).count(), 1, "{lines:#?}");
     drop(back);
 }
@@ -193,7 +191,7 @@ async fn a_receiver_that_hangs_has_one_call_and_then_the_newest_stat() {
     // One may have been on its way while that one was made.
     let next = seen.of_call(before).stat.expect("a stat");
     assert!(next.process_uptime > newest.process_uptime - 1.5, "{next:?}, {newest:?}");
-    ends_soon(program).await;
+    program.assert_stops().await;
     drop(receiver);
 }
 
@@ -205,7 +203,7 @@ async fn shutdown_never_waits_for_the_receiver() {
     seen.hangs.store(true, Ordering::SeqCst);
     let (program, _gate) = pushing(hanging.address, &[]).await;
     got(&seen, 1).await;
-    ends_soon(program).await;
+    program.assert_stops().await;
     // One that never reads, one that is no gRPC server, and one that is not there.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let web = listen(|mut stream| async move {
@@ -221,12 +219,25 @@ async fn shutdown_never_waits_for_the_receiver() {
         assert_ok(&mut stream).await;
         drop(stream);
         assert_eq!(program.stat().await.observed().pod_name.as_ref(), "pod-1", "the scrape goes on");
-        ends_soon(program).await;
+        program.assert_stops().await;
     }
 }
 
-/// In namespaces of its own: a nameserver that never answers, then the sidecar
-/// until it has been told to end. 77 where that cannot be set up.
+#[tokio::test(start_paused = true)]
+async fn shutdown_does_not_wait_for_the_timeout_of_a_call() {
+    pace_clock();
+    let seen = Arc::new(Seen::default());
+    seen.hangs.store(true, Ordering::SeqCst);
+    let hanging = Receiver::start("127.0.0.1:0", &seen);
+    let receiver = Some(hanging.address.into());
+    let sidecar = TestSidecar::with(closed_address(), 0, |config, _| config.stats_push = receiver).await;
+    until("the call hangs", || seen.count() > 0).await;
+    sidecar.shutdown.drain();
+    timeout(Duration::from_millis(100), sidecar.ended).await.expect("it leaves the call behind").unwrap();
+}
+
+/// In namespaces of its own: a nameserver that never answers, then the sidecar,
+/// which gets TERM once its query is out. 77 where that cannot be set up.
 const UNDER_A_SILENT_NAMESERVER: &str = r#"
 mount --bind "$RESOLV" /etc/resolv.conf && ip link set lo up &&
     ip link add near type veth peer name far && ip addr add 10.99.0.2/24 dev near &&
@@ -236,17 +247,16 @@ timeout 2 getent hosts stats.example
 [ $? = 124 ] || exit 77
 "$BINARY" &
 pid=$!
-sleep 1
-began=$(date +%s%N)
+until grep -q ':0035 ' /proc/net/udp; do sleep 0.05; done
 kill -TERM $pid
-wait $pid || exit 1
-echo "took $((($(date +%s%N) - began) / 1000000)) ms"
+wait $pid
 "#;
 
-#[test]
-fn a_hanging_dns_lookup_does_not_delay_shutdown() {
+#[tokio::test]
+async fn a_hanging_dns_lookup_does_not_delay_shutdown() {
     let resolv = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(resolv.path(), "nameserver 10.99.0.1\noptions timeout:15\n").unwrap();
+    // The lookup takes 150 s, the most that the resolver allows.
+    std::fs::write(resolv.path(), "nameserver 10.99.0.1\noptions timeout:30 attempts:5\n").unwrap();
     let mut command = std::process::Command::new("unshare");
     command.args([
         "--net",
@@ -261,17 +271,17 @@ fn a_hanging_dns_lookup_does_not_delay_shutdown() {
     ]);
     command.env("RESOLV", resolv.path()).env("BINARY", binaries::queue_proxy().unwrap());
     command.envs(BASE.iter().copied()).envs([(ADDR, "stats.example:1"), SHORT]);
-    let Ok(output) = command.output() else {
+    let Ok(child) = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn() else {
         tests::skip("there is no unshare (util-linux)");
         return;
     };
-    let (said, wrong) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let took = said.lines().find_map(|line| line.strip_prefix("took ")?.strip_suffix(" ms")?.parse::<u64>().ok());
-    match (output.status.code(), took) {
-        // The lookup would go on for 14 s.
-        (Some(0), Some(took)) => assert!(took < 5_000, "{took} ms\n{wrong}"),
-        (Some(1), None) if wrong.contains("unshare failed") => tests::skip(&format!("no namespaces here: {wrong}")),
-        (Some(77), None) => tests::skip(&format!("cannot set up a nameserver here: {wrong}")),
-        odd => panic!("{odd:?}\n{said}{wrong}"),
+    let script = Process::from(child);
+    let code = script.exit_code().await;
+    let output = script.lines().join("\n");
+    match code {
+        0 => {}
+        1 if output.contains("unshare failed") => tests::skip(&format!("no namespaces here: {output}")),
+        77 => tests::skip(&format!("cannot set up a nameserver here: {output}")),
+        _ => panic!("exit code {code}\n{output}"),
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::{sleep, timeout};
 
 #[tokio::test]
 async fn the_limit_holds_the_queue_is_bounded_and_rejections_have_a_reason() {
@@ -15,7 +15,7 @@ async fn the_limit_holds_the_queue_is_bounded_and_rejections_have_a_reason() {
     let mut held = Vec::new();
     for _ in 0..11 {
         held.push(send(running.address, GET).await);
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        sleep(Duration::from_millis(2)).await;
     }
     until("the first is at the app", || app.in_flight() == 1).await;
     let mut refused = send(running.address, GET).await;
@@ -77,7 +77,7 @@ async fn a_streaming_response_holds_its_slot_until_the_last_byte() {
     let mut one = send(running.address, GET).await;
     assert!(read_until(&mut one, "first").await.contains("first"));
     let mut two = send(running.address, GET).await;
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    sleep(Duration::from_millis(50)).await;
     assert_eq!(seen.load(Ordering::SeqCst), 1, "the second waits while the first streams");
     more.send(()).unwrap();
     assert!(read_until(&mut one, "0\r\n\r\n").await.ends_with("0\r\n\r\n"));
@@ -86,8 +86,9 @@ async fn a_streaming_response_holds_its_slot_until_the_last_byte() {
     assert!(read_until(&mut two, "0\r\n\r\n").await.ends_with("0\r\n\r\n"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_timeout_gives_504_before_the_response_starts_and_aborts_it_after() {
+    pace_clock();
     let app = listen(|mut stream| async move {
         let head = read_head(&mut stream).await;
         if head.starts_with("GET /started") {
@@ -102,16 +103,18 @@ async fn a_timeout_gives_504_before_the_response_starts_and_aborts_it_after() {
     let response = read_until(&mut silent, "timeout").await;
     assert!(response.starts_with("HTTP/1.1 504") && response.contains("total_timeout"), "{response}");
     let mut started = send(running.address, "GET /started HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    let (response, ended) = read_to_end(&mut started).await;
-    assert!(response.ends_with("part\r\n"), "nothing may be written into a started answer: {response}");
+    assert!(read_until(&mut started, "part\r\n").await.ends_with("part\r\n"));
+    let (rest, ended) = read_to_end(&mut started).await;
+    assert_eq!(rest, "", "nothing may be written into a started answer");
     assert!(ended, "the cut is visible: the connection ends without a last chunk");
     // Both gave their slots back.
     let mut third = send(running.address, "GET /started HTTP/1.1\r\nhost: a\r\n\r\n").await;
     assert!(read_until(&mut third, "part").await.contains("part"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_stops_reading_loses_its_slot_at_the_timeout() {
+    pace_clock();
     let app = listen(|mut stream| async move {
         let head = read_head(&mut stream).await;
         if head.starts_with("GET /small") {
@@ -126,11 +129,9 @@ async fn a_client_that_stops_reading_loses_its_slot_at_the_timeout() {
     let running = TestSidecar::with(app, 1, |config, _| config.timeouts.total = Duration::from_secs(2)).await;
     let stalled = send(running.address, GET).await;
     // Waiting counts towards the next request's own timeout, which must end well after this one's.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let began = Instant::now();
+    sleep(Duration::from_secs(1)).await;
     let mut next = send(running.address, "GET /small HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    let response = read_until(&mut next, "ok").await;
-    assert!(response.starts_with("HTTP/1.1 200"), "{response} after {:?}", began.elapsed());
+    assert_ok(&mut next).await;
     drop(stalled);
 }
 
@@ -238,28 +239,23 @@ async fn a_drain_ends_with_the_last_request_and_loses_nothing() {
     timeout(TIMEOUT, running.ended).await.expect("the drain ends").unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrency_is_measured_and_reported_each_second() {
-    let _cpu = cpu::reserve();
-    let app = App::slow(Duration::from_millis(200)).await.address;
-    let mut running = TestSidecar::start(app, 2).await;
-    let proxied = "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n";
-    let mut next = async || timeout(TIMEOUT, running.stats.next()).await.unwrap().unwrap();
-    // A stall of the machine changes what is measured, so such a period is repeated.
-    let mut attempts = 0..5;
-    let stat = loop {
-        attempts.next().expect("a period without a stall");
-        // A whole period follows a report.
-        let (from, began) = (next().await.at, Instant::now());
-        let (mut one, mut two) = (send(running.address, GET).await, send(running.address, proxied).await);
-        assert!(read_until(&mut one, "ok").await.contains("ok") && read_until(&mut two, "ok").await.contains("ok"));
-        let (took, mut batch) = (began.elapsed(), next().await);
-        if took.as_millis() < 290 && (980..=1020).contains(&batch.at.since(from).as_millis()) {
-            break batch.stats.remove(0).1;
-        }
-    };
+    pace_clock();
+    let (app, mut running) = TestSidecar::gated(2).await;
+    // A whole period follows a report.
+    let from = timeout(TIMEOUT, running.stats.next()).await.unwrap().unwrap().at;
+    let mut direct = send(running.address, GET).await;
+    let mut proxied = send(running.address, "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n").await;
+    until("both are at the app", || app.in_flight() == 2).await;
+    sleep(Duration::from_millis(200)).await;
+    app.release_all();
+    assert_ok(&mut direct).await;
+    assert_ok(&mut proxied).await;
+    let batch = timeout(TIMEOUT, running.stats.next()).await.unwrap().unwrap();
+    assert!((980..=1020).contains(&batch.at.since(from).as_millis()), "{:?}", batch.at.since(from));
+    let stat = &batch.stats[0].1;
     assert_eq!((stat.request_count, stat.proxied_request_count), (2.0, 1.0));
-    // Two requests of 200 ms each, one of them proxied.
-    assert!((0.39..0.6).contains(&stat.average_concurrency), "{stat:?}");
-    assert!((0.19..0.4).contains(&stat.average_proxied_concurrency), "{stat:?}");
+    assert!((0.39..0.5).contains(&stat.average_concurrency), "{stat:?}");
+    assert!((0.19..0.25).contains(&stat.average_proxied_concurrency), "{stat:?}");
 }

@@ -27,7 +27,7 @@ async fn restart(limit: &str) {
     let (app, received) = start_app(address, false).await;
     // The default time for retries has its own test. Here a slow machine must not use it up.
     let sidecar =
-        SidecarProcess::start(address, &[("CONTAINER_CONCURRENCY", limit), ("ZEROSCALE_CONNECT_RETRY", "60s")]);
+        SidecarProcess::start(address, &[("CONTAINER_CONCURRENCY", limit), ("ZEROSCALE_CONNECT_RETRY", "1h")]);
 
     let mut get = request(sidecar.main, GET).await;
     let mut post = request(sidecar.main, POST).await;

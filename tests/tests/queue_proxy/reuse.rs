@@ -2,11 +2,9 @@
 //! size).
 
 use tests::scenarios::reuse;
-use tests::support::cpu;
 
 #[tokio::test]
 async fn an_app_that_closes_idle_connections_loses_nothing_and_repeats_nothing() {
-    let _cpu = cpu::reserve();
     let size = reuse::Size { close_calls: 200, brisk: 200, chains: 8 };
     reuse::run(size).await.unwrap().assert();
 }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tests::support::wire::EXCHANGE_TIMEOUT;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::h2c::{Client, read, request};
 use tests::support::*;
@@ -37,10 +36,9 @@ async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
 
 #[tokio::test]
 async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
-    let _cpu = cpu::reserve();
     for through in [Through::Sidecar, Through::Both] {
         let connections = Arc::new(AtomicUsize::new(0));
-        let chain = Chain::start(through, app(connections.clone()).await, &[]);
+        let chain = Chain::start(through, app(connections.clone()).await, &[("ZEROSCALE_SEND_TIMEOUT", "1h")]);
         // Those that come before there is a connection make more of them.
         Client::open(chain.main).await.unwrap().fetch(request("GET", "/")).await.unwrap();
         let before = connections.load(Ordering::SeqCst);
@@ -55,7 +53,7 @@ async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
         let mut unread = Vec::new();
         for (response, client) in slow {
             // The head has come: the app is at it. Nothing of the body is read.
-            let response = timeout(EXCHANGE_TIMEOUT, response).await.expect("a head").unwrap();
+            let response = timeout(TIMEOUT, response).await.expect("a head").unwrap();
             assert_eq!(response.status(), 200);
             unread.push((response.into_body(), client));
         }
@@ -73,9 +71,7 @@ async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
                 }
             });
         }
-        let began = std::time::Instant::now();
         quick.join_all().await;
-        println!("{through:?}: the quick ones took {:?}", began.elapsed());
         assert_eq!(connections.load(Ordering::SeqCst), before, "{through:?}: all share one");
         // Those who begin to read have all of it.
         let mut read_at_last = JoinSet::new();
@@ -91,8 +87,7 @@ async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
                 drop(client);
             });
         }
-        timeout(EXCHANGE_TIMEOUT, read_at_last.join_all()).await.expect("all of it");
-        println!("{through:?}: all took {:?}", began.elapsed());
+        timeout(TIMEOUT, read_at_last.join_all()).await.expect("all of it");
         let after = Client::open(chain.main).await.unwrap();
         let (response, _stream) = after.begin(request("GET", "/"), true).await.unwrap();
         assert_eq!(read(response).await.unwrap().body, b"ok");

@@ -5,7 +5,6 @@ use tests::support::*;
 
 #[tokio::test]
 async fn over_http1_the_app_never_gets_two_requests_for_one() {
-    let _cpu = cpu::reserve();
     let report = smuggling::run(Through::Sidecar, list::all()).await;
     println!("{report}");
     report.assert();
@@ -13,7 +12,6 @@ async fn over_http1_the_app_never_gets_two_requests_for_one() {
 
 #[tokio::test]
 async fn over_http2_the_app_never_gets_two_requests_for_one() {
-    let _cpu = cpu::reserve();
     let report = smuggling::run(Through::Sidecar, list_h2::all()).await;
     println!("{report}");
     report.assert();

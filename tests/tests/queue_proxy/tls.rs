@@ -1,13 +1,14 @@
 //! TLS on the main port: negotiation, certificate reload and shutdown.
 
+use http_proxy::net::tls::{Acceptor, Settings};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::replay::cases::case::Tls;
 use tests::replay::cases::tls::{Mounted, Trust, secure};
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 const LONG_BYTES: usize = 256 << 10;
@@ -114,18 +115,20 @@ async fn plain_http_to_the_tls_port_gets_400() {
 #[tokio::test]
 async fn unfinished_handshakes_do_not_delay_shutdown() {
     let mounted = Mounted::new().unwrap();
-    let (program, port) = started(&mounted).await;
+    let acceptor = Acceptor::new(&Settings { handshake_timeout: NEVER, ..Settings::of(mounted.folder()) }).unwrap();
+    let listener = TcpListener::bind(ANY_PORT).await.unwrap();
+    let port = listener.local_addr().unwrap();
+    let app = App::start().await.address;
+    let sidecar =
+        TestSidecar::with_ports(app, |_, _| {}, |sockets| sockets.serving_tls = Some((listener, acceptor))).await;
     let _silent = TcpStream::connect(port).await.unwrap();
     let mut half = TcpStream::connect(port).await.unwrap();
     half.write_all(b"\x16\x03\x01\x02\x00\x01").await.unwrap();
     let mut idle = client(port, &mounted.trust, &[]).await.unwrap();
     ask(&mut idle, GET.as_bytes(), 1).await;
-    program.terminate();
-    let began = Instant::now();
-    assert_eq!(program.exit_code().await, 0);
-    // Less than a handshake may take.
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
-    assert!(TcpStream::connect(port).await.is_err());
+    sidecar.shutdown.drain();
+    timeout(TIMEOUT, sidecar.ended).await.expect("the drain ends").unwrap();
+    until_closed(port).await;
 }
 
 #[tokio::test]

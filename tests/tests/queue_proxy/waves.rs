@@ -1,16 +1,13 @@
 //! Clients that disconnect while queued.
 
 use tests::scenarios::waves::{self, Protocol};
-use tests::support::cpu;
 
 #[tokio::test]
 async fn a_closed_connection_leaves_the_queue() {
-    let _cpu = cpu::reserve();
     waves::run(Protocol::Http1, 50).await.unwrap().assert();
 }
 
 #[tokio::test]
 async fn a_reset_stream_leaves_the_queue() {
-    let _cpu = cpu::reserve();
     waves::run(Protocol::Http2, 50).await.unwrap().assert();
 }

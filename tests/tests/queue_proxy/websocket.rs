@@ -1,14 +1,14 @@
 //! WebSockets: many at once, half-closed, idle, and during shutdown.
 
+use model::compat::Compat;
+use policy::drain::Rules;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tests::support::lags::print_uncaptured;
 use tests::support::websocket::{BINARY, CLOSE, PING, PONG, SWITCH_TO_RAW, Socket, TEXT};
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep, timeout};
 
-const DEADLINE: Duration = Duration::from_secs(30);
 const SOCKETS: usize = 1_000;
 /// Opened at a time, so that no backlog overflows.
 const AT_ONCE: usize = 50;
@@ -49,11 +49,9 @@ fn raw(path: &str) -> String {
 
 #[tokio::test]
 async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
-    let _cpu = cpu::reserve();
     let limit = SOCKETS.to_string();
     let program = SidecarProcess::start(app().await, &[("CONTAINER_CONCURRENCY", limit.as_str())]);
     let address = program.main;
-    let began = Instant::now();
     let mut sockets = Vec::new();
     while sockets.len() < SOCKETS {
         let opening: Vec<_> = (0..AT_ONCE).map(|_| tokio::spawn(Socket::open(address, "/ws"))).collect();
@@ -61,7 +59,6 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
             sockets.push(socket.await.unwrap().expect("a websocket"));
         }
     }
-    print_uncaptured(&format!("{SOCKETS} websockets open after {:.1?}", began.elapsed()));
     let mut waiting = send(address, GET).await;
     let echoes: Vec<_> = sockets
         .into_iter()
@@ -79,9 +76,8 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
         .collect();
     let mut sockets = Vec::new();
     for echo in echoes {
-        sockets.push(timeout(DEADLINE, echo).await.expect("in time").expect("its own echo"));
+        sockets.push(timeout(TIMEOUT, echo).await.expect("in time").expect("its own echo"));
     }
-    print_uncaptured(&format!("and three echoes each after {:.1?}", began.elapsed()));
     let early = timeout(Duration::from_millis(50), read_until(&mut waiting, "ok")).await;
     assert!(early.is_err(), "there is no slot left: {early:?}");
     // One slot is free, and it is enough.
@@ -103,7 +99,7 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
     while again.len() < SOCKETS {
         let opening: Vec<_> = (0..AT_ONCE).map(|_| tokio::spawn(Socket::open(address, "/ws"))).collect();
         for socket in opening {
-            again.push(timeout(DEADLINE, socket).await.expect("a slot").unwrap().expect("a websocket"));
+            again.push(timeout(TIMEOUT, socket).await.expect("a slot").unwrap().expect("a websocket"));
         }
     }
 }
@@ -143,46 +139,53 @@ async fn a_half_closed_tunnel_goes_on_the_other_way() {
     assert_ok(&mut next).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_idle_timeout_closes_a_websocket_and_any_frame_restarts_it() {
-    let changes = [("REVISION_IDLE_TIMEOUT_SECONDS", "1"), ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", "1")];
-    let program = SidecarProcess::start(app().await, &changes);
-    let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
-    let mut last = Instant::now();
-    for turn in 0..8 {
+    pace_clock();
+    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+        config.timeouts.idle = Some(Duration::from_secs(1));
+        config.timeouts.response_start = Some(Duration::from_secs(1));
+    })
+    .await;
+    let mut socket = Socket::open(sidecar.address, "/ws").await.expect("a websocket");
+    for (sent, echoed) in [(PING, PONG), (BINARY, BINARY)].repeat(4) {
         sleep(Duration::from_millis(250)).await;
-        last = Instant::now();
-        let opcode = if turn % 2 == 0 { PING } else { BINARY };
-        socket.exchange(opcode, b"x").await.expect("it lives on");
+        assert_eq!(socket.exchange(sent, b"x").await.expect("it lives on").opcode, echoed);
     }
-    let ended = timeout(DEADLINE, socket.reader.next()).await.expect("it ends");
+    let last = Instant::now();
+    let ended = timeout(TIMEOUT, socket.reader.next()).await.unwrap();
     // A close frame is fine, and so is an end without one.
     assert!(!matches!(&ended, Ok(Some(frame)) if frame.opcode != CLOSE), "{ended:?}");
-    let silent = last.elapsed();
-    assert!(silent >= Duration::from_millis(950) && silent < Duration::from_secs(4), "{silent:?}");
+    assert!((950..2000).contains(&last.elapsed().as_millis()), "{:?}", last.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_websocket_has_the_upgrade_timeout_instead_of_the_request_timeout() {
-    let changes = [("REVISION_TIMEOUT_SECONDS", "1"), ("ZEROSCALE_UPGRADE_TIMEOUT", "2s")];
-    let program = SidecarProcess::start(app().await, &changes);
+    pace_clock();
+    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+        config.timeouts.total = Duration::from_secs(1);
+        config.timeouts.upgrade = Some(Duration::from_secs(2));
+    })
+    .await;
     let began = Instant::now();
-    let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");
+    let mut socket = Socket::open(sidecar.address, "/ws").await.expect("a websocket");
     while matches!(socket.exchange(BINARY, b"x").await, Ok(frame) if frame.opcode == BINARY) {
-        assert!(began.elapsed() < DEADLINE, "it has no limit");
+        assert!(began.elapsed() < Duration::from_millis(2500), "it outlives its limit");
         sleep(Duration::from_millis(50)).await;
     }
-    let lived = began.elapsed();
-    assert!(lived >= Duration::from_millis(1950) && lived < Duration::from_secs(5), "{lived:?}");
+    assert!(began.elapsed() >= Duration::from_secs(2), "{:?}", began.elapsed());
 }
 
 #[tokio::test]
 async fn at_the_end_of_the_pod_a_socket_is_closed_with_going_away() {
-    let changes = [("ZEROSCALE_DRAIN_SETTLE", "200ms"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "800ms")];
-    let program = SidecarProcess::start(app().await, &changes);
-    let mut quiet = Socket::open(program.main, "/ws").await.expect("a websocket");
+    let sidecar = TestSidecar::with(app().await, 0, |config, _| {
+        config.drain = Rules::new(Compat::Better, Some(Duration::from_millis(200)), None);
+        config.tunnel_timeout = Duration::from_millis(800);
+    })
+    .await;
+    let mut quiet = Socket::open(sidecar.address, "/ws").await.expect("a websocket");
     // One whose app is in the middle of a frame most of the time.
-    let mut busy = Socket::open(program.main, "/ws").await.expect("a websocket");
+    let mut busy = Socket::open(sidecar.address, "/ws").await.expect("a websocket");
     let busy = tokio::spawn(async move {
         let payload = vec![7; 100_000];
         loop {
@@ -196,22 +199,18 @@ async fn at_the_end_of_the_pod_a_socket_is_closed_with_going_away() {
     let echo = quiet.exchange(TEXT, b"hello").await.expect("an echo");
     assert_eq!(echo.payload, b"hello");
     let began = Instant::now();
-    program.terminate();
-    let close = timeout(DEADLINE, quiet.reader.next()).await.expect("in time").expect("a frame").expect("a frame");
+    sidecar.shutdown.drain();
+    let close = timeout(TIMEOUT, quiet.reader.next()).await.unwrap().expect("a frame").expect("a frame");
     assert_eq!(close.code(), Some(1001));
     assert!(began.elapsed() >= Duration::from_millis(950), "{:?}", began.elapsed());
     // As the protocol has it: the same code back, then the end.
     quiet.writer.send(CLOSE, &1001_u16.to_be_bytes()).await.expect("it is taken");
-    assert_eq!(quiet.reader.next().await.expect("a clean end"), None);
-    assert_eq!(timeout(DEADLINE, busy).await.expect("in time").expect("no frame was broken"), (Some(1001), None));
-    assert_eq!(program.exit_code().await, 0);
-    assert!(began.elapsed() < Duration::from_millis(5000), "{:?}", began.elapsed());
+    assert_eq!(timeout(TIMEOUT, quiet.reader.next()).await.unwrap().expect("a clean end"), None);
+    assert_eq!(timeout(TIMEOUT, busy).await.unwrap().expect("no frame was broken"), (Some(1001), None));
+    timeout(TIMEOUT, sidecar.ended).await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_busy_pod_drains_on_time_and_loses_nothing() {
-    match tests::scenarios::pod_end::live(Duration::from_millis(100)).await {
-        Ok(figures) => print_uncaptured(&figures),
-        Err(error) => panic!("{error:#}"),
-    }
+    tests::scenarios::pod_end::run(Duration::from_millis(100)).await.unwrap().assert();
 }

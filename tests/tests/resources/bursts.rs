@@ -2,28 +2,21 @@
 
 use std::time::Duration;
 use tests::scenarios::local::{burst, leavers};
-use tests::support::cpu;
-
-/// Busy machines are slow: ten times the figures.
-const SLACK: u32 = 10;
 
 #[tokio::test]
 async fn a_burst_at_zero_is_served_one_at_a_time_by_all_the_pods_there_may_be() {
-    let _cpu = cpu::reserve();
-    let size = burst::Size { requests: 100, pods: 10, work: Duration::from_millis(50), slack: SLACK };
+    let size = burst::Size { requests: 100, pods: 10, work: Duration::from_millis(50) };
     burst::run(size).await.unwrap().assert();
 }
 
 #[tokio::test]
 async fn clients_that_disconnect_leave_nothing_behind_whatever_their_body() {
-    let _cpu = cpu::reserve();
     let size = |body_bytes| leavers::Size {
         clients: 100,
         body_bytes,
         rounds: 3,
         patience: Duration::from_millis(600),
-        open_after: Duration::from_secs(2),
-        slack: SLACK,
+        growth_percent_max: 100,
     };
     let crowds = [None, Some(100), Some(1_000_000)].map(|body_bytes| leavers::run(size(body_bytes)));
     let [none, small, large] = crowds;

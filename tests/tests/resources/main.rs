@@ -1,4 +1,4 @@
-//! Limits on latency, CPU time and memory. Every test calls `cpu::reserve`, so they run one at a time.
+//! Limits on CPU time and memory, and what bursts leave behind.
 
 mod bursts;
 mod cold_start;

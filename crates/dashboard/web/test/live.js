@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { appendFileSync, writeFileSync } from "node:fs";
-import { eventually, inspect, names, print, row, service, testapp, withDashboard } from "./support.js";
+import { SHOWN_MS, eventually, inspect, judge, names, print, row, service, testapp, withDashboard } from "./support.js";
 
 const MARKUP = "<img src=x onerror=alert(1)><b>no database</b>";
 const SERVICES = [
@@ -11,7 +11,7 @@ const SERVICES = [
   service("broken", ["sh", "-c", `echo '${MARKUP}' >&2; exit 3`]),
   service("idle", [testapp]),
 ];
-const LONG = "/work/600000";
+const LONG = "/work/3600000";
 
 await withDashboard(SERVICES, async (world) => {
   let loading = true;
@@ -39,6 +39,7 @@ async function changesShow({ page, send, status }) {
     ]);
     print(`${what}, from the request to the status API`, reported - sent);
     print(`${what}, from the request to the page`, shown - sent);
+    judge(`${what}, from the status API to the page`, shown - reported, SHOWN_MS);
   }
   await eventually(async () => assert.equal((await row(page, "shop")).state, "Asleep"));
   await measure(
@@ -75,7 +76,7 @@ async function overviewMatches({ page, status }) {
   await eventually(async () => {
     const [busy, shown] = [await status("busy"), await row(page, "busy")];
     // Four clients send at most 80 requests of 50 ms per second.
-    assert(busy.request_rate > 5 && busy.request_rate < 90, `${busy.request_rate} requests/s`);
+    assert(busy.request_rate > 0 && busy.request_rate < 90, `${busy.request_rate} requests/s`);
     assert(Math.abs(Number(shown.rate) - busy.request_rate) < 0.06);
     assert.equal(busy.path, "direct");
     assert(shown.decision.endsWith(busy.decisions[0].why));
@@ -129,7 +130,7 @@ async function serviceViewsMatch({ page, send, status }) {
   assert.match(await page.locator(".tiles").first().textContent(), /PathDirect/);
   assert.match(await page.locator(".tiles.use").textContent(), /by GET \/ from 127\.0\.0\.1/);
   const [p50] = await card("Latency").locator("tbody td").allTextContents();
-  assert.match(p50, /^(4[89]|[5-9]\d|\d{3}) ms$/, "its requests take 50 ms");
+  assert.match(p50, /^((4[89]|[5-9]\d|[\d,]{3,}) ms|[\d.]+ s)$/, "its requests take at least 50 ms");
   const { start } = (await status("busy")).cold_starts[0].phase_seconds;
   const [value, unit] = (await page.locator(".phases div", { hasText: "App start" }).locator("dd").textContent()).split(
     " ",

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
-import { eventually, names, print, row, service, testapp, withDashboard } from "./support.js";
+import { SHOWN_MS, eventually, judge, names, print, row, service, testapp, withDashboard } from "./support.js";
 
 const SERVICES = Array.from({ length: 1000 }, (_, n) => service(`service-${n}`, [testapp]));
 const STALLED_VIEWERS = 16;
@@ -12,12 +12,6 @@ await withDashboard(SERVICES, async (world) => {
   for (const step of [staysUsable, stalledViewersCostNothing, showsWholeLog]) await step(world);
   assert.deepEqual(world.problems, []);
 });
-
-/** Prints a time, and allows ten times its goal. */
-function judge(what, milliseconds, goal) {
-  print(what, milliseconds);
-  assert(milliseconds < 10 * goal, what);
-}
 
 function quantile(values, share) {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length * share)];
@@ -69,7 +63,7 @@ async function staysUsable({ page, ui, send }) {
   const sent = performance.now();
   assert.equal((await send("service-777")).status, 200);
   const shown = await eventually(async () => assert.equal((await row(page, "service-777")).pods, "1"));
-  print("wake, from the request to the page", shown - sent);
+  judge("wake, from the request to the page", shown - sent, SHOWN_MS);
   assert.equal((await names(page))[0], "service-777");
 }
 
@@ -100,7 +94,7 @@ async function stalledViewersCostNothing({ page, ui, send }) {
   try {
     const beside = await medianLatency(`beside ${STALLED_VIEWERS} stalled viewers`);
     console.log(`the dashboard's memory: ${memory.toFixed(1)} MiB, then ${residentMiB().toFixed(1)} MiB`);
-    assert(beside < 10 * Math.max(alone, 1));
+    judge("what stalled viewers add to a request, median", beside - alone, 9 * Math.max(alone, 1));
     assert(residentMiB() - memory < 32);
   } finally {
     stalled.forEach((socket) => socket.destroy());

@@ -1,4 +1,4 @@
-// A real `zeroscale up`, its `zeroscale ui`, and a page in Chromium. Arguments: ZEROSCALE TESTAPP.
+// A real `zeroscale up`, its `zeroscale ui`, and a page in Chromium. Arguments: ZEROSCALE TESTAPP [--goals].
 
 import axe from "axe-core";
 import assert from "node:assert/strict";
@@ -13,8 +13,12 @@ import { setTimeout } from "node:timers/promises";
 import { launch } from "../browser.js";
 
 export const [zeroscale, testapp] = process.argv.slice(2);
-/** Ten times the goal for showing a change, because CI's machine is busy. */
-const PATIENCE_MS = 20_000;
+/** The goals for speed need an idle machine, so only `campaign dashboard` asks for them. */
+const JUDGES_GOALS = process.argv.includes("--goals");
+/** The goal for showing a change. */
+export const SHOWN_MS = 2000;
+/** The guard against hanging. */
+const TIMEOUT_MS = 60_000;
 
 /** A Knative Service. JSON is YAML too. */
 export function service(name, command, scaling = {}, spec = {}) {
@@ -58,7 +62,7 @@ export async function withDashboard(services, test) {
     );
     const ui = await start("ui");
     const page = await browser.newPage({ viewport: { width: 1280, height: 860 } });
-    page.setDefaultTimeout(PATIENCE_MS);
+    page.setDefaultTimeout(TIMEOUT_MS);
     const problems = [];
     page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
     page.on("pageerror", (error) => problems.push(error.message));
@@ -92,7 +96,7 @@ async function get(options) {
 
 /** Repeats `check` until it no longer throws, and returns the time then. */
 export async function eventually(check) {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   for (;;) {
     try {
       await check();
@@ -118,6 +122,12 @@ export function names(page) {
 
 export function print(what, milliseconds) {
   console.log(`${what}: ${milliseconds.toFixed(milliseconds < 10 ? 2 : 0)} ms`);
+}
+
+/** Prints a time. With --goals, it must be below its goal. */
+export function judge(what, milliseconds, goal) {
+  print(what, milliseconds);
+  if (JUDGES_GOALS) assert(milliseconds < goal, `${what}: the goal is ${goal} ms`);
 }
 
 /** Checks the view in light, dark and narrow form. With $SCREENSHOTS, it saves each in that folder. */

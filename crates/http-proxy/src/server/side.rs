@@ -114,6 +114,7 @@ mod tests {
         }
         let mut beyond = TcpStream::connect(address).await.unwrap();
         assert_eq!(beyond.read(&mut [0; 8]).await.unwrap_or(0), 0);
+        tokio::time::pause();
         shutdown.drain();
         shutdown.stop();
         tokio::time::timeout(Duration::from_secs(5), shutdown.finished()).await.unwrap();

@@ -1,6 +1,7 @@
 //! Answers as they are framed and flushed; what is asked of clients meanwhile.
 
-use crate::raw::{Ended, Raw, SOON};
+use crate::clock::{NEVER, TIMEOUT};
+use crate::raw::{Ended, Raw};
 use crate::served::{Out, full, server, streamed, text_of, with_status};
 use http::header::{CONTENT_LENGTH, LINK};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
@@ -264,7 +265,7 @@ async fn no_more_of_a_body_is_read_than_is_polled() {
                 taken += body.frame().await.unwrap().unwrap().into_data().map_or(0, |data| data.len());
             }
             *counted.lock().unwrap() = taken;
-            tokio::time::sleep(SOON).await;
+            tokio::time::sleep(NEVER).await;
             full("")
         }
     })
@@ -273,12 +274,17 @@ async fn no_more_of_a_body_is_read_than_is_polled() {
     client.say("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000000\r\n\r\n").await;
     let mut sent = 0;
     let piece = vec![0; 65_536];
-    while let Ok(Ok(count)) =
-        tokio::time::timeout(Duration::from_millis(300), tokio::io::AsyncWriteExt::write(&mut client.socket, &piece))
-            .await
-    {
-        sent += count;
-    }
+    let filled = async {
+        loop {
+            let write = tokio::io::AsyncWriteExt::write(&mut client.socket, &piece);
+            match tokio::time::timeout(Duration::from_millis(300), write).await {
+                Ok(count) => sent += count.unwrap(),
+                Err(_) if *read.lock().unwrap() > 0 => break,
+                Err(_) => {}
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, filled).await.unwrap();
     // The rest is in the kernel's buffers.
     let taken = *read.lock().unwrap();
     assert!((100_000..=400_000).contains(&taken) && sent < 20_000_000, "took {taken}, sent {sent}");
@@ -311,7 +317,7 @@ async fn a_connection_ends_with_its_last_answer_whoever_still_holds_its_request(
     let mut client = Raw::connect(server.address).await;
     client.say("POST /wait HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\n").await;
     client.until("ok").await;
-    let error = tokio::time::timeout(SOON, told.recv()).await.unwrap().unwrap();
+    let error = tokio::time::timeout(TIMEOUT, told.recv()).await.unwrap().unwrap();
     assert_eq!(error, "the exchange is over");
     client.say("hello").await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;

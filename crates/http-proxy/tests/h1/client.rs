@@ -1,6 +1,7 @@
 //! Our client with apps of all kinds.
 
-use crate::raw::{Ended, Raw, SOON, scripted};
+use crate::clock::TIMEOUT;
+use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, full, streamed, wheel};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::BodyExt;
@@ -8,7 +9,7 @@ use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Options, Rece
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 
 async fn connect(address: SocketAddr) -> Connection<Out> {
@@ -211,7 +212,7 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
         app.say(closing).await;
         drop(app);
         let noticed = poll_fn(|cx| if connection.watch(cx.waker()) { Poll::Pending } else { Poll::Ready(()) });
-        tokio::time::timeout(SOON, noticed).await.unwrap();
+        tokio::time::timeout(TIMEOUT, noticed).await.unwrap();
         assert!(connection.is_stale());
         let sent = connection.send(request("POST", full("body").into_body()), Options::default()).await;
         let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
@@ -338,8 +339,8 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     };
     let answer = |mut raw: Raw, asks: bool| async move {
         raw.until("\r\n\r\n").await;
-        raw.silent(80).await;
         if asks {
+            raw.silent(80).await;
             raw.say("HTTP/1.1 100 Continue\r\n\r\n").await;
         }
         assert_eq!(raw.exactly(4).await, b"body");
@@ -352,10 +353,13 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     assert!(response.body_mut().take_idle().is_some());
     // An app that never asks: no longer than we wish.
     let address = scripted(move |raw| answer(raw, false)).await;
-    let mut hold = Hold::UntilContinueOr(wheel().sleep(Duration::from_millis(120)));
+    let began = Instant::now();
+    let wish = Duration::from_millis(120);
+    let mut hold = Hold::UntilContinueOr(wheel().sleep(wish));
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
     let mut response = connect(address).await.send(expecting(full("body").into_body()), options).await.unwrap();
     assert!(response.body_mut().take_idle().is_some());
+    assert!(began.elapsed() >= wish);
     // One that refuses: the body is not touched, and the connection not kept.
     let address = scripted(|mut raw: Raw| async move {
         raw.until("\r\n\r\n").await;

@@ -2,7 +2,7 @@
 //! same; where hyper refuses one, so do we. We may be
 //! stricter, about hosts for one.
 
-use crate::raw::{Raw, scripted};
+use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, full, server};
 use http::{Request, Response};
 use http_body_util::BodyExt;
@@ -46,10 +46,14 @@ async fn answers(address: SocketAddr, said: &[u8]) -> Vec<String> {
     let mut client = Raw::connect(address).await;
     let _ = tokio::io::AsyncWriteExt::write_all(&mut client.socket, said).await;
     let _ = client.socket.set_zero_linger();
-    let (mut text, _) = client.rest_within(Duration::from_millis(25)).await;
-    // A stall of the machine may have used up the wait before the server ran.
-    if text.is_empty() {
-        text = client.rest_within(Duration::from_millis(25)).await.0;
+    // The server shares this thread, so the wait counts turns of the runtime, which a stall cannot use up.
+    let mut text = String::new();
+    for _ in 0..12 {
+        let (more, ended) = client.rest_within(Duration::from_millis(1)).await;
+        text += &more;
+        if ended != Ended::Open {
+            break;
+        }
     }
     let answers = text.split("HTTP/1.").skip(1).map(|answer| {
         let status = answer.get(2..5).unwrap_or("").to_owned();

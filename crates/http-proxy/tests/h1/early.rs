@@ -1,17 +1,18 @@
 //! Answers that come before their requests have.
 
-use crate::raw::{Ended, Raw, SOON};
-use crate::served::{full, server, server_with, streamed, text_of, with_status};
+use crate::clock::{TIMEOUT, advance, without_timers};
+use crate::raw::{Ended, Raw};
+use crate::served::{full, server, server_with, settings, streamed, text_of, with_status};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use http_proxy::protocol::h1::{Incoming, Settings};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 #[tokio::test]
 async fn an_early_answer_is_given_at_once_and_the_connection_goes_on_when_the_rest_has_come() {
     for reuse_after_early_answer in [true, false] {
-        let settings = Settings { reuse_after_early_answer, ..Settings::default() };
+        let settings = Settings { reuse_after_early_answer, ..settings() };
         let server = server_with(settings, |_| false, |_| async { full("early") }).await;
         let mut client = Raw::connect(server.address).await;
         client.say("POST /d HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc").await;
@@ -24,7 +25,7 @@ async fn an_early_answer_is_given_at_once_and_the_connection_goes_on_when_the_re
             client.head().await;
             assert_eq!(client.exactly(5).await, b"early");
         } else {
-            assert_eq!(client.rest().await, (String::new(), Ended::Closed));
+            assert_eq!(client.rest_at_once().await, (String::new(), Ended::Closed));
         }
     }
 }
@@ -58,7 +59,7 @@ async fn an_early_answer_reaches_a_client_that_uploads_before_it_reads() {
             }
             tokio::time::sleep(Duration::from_millis(3)).await;
         }
-        let (text, ended) = client.rest().await;
+        let (text, ended) = client.rest_at_once().await;
         assert!(text.starts_with("HTTP/1.1 413 ") && text.ends_with("too large"), "{text}");
         assert_eq!(ended, Ended::Closed);
     }
@@ -72,7 +73,7 @@ async fn a_malformed_requests_answer_reaches_a_client_that_goes_on_sending() {
     for _ in 0..32 {
         client.say(vec![b'x'; 65_536]).await;
     }
-    let (text, ended) = client.rest().await;
+    let (text, ended) = client.rest_at_once().await;
     assert!(text.starts_with("HTTP/1.1 400 ") && text.ends_with("missing required Host header"), "{text}");
     assert_eq!(ended, Ended::Closed);
 }
@@ -133,17 +134,22 @@ async fn a_half_closed_client_is_answered() {
 
 #[tokio::test]
 async fn a_client_that_reads_nothing_while_it_is_refused_does_not_hold_the_connection_for_ever() {
-    let server = server(|_| async { with_status(413, "no") }).await;
+    let mut server = server(|_| async { with_status(413, "no") }).await;
     let mut client = Raw::connect(server.address).await;
-    client.say("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n").await;
-    client.until("no").await;
-    // It neither sends nor closes: after some quiet seconds the connection is gone.
-    let began = Instant::now();
-    let mut server = server;
-    let how = tokio::time::timeout(SOON * 2, server.ended.recv()).await.unwrap();
-    assert!(how.is_some() && began.elapsed() > Duration::from_secs(4), "{:?}", began.elapsed());
-    tokio::time::sleep(Duration::from_millis(20)).await;
-    let _ = client.socket.write_all(b"x").await;
-    tokio::time::sleep(Duration::from_millis(20)).await;
-    assert!(client.socket.write_all(b"x").await.is_err());
+    let refused = async {
+        client.say("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n").await;
+        client.until("no").await;
+        // The client neither sends nor closes: after some quiet seconds the connection is gone.
+        advance(Duration::from_secs(4)).await;
+        assert!(server.ended.is_empty());
+        advance(Duration::from_secs(6)).await;
+        server.ended.recv().await.unwrap();
+    };
+    without_timers(refused).await;
+    let reset = async {
+        while client.socket.write_all(b"x").await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, reset).await.unwrap();
 }

@@ -1,16 +1,18 @@
 //! Clients that leave, in whatever state: noticed at once, and what was done
 //! for them ends.
 
-use crate::raw::{Raw, SOON};
-use crate::served::{full, server_with, streamed};
+use crate::clock::{NEVER, TIMEOUT, advance, without_timers};
+use crate::raw::Raw;
+use crate::served::{full, server_with, settings, streamed};
 use http::{Request, Response};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{DisconnectHint, Incoming, Settings};
+use http_proxy::protocol::h1::{DisconnectHint, Incoming};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
+/// How long the server may take to notice, on a paused clock.
 const NOTICED: Duration = Duration::from_millis(50);
 
 /// Tells when it is dropped.
@@ -38,13 +40,18 @@ enum Leaves {
     Close,
 }
 
-/// How long the server takes to notice that the client has left.
-async fn left(request: &str, reading: Reading, leaves: Leaves) -> Duration {
+/// Lets a client leave, and waits until the server has noticed.
+async fn leave(request: &str, reading: Reading, leaves: Leaves) {
+    // The test's output names the case that hangs.
+    println!("{:?} {reading:?} {leaves:?}", &request[..request.len().min(100)]);
+    let started = Arc::new(Notify::new());
+    let starting = started.clone();
     let (sender, mut dropped) = mpsc::unbounded_channel();
     let gone = Arc::new(AtomicBool::new(false));
     let asked = gone.clone();
     let handler = move |request: Request<Incoming>| {
         let held = Held(sender.clone());
+        starting.notify_one();
         async move {
             let mut body = request.into_body();
             match reading {
@@ -61,27 +68,25 @@ async fn left(request: &str, reading: Reading, leaves: Leaves) -> Duration {
                     return Response::new(body);
                 }
             }
-            tokio::time::sleep(Duration::from_secs(60)).await;
+            tokio::time::sleep(NEVER).await;
             drop(held);
             full("")
         }
     };
     let owner = move |_: DisconnectHint| asked.load(Ordering::Relaxed);
-    let server = server_with(Settings::default(), owner, handler).await;
+    let server = server_with(settings(), owner, handler).await;
     let mut client = Raw::connect(server.address).await;
     client.say(request).await;
-    tokio::time::sleep(Duration::from_millis(80)).await;
+    started.notified().await;
+    advance(Duration::from_millis(80)).await;
     assert!(dropped.try_recv().is_err(), "{request:?} {reading:?}: dropped before the client left");
     gone.store(true, Ordering::Relaxed);
-    let began = Instant::now();
     match leaves {
         Leaves::Reset => client.reset(),
         Leaves::Close => drop(client),
     }
-    tokio::time::timeout(Duration::from_secs(2), dropped.recv())
-        .await
-        .unwrap_or_else(|_| panic!("{request:?} {reading:?} {leaves:?}: not noticed"));
-    began.elapsed()
+    advance(NOTICED).await;
+    dropped.recv().await.unwrap();
 }
 
 #[tokio::test]
@@ -100,12 +105,7 @@ async fn a_client_that_leaves_is_noticed_whatever_its_request_and_the_handler_do
     for request in requests {
         for reading in [Reading::Nothing, Reading::OneFrame, Reading::AllOfIt, Reading::Answering] {
             for leaves in [Leaves::Reset, Leaves::Close] {
-                let mut took = left(request, reading, leaves).await;
-                // A stall of the machine is unlikely to hit the same case twice.
-                if took > NOTICED {
-                    took = left(request, reading, leaves).await;
-                }
-                assert!(took <= NOTICED, "{request:?} {reading:?} {leaves:?}: {took:?}");
+                without_timers(leave(request, reading, leaves)).await;
             }
         }
     }
@@ -129,19 +129,19 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
         assert_eq!(hint, DisconnectHint::Ended);
         true
     };
-    let server = server_with(Settings::default(), treat_as_gone, handler.clone()).await;
+    let server = server_with(settings(), treat_as_gone, handler.clone()).await;
     let mut client = Raw::connect(server.address).await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
     STARTED.notified().await;
     client.half_close().await;
-    tokio::time::timeout(SOON, dropped.recv()).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, dropped.recv()).await.unwrap().unwrap();
     assert_eq!(client.rest().await.0, "", "the handler was dropped before it responded");
     let keep_serving = |hint| {
         assert_eq!(hint, DisconnectHint::Ended);
         KEPT.notify_one();
         false
     };
-    let server = server_with(Settings::default(), keep_serving, handler).await;
+    let server = server_with(settings(), keep_serving, handler).await;
     let mut client = Raw::connect(server.address).await;
     client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
     client.half_close().await;
@@ -150,7 +150,7 @@ async fn the_owner_decides_whether_an_ended_client_is_gone() {
 
 #[tokio::test]
 async fn a_connection_that_idles_ends_with_its_client() {
-    let mut server = server_with(Settings::default(), |_| false, |_| async { full("ok") }).await;
+    let mut server = server_with(settings(), |_| false, |_| async { full("ok") }).await;
     for leaves in [Leaves::Reset, Leaves::Close] {
         let mut client = Raw::connect(server.address).await;
         client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
@@ -159,7 +159,7 @@ async fn a_connection_that_idles_ends_with_its_client() {
             Leaves::Reset => client.reset(),
             Leaves::Close => drop(client),
         }
-        let ended = tokio::time::timeout(NOTICED, server.ended.recv()).await.unwrap();
+        let ended = without_timers(server.ended.recv()).await;
         assert_eq!(ended.as_deref(), Some("closed"));
     }
 }

@@ -3,6 +3,7 @@
 
 mod bodies;
 mod client;
+mod clock;
 mod differential;
 mod early;
 mod gone;

@@ -1,6 +1,7 @@
 //! Both sides joined as a proxy joins them.
 
-use crate::raw::{Ended, Raw, SOON, scripted};
+use crate::clock::{NEVER, TIMEOUT};
+use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, Server, full, server, wheel, with_status};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt;
@@ -90,8 +91,7 @@ async fn an_app_that_refuses_is_heard_before_the_body_is_asked_for() {
     })
     .await;
     let wheel = wheel();
-    let held =
-        server(move |request| forward(app, Hold::UntilContinueOr(wheel.sleep(Duration::from_millis(500))), request));
+    let held = server(move |request| forward(app, Hold::UntilContinueOr(wheel.sleep(NEVER)), request));
     let mut client = Raw::connect(held.await.address).await;
     client.say("POST /e HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n").await;
     let (text, ended) = client.rest().await;
@@ -132,7 +132,7 @@ async fn an_early_answer_passes_a_running_upload() {
         client.say(vec![b'x'; 65_536]).await;
         tokio::time::sleep(Duration::from_millis(4)).await;
     }
-    let (text, ended) = client.rest().await;
+    let (text, ended) = client.rest_at_once().await;
     assert!(text.starts_with("HTTP/1.1 413 ") && text.ends_with("big"), "{text}");
     assert_eq!(ended, Ended::Closed);
 }
@@ -195,7 +195,7 @@ async fn a_client_that_leaves_takes_its_request_with_it() {
     ] {
         let mut client = Raw::connect(server.address).await;
         client.say(request).await;
-        let mut upstream = tokio::time::timeout(SOON, arrived.recv()).await.unwrap().unwrap();
+        let mut upstream = tokio::time::timeout(TIMEOUT, arrived.recv()).await.unwrap().unwrap();
         if reset {
             client.reset();
         } else {

@@ -1,12 +1,10 @@
 //! Ends of connections that say exactly what they are told to.
 
+use crate::clock::{TIMEOUT, without_timers};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-
-/// Longest wait for what should come at once.
-pub(crate) const SOON: Duration = Duration::from_secs(5);
 
 pub(crate) struct Raw {
     pub(crate) socket: TcpStream,
@@ -37,7 +35,7 @@ impl Raw {
 
     async fn more(&mut self) -> usize {
         let read = self.socket.read_buf(&mut self.got);
-        tokio::time::timeout(SOON, read).await.expect("nothing came").unwrap_or(0)
+        tokio::time::timeout(TIMEOUT, read).await.expect("nothing came").unwrap_or(0)
     }
 
     /// Reads up to and with `end`, and gives all that.
@@ -93,7 +91,12 @@ impl Raw {
     }
 
     pub(crate) async fn rest(&mut self) -> (String, Ended) {
-        self.rest_within(SOON).await
+        self.rest_within(TIMEOUT).await
+    }
+
+    /// Like [`Raw::rest`], for an end that must not wait for a timer such as that of a lingering close.
+    pub(crate) async fn rest_at_once(&mut self) -> (String, Ended) {
+        without_timers(self.rest()).await
     }
 
     /// Nothing comes for a while, and the connection stays.

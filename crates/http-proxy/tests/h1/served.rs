@@ -1,5 +1,6 @@
 //! Our server, with a handler for the test at hand.
 
+use crate::clock::NEVER;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::{Body, Frame};
@@ -94,12 +95,17 @@ pub(crate) fn wheel() -> Wheel {
     wheel
 }
 
+/// The default settings, except that the head timeout ends no connection.
+pub(crate) fn settings() -> Settings {
+    Settings { head_timeout: NEVER, ..Settings::default() }
+}
+
 pub(crate) async fn server<H, F>(handler: H) -> Server
 where
     H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<Out>> + Send + 'static,
 {
-    server_with(Settings::default(), |_| false, handler).await
+    server_with(settings(), |_| false, handler).await
 }
 
 pub(crate) async fn server_with<H, F>(

@@ -1,7 +1,8 @@
 //! Heads, keep-alive, pipelining, limits, draining.
 
+use crate::clock::{TIMEOUT, without_timers};
 use crate::raw::{Ended, Raw};
-use crate::served::{full, server, server_with, text_of, with_status};
+use crate::served::{full, server, server_with, settings, text_of, with_status};
 use http::Request;
 use http_proxy::protocol::h1::{Incoming, Settings};
 use std::time::{Duration, Instant};
@@ -28,7 +29,7 @@ async fn requests_follow_each_other_on_a_connection() {
         assert_eq!(client.exactly(16).await, format!("GET /{number} HTTP/1.1 ").as_bytes());
     }
     client.say("POST /p HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello").await;
-    let (text, ended) = client.rest().await;
+    let (text, ended) = client.rest_at_once().await;
     assert!(text.contains("Connection: close\r\n") && text.ends_with("POST /p HTTP/1.1 hello"), "{text}");
     assert_eq!(ended, Ended::Closed);
 }
@@ -104,7 +105,7 @@ async fn malformed_requests_are_answered_as_the_reference_does_and_the_connectio
         let mut client = Raw::connect(server.address).await;
         // What comes behind must not be served.
         client.say(format!("{request}GET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n")).await;
-        let (got, ended) = client.rest().await;
+        let (got, ended) = client.rest_at_once().await;
         let length = text.len();
         let expected = format!(
             "HTTP/1.1 {status}\r\nContent-Type: text/plain; charset=utf-8\r\nx-zeroscale-reason: malformed\r\n\
@@ -114,7 +115,7 @@ async fn malformed_requests_are_answered_as_the_reference_does_and_the_connectio
     }
     let mut client = Raw::connect(server.address).await;
     client.say("POST /e HTTP/1.1\r\nHost: h\r\nExpect: magic\r\nContent-Length: 0\r\n\r\n").await;
-    let (got, ended) = client.rest().await;
+    let (got, ended) = client.rest_at_once().await;
     assert!(got.starts_with("HTTP/1.1 417 Expectation Failed\r\n") && got.contains("Content-Length: 0\r\n"), "{got}");
     assert_eq!(ended, Ended::Closed);
 }
@@ -131,7 +132,7 @@ async fn a_head_may_be_large_but_not_too_large() {
 
 #[tokio::test]
 async fn a_slow_head_ends_the_connection_and_an_idle_connection_stays() {
-    let settings = Settings { head_timeout: Duration::from_millis(150), ..Settings::default() };
+    let settings = Settings { head_timeout: Duration::from_millis(150), ..settings() };
     let server = server_with(settings, |_| false, echo).await;
     for beginning in ["", "GET / HTTP/1.1\r\nX-A: "] {
         let began = Instant::now();
@@ -141,9 +142,13 @@ async fn a_slow_head_ends_the_connection_and_an_idle_connection_stays() {
         let took = began.elapsed();
         assert!(took >= Duration::from_millis(150), "{took:?}");
     }
-    let mut client = Raw::connect(server.address).await;
-    client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
-    client.until("GET / HTTP/1.1 ").await;
+    let served = async {
+        let mut client = Raw::connect(server.address).await;
+        client.say("GET / HTTP/1.1\r\nHost: h\r\n\r\n").await;
+        client.until("GET / HTTP/1.1 ").await;
+        client
+    };
+    let mut client = without_timers(served).await;
     client.silent(400).await;
     // From the first byte on, the limit runs again; bytes that drip do not stop it.
     client.say("GET / HTTP/1.1\r\nX-A: ").await;
@@ -152,7 +157,7 @@ async fn a_slow_head_ends_the_connection_and_an_idle_connection_stays() {
             let _ = tokio::io::AsyncWriteExt::write_all(&mut client.socket, b"a").await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), dripping).await.expect("the connection ends");
+    tokio::time::timeout(TIMEOUT, dripping).await.expect("the connection ends");
 }
 
 #[tokio::test]

@@ -8,19 +8,37 @@ use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
 use kube_api::client::calls::code;
 use kube_api::client::errors::message;
-use kube_api::client::transport::{self, CALL_DEADLINE};
+use kube_api::client::transport;
 use kube_api::name::Name;
 use kube_api::pod::Pod;
-use kube_api::watch::RETRY;
 use serde_json::{from_value, json};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
+/// The guard against hanging.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The length of a timer that must not fire.
+const NEVER: Duration = Duration::from_secs(3600);
 const LATE: &str = r#""9999-12-31T23:59:59Z""#;
+
+/// Runs `work` while the runtime's clock stands still, so that it cannot wait for a timer.
+async fn without_timers<T>(work: impl Future<Output = T>) -> T {
+    tokio::time::pause();
+    // A paused clock does not skip ahead while a blocking task runs. That task is also the guard against hanging.
+    let (_working, done) = std::sync::mpsc::channel::<()>();
+    let guard = tokio::task::spawn_blocking(move || done.recv_timeout(TIMEOUT));
+    let outcome = tokio::select! {
+        biased;
+        _ = guard => panic!("it hangs, or waits for a timer"),
+        outcome = work => outcome,
+    };
+    tokio::time::resume();
+    outcome
+}
 
 async fn server(deadline: Duration) -> (TcpListener, Client) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -78,7 +96,7 @@ fn names(cache: &Cache<PodInfo>) -> String {
 
 #[tokio::test]
 async fn odd_objects_neither_stop_a_list_nor_delay_a_watch() {
-    let (listener, client) = server(CALL_DEADLINE).await;
+    let (listener, client) = server(NEVER).await;
     let (cache, mut changes) = follow(client);
     let deep = format!("{}1{}", r#"{"f:a":"#.repeat(5000), "}".repeat(5000));
     let odd = |suffix: &str| {
@@ -97,13 +115,13 @@ async fn odd_objects_neither_stop_a_list_nor_delay_a_watch() {
     let events = odd("2").into_iter().chain([good("last")]);
     let events: String = events.map(|pod| format!("{{\"object\": {pod}, \"type\": \"ADDED\"}}\n")).collect();
     let _watch = respond(&listener, 200, &bytes(&events)).await;
-    timeout(RETRY, async { while &*changes.recv().await.unwrap().name != "last" {} }).await.unwrap();
+    without_timers(async { while &*changes.recv().await.unwrap().name != "last" {} }).await;
     assert_eq!(names(&cache), "bytes bytes2 deep deep2 last late late2");
 }
 
 #[tokio::test]
 async fn an_object_that_stops_decoding_keeps_its_entry_until_it_is_deleted_or_replaced() {
-    let (listener, client) = server(CALL_DEADLINE).await;
+    let (listener, client) = server(NEVER).await;
     let (cache, mut changes) = follow(client);
     respond(&listener, 200, list(&["deleted", "kept", "leaving", "replaced"].map(good)).as_bytes()).await;
     let events = [
@@ -125,7 +143,7 @@ async fn an_object_that_stops_decoding_keeps_its_entry_until_it_is_deleted_or_re
 
 #[tokio::test]
 async fn a_call_is_made_once_and_its_error_quotes_no_body() {
-    let (listener, client) = server(CALL_DEADLINE).await;
+    let (listener, client) = server(NEVER).await;
     let pods = Api::<Pod>::namespaced(client, "shop");
     let get = async |status, body: &str| {
         tokio::join!(pods.get("web"), async { drop(respond(&listener, status, body.as_bytes()).await) }).0
@@ -148,15 +166,22 @@ async fn a_call_is_made_once_and_its_error_quotes_no_body() {
 async fn the_deadline_covers_a_response_that_never_begins_or_never_ends() {
     let (listener, client) = server(Duration::from_millis(300)).await;
     let pods = Api::<Pod>::namespaced(client, "shop");
-    let (unfinished, _open) = tokio::join!(pods.get("web"), respond(&listener, 200, b"{"));
-    for result in [unfinished, pods.get("web").await] {
+    let mut unfinished = pin!(pods.get("web"));
+    let begun = async {
+        tokio::select! {
+            result = &mut unfinished => panic!("the call ended before its deadline: {:?}", result.err()),
+            stream = respond(&listener, 200, b"{") => stream,
+        }
+    };
+    let _open = without_timers(begun).await;
+    for result in [unfinished.await, pods.get("web").await] {
         assert_eq!(message(&result.unwrap_err()), "timed out after 300ms");
     }
 }
 
 #[tokio::test]
 async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_goes() {
-    let (_, client) = server(CALL_DEADLINE).await;
+    let (_, client) = server(NEVER).await;
     let cluster =
         Cluster::new(Clients { client: client.clone(), watch_client: client, namespace: "system".to_owned() });
     let [refused, rival] = ["refused", "rival"].map(|name| Name::new("shop", name));
@@ -179,7 +204,7 @@ async fn a_refused_service_is_looked_at_when_its_target_gets_a_pod_or_its_rival_
 
 #[tokio::test]
 async fn a_watch_that_began_before_an_outage_ends_when_contact_returns() {
-    let (listener, client) = server(CALL_DEADLINE).await;
+    let (listener, client) = server(NEVER).await;
     let contact = tokio::sync::watch::Sender::new(true);
     let client = super::contact::restarting(client, contact.subscribe());
     let request = http::Request::get("/api/v1/pods?watch=true").body(kube::client::Body::empty()).unwrap();
@@ -188,5 +213,5 @@ async fn a_watch_that_began_before_an_outage_ends_when_contact_returns() {
     contact.send_replace(false);
     assert!(futures::FutureExt::now_or_never(&mut rest).is_none());
     contact.send_replace(true);
-    timeout(CALL_DEADLINE, rest).await.unwrap().unwrap();
+    without_timers(rest).await.unwrap();
 }

@@ -16,9 +16,12 @@ use prost::Message;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+/// The guard against hanging.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One export as a collector received it.
 struct Got {
@@ -90,7 +93,7 @@ impl Collector {
     }
 
     async fn next(&mut self) -> Got {
-        tokio::time::timeout(Duration::from_secs(10), self.got.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(TIMEOUT, self.got.recv()).await.unwrap().unwrap()
     }
 }
 
@@ -124,6 +127,8 @@ async fn handle(
 }
 
 fn observer(text: &str, variables: &[(&str, &str)]) -> Observer {
+    // An export times out only where a test asks for that.
+    let variables = [variables, &[("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000")]].concat();
     let get = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
     let config = Config::parse(Component::Sidecar, text, get).unwrap();
     let text = |text: &str| text.into();
@@ -201,7 +206,7 @@ async fn metrics_are_posted_to_the_url_exactly_as_given_and_once_more_at_the_end
     serve(&observer);
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(async move {
-        observer.run(async { drop(stopped.await) }, Duration::from_secs(10)).await;
+        observer.run(async { drop(stopped.await) }, TIMEOUT).await;
     });
     let got = collector.next().await;
     assert_eq!(got.path, "/v1/metrics/?a=b");
@@ -221,7 +226,7 @@ async fn metrics_go_over_grpc_to_the_collectors_service() {
     let text = config("requestMetrics", "grpc", collector.port, "", "");
     let observer = observer(&text, &[]);
     serve(&observer);
-    observer.run(std::future::ready(()), Duration::from_secs(10)).await;
+    observer.run(std::future::ready(()), TIMEOUT).await;
     let got = collector.next().await;
     assert_eq!(got.path, "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export");
     assert_eq!(
@@ -251,20 +256,25 @@ fn check_spans(message: &Bytes) {
     assert_eq!((server.flags & 0x300, proxy.flags & 0x300), (0x300, 0x100));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn spans_are_posted_within_their_five_seconds() {
     let mut collector = Collector::http(&[]).await;
     let text = config("tracing", "http/protobuf", collector.port, "/v1/traces", r#","samplingRate":1"#);
     let observer = observer(&text, &[]);
     serve(&observer);
-    let began = tokio::time::Instant::now();
     let running = tokio::spawn(async move { observer.run(std::future::pending(), Duration::ZERO).await });
-    // The clock runs again for the export, since a paused one would skip to its timeout.
-    tokio::time::pause();
-    tokio::time::sleep(Duration::from_millis(4900)).await;
-    tokio::time::resume();
-    let got = collector.next().await;
-    assert!(began.elapsed() < Duration::from_secs(8));
+    // A paused clock does not skip ahead while a blocking task runs. That task is also the guard against hanging.
+    let (_working, done) = std::sync::mpsc::channel::<()>();
+    let guard = tokio::task::spawn_blocking(move || done.recv_timeout(TIMEOUT));
+    // The exporter takes some of these steps to start its timer.
+    for _ in 0..550 {
+        tokio::time::advance(Duration::from_millis(10)).await;
+    }
+    let got = tokio::select! {
+        biased;
+        _ = guard => panic!("no spans were posted"),
+        got = collector.next() => got,
+    };
     assert_eq!(got.path, "/v1/traces");
     check_spans(&got.message);
     running.abort();
@@ -277,7 +287,7 @@ async fn spans_go_over_grpc_at_the_end() {
     let observer = observer(&text, &[]);
     // Enough to exceed the collector's flow-control window.
     (0..300).for_each(|_| serve(&observer));
-    observer.run(std::future::ready(()), Duration::from_secs(10)).await;
+    observer.run(std::future::ready(()), TIMEOUT).await;
     let mut spans = 0;
     for _ in 0..3 {
         let got = collector.next().await;
@@ -293,14 +303,14 @@ async fn a_busy_collector_is_retried_and_a_bad_message_is_not() {
     let mut busy = Collector::http(&[503, 429]).await;
     let text = config("requestMetrics", "http/protobuf", busy.port, "/", "");
     let again = observer(&text, &[]);
-    again.run(std::future::ready(()), Duration::from_secs(10)).await;
+    again.run(std::future::ready(()), TIMEOUT).await;
     for _ in 0..3 {
         busy.next().await;
     }
     assert_eq!(again.dropped().unwrap().exports(), 0);
     let mut bad = Collector::http(&[400]).await;
     let never = observer(&config("requestMetrics", "http/protobuf", bad.port, "/", ""), &[]);
-    never.run(std::future::ready(()), Duration::from_secs(10)).await;
+    never.run(std::future::ready(()), TIMEOUT).await;
     bad.next().await;
     assert!(bad.got.try_recv().is_err());
     assert_eq!(never.dropped().unwrap().exports(), 1);
@@ -317,9 +327,8 @@ async fn a_hanging_collector_does_not_delay_exit() {
         );
         let observer = observer(&text, &[]);
         serve(&observer);
-        let began = Instant::now();
-        observer.run(tokio::time::sleep(Duration::from_millis(100)), Duration::from_millis(200)).await;
-        assert!(began.elapsed() < Duration::from_secs(3), "{protocol}");
+        let running = observer.run(tokio::time::sleep(Duration::from_millis(100)), Duration::from_millis(200));
+        tokio::time::timeout(TIMEOUT, running).await.expect(protocol);
     }
 }
 
@@ -330,6 +339,6 @@ async fn a_collector_that_is_gone_costs_spans_and_no_memory() {
     (0..1000).for_each(|_| serve(&observer));
     let dropped = observer.dropped().unwrap();
     assert_eq!(dropped.spans(), 4000 - 2048);
-    observer.run(std::future::ready(()), Duration::from_secs(10)).await;
+    observer.run(std::future::ready(()), TIMEOUT).await;
     assert_eq!(dropped.spans(), 4000);
 }

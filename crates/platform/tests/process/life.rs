@@ -1,11 +1,11 @@
 //! Starting, restarting and removing pods.
 
-use crate::support::{Harness, apps};
+use crate::support::{Harness, NEVER, apps};
 use model::world::Path;
 use platform::process::Readiness;
 use policy::world::{PodPhase, Snapshot};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[tokio::test]
 async fn pods_come_and_go_as_they_are_wanted() {
@@ -186,24 +186,22 @@ async fn initial_pods_are_there_from_the_first_snapshot_on() {
     harness.end().await;
 }
 
+/// A starting app has a probe interval of its own, whose length the supervisor's unit tests check.
 #[tokio::test]
 async fn a_pod_is_ready_soon_after_its_app_listens() {
-    let harness = Harness::start(apps::python(r#"server = listen(); log("up"); serve(server)"#));
-    let mut delays = Vec::new();
-    for _ in 0..5 {
-        harness.want(1).await;
-        harness.until_logged("up").await;
-        let up = Instant::now();
-        harness.until_ready(1).await;
-        delays.push(up.elapsed());
-        harness.hold(&[]);
-        harness.want(0).await;
-        harness.until_ready(0).await;
-        harness.log.lock().unwrap().clear();
-    }
-    delays.sort();
-    println!("ready after the app listened: {delays:?}");
-    // The bound is ten times the usual delay, to allow for a busy machine.
-    assert!(delays[2] < Duration::from_millis(50), "{delays:?}");
+    let app = apps::python(
+        r#"
+log("up")
+while not os.path.exists("go"):
+    time.sleep(0.002)
+serve(listen())
+"#,
+    );
+    let harness = Harness::with(app, |config| config.probing.period = NEVER);
+    harness.want(1).await;
+    harness.until_logged("up").await;
+    assert_eq!(harness.view().ready_pods().count(), 0);
+    std::fs::write(harness.dir.path().join("go"), "").unwrap();
+    harness.until_ready(1).await;
     harness.end().await;
 }

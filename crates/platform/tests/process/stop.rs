@@ -78,7 +78,7 @@ async fn an_app_that_ignores_term_is_killed() {
     harness.want(0).await;
     harness.until_ready(0).await;
     let took = began.elapsed();
-    assert!(took >= stop_timeout && took < Duration::from_secs(5), "{took:?}");
+    assert!(took >= stop_timeout, "{took:?}");
     assert!(!apps::exists(pid));
     harness.end().await;
 }

@@ -12,6 +12,12 @@ async fn trouble(harness: &Harness) -> Trouble {
     view.trouble.clone().unwrap()
 }
 
+/// Waits for an attempt that got as far as `text`, because an earlier one may time out while the app still starts.
+async fn trouble_with(harness: &Harness, text: &str) -> Trouble {
+    let view = harness.until(text, |view| view.trouble.as_ref().is_some_and(|it| it.text.contains(text))).await;
+    view.trouble.clone().unwrap()
+}
+
 fn quick(config: &mut Config) {
     config.backoff.first = Duration::from_millis(5);
     config.backoff.cap = Duration::from_millis(40);
@@ -109,10 +115,10 @@ async fn an_app_that_never_listens_is_stopped_and_tried_again() {
     });
     harness.want(1).await;
     let pid = harness.pid_in("pid").await;
-    let trouble = trouble(&harness).await;
+    let trouble = trouble_with(&harness, "still warming up").await;
     println!("{}", trouble.text);
     assert_eq!(trouble.kind, TroubleKind::StartTimeout);
-    for part in ["did not open port", "within 2s", "refused", "still warming up"] {
+    for part in ["did not open port", "within 2s", "refused"] {
         assert!(trouble.text.contains(part), "{part} not in {}", trouble.text);
     }
     apps::until_gone(&[pid]).await;
@@ -138,11 +144,11 @@ while True:
     );
     let harness = Harness::with(app, |config| {
         config.services[0].readiness = Readiness::Http("/ready".into());
-        config.services[0].start_timeout = Duration::from_millis(500);
+        config.services[0].start_timeout = Duration::from_secs(2);
     });
     harness.want(1).await;
-    let text = trouble(&harness).await.text;
-    assert!(text.contains("GET /ready") && text.contains("status 503"), "{text}");
+    let text = trouble_with(&harness, "status 503").await.text;
+    assert!(text.contains("GET /ready"), "{text}");
     harness.end().await;
 }
 

@@ -607,7 +607,13 @@ mod tests {
         record(&mut all, ms(10_900), &stat("activator", 1.0, 0.0), true, &mut load);
         record(&mut all, ms(11_000), &stat("activator", 0.0, 0.0), false, &mut load);
         record(&mut all, ms(12_000), &stat("activator", 0.0, 0.0), false, &mut load);
+        assert_eq!(all.in_flight(), 0.0);
         assert_eq!((all.fill(ms(20_000), &mut load, |_| false), all.len()), (0, 0));
+        // The request counts in its own second, and in no later one.
+        assert_eq!(load.second(10), Some((1.0, 1.0)));
+        for second in 11..=20 {
+            assert_eq!(load.second(second).unwrap_or_default(), (0.0, 0.0), "{second}");
+        }
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zeroscale");
-/// Nothing in these tests takes this long unless it is broken.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(90);
+/// The guard against hanging.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 const MARK: &str = "ZEROSCALE_TEST_WORLD";
 
 /// A runtime folder, and what was started with it.
@@ -76,9 +76,9 @@ pub(crate) fn run(world: &World, name: &str) -> Running {
 
 /// Waits for a claim to be true.
 pub(crate) fn until(claim: &str, mut holds: impl FnMut() -> bool) {
-    let limit = Instant::now() + Duration::from_secs(20);
+    let limit = Instant::now() + DEADLINE;
     while !holds() {
-        assert!(Instant::now() < limit, "not so in 20 s: {claim}");
+        assert!(Instant::now() < limit, "not so in {DEADLINE:?}: {claim}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

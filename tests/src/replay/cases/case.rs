@@ -1,5 +1,6 @@
 //! A row of `cases.jsonl`, as its README describes it.
 
+use super::untimed::Patience;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -35,6 +36,9 @@ pub struct Case {
     pub wait_for_ports: bool,
     /// What is done, and what was seen.
     pub steps: Vec<Step>,
+    /// The row runs without upper limits on time.
+    #[serde(skip)]
+    pub is_untimed: bool,
 }
 
 /// How the recorded outcome counts.
@@ -115,6 +119,9 @@ pub struct Step {
     pub expect: Value,
     /// `any`: lists in `expect` have no order.
     pub order: Option<String>,
+    /// How the step waits in a row without upper limits.
+    #[serde(skip)]
+    pub patience: Patience,
 }
 
 /// What a step does.
@@ -231,7 +238,7 @@ pub enum Port {
 }
 
 /// How long a step waits where its row does not say.
-pub const TIMEOUT_MS: u64 = 8000;
+const TIMEOUT_MS: u64 = 8000;
 
 impl Port {
     /// The number.
@@ -298,6 +305,18 @@ impl Op {
             Op::Upstream => "upstream",
             Op::UpstreamCount => "upstream_count",
             Op::StopApp => "stop_app",
+        }
+    }
+
+    /// How long the row lets it wait for the sidecar.
+    pub fn timeout_ms(&self) -> u64 {
+        match self {
+            Op::Recv { timeout_ms, .. }
+            | Op::RecvHead { timeout_ms, .. }
+            | Op::RecvRaw { timeout_ms, .. }
+            | Op::WaitExit { timeout_ms }
+            | Op::H2(H2 { timeout_ms, .. }) => timeout_ms.unwrap_or(TIMEOUT_MS),
+            _ => TIMEOUT_MS,
         }
     }
 

@@ -4,13 +4,13 @@
 //! process of its own can have a namespace of its own without `unsafe`, and
 //! whatever goes wrong in it stays there.
 
-use super::case::Case;
-use super::compare::{self, Slack};
+use super::case::{Case, Kind, Step};
 use super::observed::Observed;
 use super::stage::Stage;
-use super::{judge, steps};
-use crate::replay::row::{Miss, Verdict};
-use crate::support::local::jitter::Jitter;
+use super::untimed::{self, Timeline};
+use super::{compare, judge, steps, table};
+use crate::replay::row::Miss;
+use crate::support::TIMEOUT;
 use anyhow::{Context, bail};
 use model::compat::Compat;
 use rustix::process::{Signal, kill_current_process_group};
@@ -36,6 +36,8 @@ pub struct Job {
     pub strict: bool,
     /// The namespace is its own, and loopback is still down.
     pub namespace: bool,
+    /// The row runs without upper limits on time.
+    pub is_untimed: bool,
 }
 
 /// What came of a case.
@@ -49,8 +51,6 @@ pub struct Report {
     pub not_judged: bool,
     /// The outcome of each step that was taken.
     pub got: Vec<Value>,
-    /// What was allowed for lateness of this machine.
-    pub slack_ms: u64,
     /// The end of what the sidecar wrote.
     pub last_words: String,
 }
@@ -60,9 +60,6 @@ const LAGS_AT_MOST: Duration = Duration::from_millis(400);
 
 /// How often it is looked at again.
 const LOOK: Duration = Duration::from_millis(20);
-
-/// Machines whose timers are later than this cannot judge windows of time.
-const MOST_SLACK: Duration = Duration::from_secs(2);
 
 /// Runs the job on stdin.
 pub fn main() -> ExitCode {
@@ -79,14 +76,16 @@ fn work() -> anyhow::Result<Report> {
     io::stdin().lock().read_line(&mut text)?;
     thread::spawn(end_with_the_parent);
     let job: Job = serde_json::from_str(&text).context("the job makes no sense")?;
-    let case: Case = serde_json::from_str(&job.row).context("malformed row")?;
+    let mut case: Case = serde_json::from_str(&job.row).context("malformed row")?;
+    if job.is_untimed {
+        untimed::lift_upper_limits(&mut case);
+    }
     if job.namespace {
         loopback_up()?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let jitter = Jitter::measure();
     let mode = if job.strict { Compat::Strict } else { Compat::Better };
-    Ok(runtime.block_on(run(&case, mode, &job, jitter)))
+    Ok(runtime.block_on(run(&case, mode, &job)))
 }
 
 /// The parent holds the other end of stdin for as long as it wants the
@@ -110,35 +109,31 @@ fn loopback_up() -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn run(case: &Case, mode: Compat, job: &Job, jitter: Jitter) -> Report {
+async fn run(case: &Case, mode: Compat, job: &Job) -> Report {
     let mut report = Report::default();
     let mut fault = None;
+    let staged = Instant::now();
     match Stage::set(case, mode, &job.binary).await {
         Err(error) => fault = Some(format!("{error:#}")),
         Ok(mut stage) => {
+            let mut timeline = Timeline::new(case, staged);
             for (number, step) in case.steps.iter().enumerate() {
-                match taken(&mut stage, case, step).await {
-                    Ok(got) => report.got.push(got),
-                    Err(error) => {
-                        fault = Some(format!("step {number} ({}): {error:#}", step.op.name()));
-                        report.step = Some(number);
-                        break;
-                    }
+                stage.log.hold_pauses(step.patience.recorded_max_ms);
+                if let Err(error) = take(&mut stage, &mut timeline, case, mode, &mut report.got).await {
+                    fault = Some(format!("step {number} ({}): {error:#}", step.op.name()));
+                    report.step = Some(number);
+                    break;
                 }
-                let so_far = |got: &Value| compare::step(step, got, Slack(MOST_SLACK)).is_err();
-                if judge::decides(case) && report.got.last().is_some_and(so_far) {
+                if judge::decides(case) && compare::step(step, &report.got[number]).is_err() {
                     break;
                 }
             }
             report.last_words = stage.last_words();
         }
     }
-    let slack = (jitter.finish().worst * 3).min(MOST_SLACK);
-    let steps = || case.steps.iter().zip(&report.got);
-    report.step = steps().position(|(step, got)| compare::step(step, got, Slack(slack)).is_err()).or(report.step);
-    report.slack_ms = u64::try_from(slack.as_millis()).unwrap_or_default();
-    let seen = Observed { case, got: &report.got, mode, slack: Slack(slack) };
-    match judge::judge(&seen) {
+    let mut steps = case.steps.iter().zip(&report.got);
+    report.step = steps.position(|(step, got)| compare::step(step, got).is_err()).or(report.step);
+    match judge::judge(&Observed { case, got: &report.got, mode }) {
         // A difference seen before says more than where it led to.
         Err(Miss::Differs(why)) => report.why = Some(fault.map_or(why.clone(), |fault| format!("{why}; then {fault}"))),
         Err(Miss::NotJudged) => report.not_judged = true,
@@ -147,20 +142,47 @@ async fn run(case: &Case, mode: Compat, job: &Job, jitter: Jitter) -> Report {
     report
 }
 
-/// Takes a step; looks again for a while when its outcome may lag.
-async fn taken(stage: &mut Stage, case: &Case, step: &super::case::Step) -> anyhow::Result<Value> {
-    let until = Instant::now() + LAGS_AT_MOST;
+/// Takes the next step and appends its outcome to `got`. It looks again for a while when that outcome may lag.
+async fn take(
+    stage: &mut Stage,
+    timeline: &mut Timeline,
+    case: &Case,
+    mode: Compat,
+    got: &mut Vec<Value>,
+) -> anyhow::Result<()> {
+    let step = &case.steps[got.len()];
+    let began = Instant::now();
     loop {
-        let got = steps::take(stage, step).await?;
-        let agrees: Verdict = compare::step(step, &got, Slack::default());
-        if agrees.is_ok() || !steps::lags(&step.op) || Instant::now() >= until || !waits(case) {
-            return Ok(got);
+        let mut outcome = steps::take(stage, step).await?;
+        timeline.note(step, &mut outcome);
+        let lags = steps::lags(&step.op, &outcome);
+        got.push(outcome);
+        if !lags || began.elapsed() >= lag_max(step, &Observed { case, got, mode }) {
+            return Ok(());
         }
+        got.pop();
         tokio::time::sleep(LOOK).await;
     }
 }
 
-/// A flaw is not waited for.
-fn waits(case: &Case) -> bool {
-    case.verdict != super::case::Kind::Flaw
+/// How long the step that was taken last may take to show another outcome.
+fn lag_max(step: &Step, seen: &Observed) -> Duration {
+    let case = seen.case;
+    let number = seen.got.len() - 1;
+    let is_as_recorded = compare::step(step, &seen.got[number]).is_ok();
+    let is_named = table::difference(case, seen.mode).is_some_and(|named| named.step == number);
+    let fails = match case.verdict {
+        Kind::Match => !is_as_recorded && !is_named,
+        // Named checks need the outcome of every step.
+        Kind::Quirk | Kind::Flaw => {
+            number + 1 == case.steps.len() && matches!(judge::judge(seen), Err(Miss::Differs(_)))
+        }
+    };
+    if fails && case.is_untimed {
+        TIMEOUT
+    } else if is_as_recorded || case.verdict == Kind::Flaw {
+        Duration::ZERO
+    } else {
+        LAGS_AT_MOST
+    }
 }

@@ -7,6 +7,7 @@ use super::case::Tls;
 use super::latin;
 use super::tls;
 use super::wire::{Body, Head};
+use crate::support::TIMEOUT;
 use serde_json::{Map, Value, json};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -229,17 +230,29 @@ impl Conn {
             return json!({ "eof": true, "so_far": so_far, "elapsed_ms": elapsed });
         }
         told.insert("elapsed_ms".into(), elapsed);
+        let mut told = Value::Object(told);
         if stays {
-            let until = Instant::now() + STAYS;
-            while self.inbox.lock().end.is_none() && self.news(until).await {}
-            let ended = self.inbox.lock().end.is_some();
-            told.insert("connection".into(), json!(if ended { "closed" } else { "open" }));
-            let extra = self.unread_text();
-            if !extra.is_empty() {
-                told.insert("extra".into(), json!(extra));
-            }
+            self.watch(&mut told).await;
         }
-        Value::Object(told)
+        told
+    }
+
+    /// Adds to a response whether the connection stays open after it, and what else has arrived.
+    pub async fn watch(&mut self, told: &mut Value) {
+        let until = Instant::now() + STAYS;
+        while self.inbox.lock().end.is_none() && self.news(until).await {}
+        let ended = self.inbox.lock().end.is_some();
+        told["connection"] = json!(if ended { "closed" } else { "open" });
+        let extra = self.unread_text();
+        if !extra.is_empty() {
+            told["extra"] = json!(extra);
+        }
+    }
+
+    /// Waits until there are unread bytes or the connection has ended, for [`TIMEOUT`] at most.
+    pub async fn wait_for_input(&mut self) {
+        let deadline = Instant::now() + TIMEOUT;
+        while self.inbox.lock().is_silent() && self.news(deadline).await {}
     }
 
     /// Waits for something new; false: nothing came until the deadline.
@@ -293,6 +306,10 @@ impl Inbox {
 impl Arrived {
     fn unread(&self) -> &[u8] {
         &self.bytes[self.taken..]
+    }
+
+    fn is_silent(&self) -> bool {
+        self.unread().is_empty() && self.end.is_none()
     }
 
     /// Whether the next `len` bytes were there at that time.

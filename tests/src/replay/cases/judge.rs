@@ -41,7 +41,7 @@ fn in_full(seen: &Observed) -> Verdict {
             let conn = step.op.conn().map(|conn| format!(" {conn}")).unwrap_or_default();
             format!("step {number} ({}{conn})", step.op.name())
         };
-        located(place, compare::step(step, got, seen.slack))?;
+        located(place, compare::step(step, got))?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 //! the steps are taken ([`steps`]), and what came of them is compared with
 //! the recording ([`compare`]) or, where the original is not to be matched,
 //! looked at by named checks ([`better`]). Several run at once
-//! ([`schedule`]).
+//! ([`schedule`]). Tests run them without upper limits on time ([`untimed`]).
 
 pub mod app;
 pub mod better;
@@ -29,6 +29,7 @@ pub mod stat;
 pub mod steps;
 pub mod table;
 pub mod tls;
+pub mod untimed;
 pub mod wire;
 
 #[cfg(test)]
@@ -101,7 +102,9 @@ fn run(rows: &[Row], texts: Vec<String>, options: &Options) -> anyhow::Result<Ve
     let task = |(row, text): (&Row, String)| {
         let (expected, limit) = schedule::times(&row.case);
         let strict = row.mode == Compat::Strict;
-        Task { job: Job { row: text, binary: binary.clone(), strict, namespace: apart.namespaces() }, expected, limit }
+        let is_untimed = options.no_upper_limits;
+        let job = Job { row: text, binary: binary.clone(), strict, namespace: apart.namespaces(), is_untimed };
+        Task { job, expected, limit }
     };
     let tasks = rows.iter().zip(texts).map(task).collect();
     Ok(schedule::run(tasks, at_once, &apart, &replay))

@@ -1,7 +1,7 @@
 //! What the driver saw of a case, for checks to look into.
 
 use super::case::Case;
-use super::compare::{self, Slack, headers};
+use super::compare::{self, headers};
 use crate::replay::row::{Miss, Verdict};
 use model::compat::Compat;
 use serde_json::Value;
@@ -15,8 +15,6 @@ pub struct Observed<'a> {
     pub got: &'a [Value],
     /// How the sidecar was run.
     pub mode: Compat,
-    /// What this machine adds to windows of time.
-    pub slack: Slack,
 }
 
 /// One answer, request or other outcome.
@@ -80,7 +78,7 @@ impl<'a> Observed<'a> {
     pub fn as_recorded(&self) -> Held {
         for (number, (step, got)) in self.case.steps.iter().zip(self.got).enumerate() {
             let name = step.op.name();
-            said(compare::step(step, got, self.slack)).map_err(|why| format!("step {number} ({name}): {why}"))?;
+            said(compare::step(step, got)).map_err(|why| format!("step {number} ({name}): {why}"))?;
         }
         Ok(())
     }

@@ -1,10 +1,8 @@
 //! Prints the results.
 
-use super::case::Kind;
 use super::child::Report;
 use super::{Row, better, latin, table};
 use crate::replay::{Options, Tally};
-use model::compat::Compat;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -19,10 +17,9 @@ pub(super) fn row(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let name = &row.case.name;
-    let matched_by_default = row.case.verdict == Kind::Match && row.mode == Compat::Better;
-    let not_copied = table::NOT_COPIED.iter().find(|difference| difference.row == name);
-    let named = not_copied.or(table::difference(name).filter(|_| matched_by_default));
-    let modes = if not_copied.is_some() { "both modes" } else { "the default mode" };
+    let named = table::difference(&row.case, row.mode);
+    let is_not_copied = table::NOT_COPIED.iter().any(|difference| difference.row == name);
+    let modes = if is_not_copied { "both modes" } else { "the default mode" };
     match (&report.why, named) {
         (_, _) if report.not_judged => {
             tally.skipped += 1;
@@ -65,7 +62,7 @@ pub(super) fn summary(path: &Path, rows: &[Row], tally: Tally, out: &mut dyn Wri
 /// Step by step: what was recorded, and what came.
 fn details(row: &Row, report: &Report, out: &mut dyn Write) -> io::Result<()> {
     let case = &row.case;
-    writeln!(out, "  {} ({:?}, {:?}; {} ms for this machine)", case.about, case.verdict, row.mode, report.slack_ms)?;
+    writeln!(out, "  {} ({:?}, {:?})", case.about, case.verdict, row.mode)?;
     for (number, step) in case.steps.iter().enumerate() {
         let conn = step.op.conn().unwrap_or_default();
         writeln!(out, "  step {number}: {} {conn}", step.op.name())?;

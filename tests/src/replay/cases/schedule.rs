@@ -1,8 +1,9 @@
 //! Which case runs when: long ones first, several at once.
 
-use super::case::{Case, Op, TIMEOUT_MS};
+use super::case::{Case, Op};
 use super::child::{Job, Report};
 use super::netns::Apart;
+use crate::support::TIMEOUT;
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::io::{Read, Write};
@@ -14,8 +15,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// What a case may take beyond what its steps may.
-const BEYOND: Duration = Duration::from_secs(60);
+/// What a case may take beyond what its steps may. It is longer than a step's own guard, whose report says more.
+const BEYOND: Duration = TIMEOUT.saturating_mul(2);
 
 /// One case to run.
 pub struct Task {
@@ -57,12 +58,7 @@ pub fn times(case: &Case) -> (Duration, Duration) {
     for step in &case.steps {
         let named = match &step.op {
             Op::Sleep { ms } => *ms,
-            Op::Recv { timeout_ms, .. }
-            | Op::RecvHead { timeout_ms, .. }
-            | Op::RecvRaw { timeout_ms, .. }
-            | Op::WaitExit { timeout_ms } => timeout_ms.unwrap_or(TIMEOUT_MS),
-            Op::H2(h2) => h2.timeout_ms.unwrap_or(TIMEOUT_MS),
-            _ => TIMEOUT_MS,
+            op => op.timeout_ms(),
         };
         limit += named;
         let since =

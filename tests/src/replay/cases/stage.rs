@@ -15,11 +15,8 @@ use model::compat::Compat;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::net::TcpStream;
-
-/// How long the ports may take to open.
-const STARTS_WITHIN: Duration = Duration::from_secs(15);
 
 /// Everything of a running case.
 pub struct Stage {
@@ -73,7 +70,7 @@ impl Stage {
     async fn wait_for_ports(&self, ports: &[u16]) -> anyhow::Result<()> {
         for port in ports {
             let is_open = async || TcpStream::connect(("127.0.0.1", *port)).await.is_ok();
-            let opened = poll(STARTS_WITHIN, is_open, |open| *open || !self.sidecar.is_running()).await;
+            let opened = poll(TIMEOUT, is_open, |open| *open || !self.sidecar.is_running()).await;
             if !opened.with_context(|| format!("port {port} did not open: {}", self.last_words()))? {
                 let code = self.sidecar.exit_code().await;
                 bail!("the sidecar ended with code {code} before port {port} was open: {}", self.last_words());

@@ -4,6 +4,9 @@
 //! these. A row that is named and does not differ is reported, so that the
 //! table stays as short as it can be.
 
+use super::case::{Case, Kind};
+use model::compat::Compat;
+
 /// One difference.
 pub struct Difference {
     /// The row.
@@ -36,7 +39,8 @@ pub const NOT_COPIED: &[Difference] = &[
     differs("tls-bad-min-version", 1, "invalid variables are reported together, as plain text"),
 ];
 
-/// How this row may differ in the default mode.
-pub fn difference(row: &str) -> Option<&'static Difference> {
-    DIFFERENT_BY_DEFAULT.iter().find(|difference| difference.row == row)
+/// How this row may differ in this mode.
+pub fn difference(case: &Case, mode: Compat) -> Option<&'static Difference> {
+    let by_default = if case.verdict == Kind::Match && mode == Compat::Better { DIFFERENT_BY_DEFAULT } else { &[] };
+    NOT_COPIED.iter().chain(by_default).find(|difference| difference.row == case.name)
 }

@@ -29,7 +29,7 @@ pub const CHECKS: &[Check] = &[
     check("htp-044", "nothing is written into it", |seen| holds(!seen.response.contains("timeout"), seen)),
     check("htp-045", "an answer cut by a limit does not pass for whole", cut),
     check("htp-045", "its pieces go on as they come", |seen| {
-        holds(seen.first_byte.is_some_and(|at| at < Duration::from_millis(900)), seen)
+        holds(seen.first_byte.is_some_and(|at| seen.is_untimed || at < Duration::from_millis(900)), seen)
     }),
     check("htp-048", "it is refused, or held and served by a pod that is there", |seen| status(seen, &[502, 200])),
     check("htp-049", "it is a bad gateway", |seen| status(seen, &[502])),

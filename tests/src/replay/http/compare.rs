@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// How much earlier than recorded something may be: times are rounded.
 const EARLIER: Duration = Duration::from_millis(150);
-/// How much later: a busy machine.
+/// How much later it may be, where upper limits apply.
 const LATER: Duration = Duration::from_millis(1500);
 
 /// The same, but for what is free.
@@ -18,7 +18,8 @@ pub(super) fn in_full(row: &Row, seen: &Seen) -> Verdict {
     let received = row.pod_received.as_deref().unwrap_or_default();
     located(|| "the pod".to_owned(), requests(received, &seen.pod_received))?;
     let recorded = Duration::from_millis(row.elapsed_ms_rounded);
-    if seen.elapsed + EARLIER < recorded || seen.elapsed > recorded + LATER {
+    let is_late = !seen.is_untimed && seen.elapsed > recorded + LATER;
+    if seen.elapsed + EARLIER < recorded || is_late {
         return differs(format!("elapsed: expected about {recorded:?}, got {:?}", seen.elapsed));
     }
     Ok(())

@@ -40,7 +40,7 @@ pub fn drive(path: &Path, options: &Options, out: &mut dyn Write) -> io::Result<
         match serde_json::from_str::<Row>(line) {
             Ok(row) if asked_for(&row, options) => {
                 let mode = options.mode.unwrap_or(mode_of(&row.verdict));
-                rows.push((row, mode));
+                rows.push((Row { is_untimed: options.no_upper_limits, ..row }, mode));
             }
             Ok(_) => {}
             Err(error) => {

@@ -38,6 +38,9 @@ pub struct Row {
     /// When.
     #[serde(default)]
     pub after_ms: u64,
+    /// The row runs without upper limits on time.
+    #[serde(skip)]
+    pub is_untimed: bool,
 }
 
 impl Row {
@@ -51,6 +54,16 @@ impl Row {
         matches!(self.number(), 52 | 53 | 58).then(|| Duration::from_millis(self.elapsed_ms_rounded))
     }
 
+    /// How the response ends, in a row whose connection stays open.
+    pub fn last_bytes(&self, mode: Compat) -> &'static str {
+        match (self.number(), mode) {
+            (52, _) => "data: 1\n\r\n",
+            (53, Compat::Better) => "abc",
+            (58, _) => "echo:ping",
+            _ => "",
+        }
+    }
+
     /// What the recorder saw, as the driver would have told it.
     pub fn as_recorded(&self) -> Seen {
         let upgrade = self.kind == "upgrade_timer";
@@ -58,6 +71,7 @@ impl Row {
         let elapsed = Duration::from_millis(elapsed);
         Seen {
             mode: Compat::Strict,
+            is_untimed: self.is_untimed,
             response: self.response.clone(),
             // Pieces of a known length stay in a buffer until the end.
             first_byte: (!self.response.is_empty()).then_some(elapsed),
@@ -73,6 +87,8 @@ impl Row {
 pub struct Seen {
     /// In which mode.
     pub mode: Compat,
+    /// No upper limit on time applies.
+    pub is_untimed: bool,
     /// All that came back, a code point a byte.
     pub response: String,
     /// When its first byte came.

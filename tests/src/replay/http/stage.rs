@@ -24,8 +24,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// What NUL in a request stands for.
 const PAUSE: Duration = Duration::from_millis(150);
-/// How long anything may take.
-const DEADLINE: Duration = Duration::from_secs(15);
 /// How long an upgraded connection is watched, and how often a byte is sent.
 const WATCHED: Duration = Duration::from_millis(2500);
 const BYTE_EVERY: Duration = Duration::from_millis(100);
@@ -39,9 +37,9 @@ const POD_LATER: Duration = Duration::from_millis(1500);
 pub(super) async fn play(row: &Row, mode: Compat) -> Result<Seen, String> {
     let stage = Stage::set(row, mode).await.map_err(words)?;
     let shutdown = stage.activator.shutdown.clone();
-    let played = timeout(DEADLINE, stage.play(row, mode)).await;
+    let played = timeout(TIMEOUT, stage.play(row, mode)).await;
     shutdown.stop();
-    played.map_err(|_| format!("nothing came of it within {DEADLINE:?}"))?.map_err(words)
+    played.map_err(|_| format!("nothing came of it within {TIMEOUT:?}"))?.map_err(words)
 }
 
 fn words(error: std::io::Error) -> String {
@@ -103,14 +101,23 @@ impl Stage {
                 }
                 client.write_all(part.as_bytes()).await?;
             }
-            let until = began + row.reads_for().unwrap_or(DEADLINE);
-            read(&mut client, began, until).await
+            let mut end = began + row.reads_for().unwrap_or(NEVER);
+            let mut awaited = "";
+            if let Some(window) = row.reads_for()
+                && row.is_untimed
+            {
+                until("the pod has the request", || !self.pod.received(self.pod_address).is_empty()).await;
+                end = Instant::now() + window;
+                awaited = row.last_bytes(mode);
+            }
+            read(&mut client, began, end, awaited).await
         };
         let (exchange, ()) = tokio::join!(exchange, later);
         let (response, first_byte, ended) = exchange?;
         // What the pod saw, it saw before it answered; but for bodies that are still on their way.
         let elapsed = began.elapsed();
-        Ok(Seen { mode, response, first_byte, elapsed, ended, pod_received: self.pod.received(self.pod_address) })
+        let pod_received = self.pod.received(self.pod_address);
+        Ok(Seen { mode, is_untimed: row.is_untimed, response, first_byte, elapsed, ended, pod_received })
     }
 
     /// A request over the connection that the next one uses too.
@@ -119,14 +126,14 @@ impl Stage {
         let request = "GET /a/b?q=1 HTTP/1.1\r\nHost: app.example.com\r\nConnection: close\r\n\
                        Knative-Serving-Revision: rev\r\nKnative-Serving-Namespace: ns\r\n\r\n";
         client.write_all(request.as_bytes()).await?;
-        let _ = read(&mut client, Instant::now(), Instant::now() + DEADLINE).await?;
+        let _ = read(&mut client, Instant::now(), Instant::now() + NEVER, "").await?;
         Ok(())
     }
 
     /// What happens while the request waits.
     async fn later(&self, number: u32, mode: Compat, unborn: Option<TcpListener>) {
         if !matches!((number, mode), (41, _) | (42 | 43 | 48, Compat::Better))
-            || poll(DEADLINE, async || self.activator.held(), |held| *held > 0).await.is_err()
+            || poll(TIMEOUT, async || self.activator.held(), |held| *held > 0).await.is_err()
         {
             return;
         }
@@ -177,20 +184,23 @@ impl Stage {
             () = sleep(WATCHED) => false,
         };
         let (response, elapsed) = (latin::text(&seen), began.elapsed());
-        Ok(Seen { mode, response, first_byte, elapsed, ended, pod_received: self.pod.received(self.pod_address) })
+        let pod_received = self.pod.received(self.pod_address);
+        Ok(Seen { mode, is_untimed: row.is_untimed, response, first_byte, elapsed, ended, pod_received })
     }
 }
 
-/// Reads until the connection ends, or it is time. What came, when its first
-/// byte did, and whether the connection ended.
+/// Reads until the connection ends, or until it is time and the input ends with `awaited`. Returns what came, when
+/// its first byte did, and whether the connection ended.
 async fn read(
     client: &mut TcpStream,
     began: Instant,
     until: Instant,
+    awaited: &str,
 ) -> std::io::Result<(String, Option<Duration>, bool)> {
     let (mut seen, mut first_byte) = (Vec::new(), None);
     let ended = loop {
-        match timeout_at(until, client.read_buf(&mut seen)).await {
+        let end = if seen.ends_with(awaited.as_bytes()) { until } else { began + NEVER };
+        match timeout_at(end, client.read_buf(&mut seen)).await {
             Err(_) => break false,
             Ok(Ok(0) | Err(_)) => break true,
             Ok(Ok(_)) => _ = first_byte.get_or_insert_with(|| began.elapsed()),

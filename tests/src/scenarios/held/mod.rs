@@ -37,15 +37,13 @@ pub struct Size {
     pub top: usize,
     /// Bytes that one may cost.
     pub bytes_max: u64,
-    /// Judge how fast they are answered: only where nothing else runs.
-    pub judge_pace: bool,
 }
 
 /// Holds the crowd, wakes the pods, and reads the responses.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
     let Size { protocol, low, top, .. } = size;
     fds::raise()?;
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let first = Arc::new(Mutex::new(None));
     let mut pods = Vec::new();
     for _ in 0..PODS {
@@ -72,12 +70,8 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
     report.note(format!("{protocol:?}: the pods' own pace for all of them"), show(own));
     report.note(format!("{protocol:?}: from the first slot to the last answer"), show(took));
     let behind = 100.0 * (took.as_secs_f64() / own.as_secs_f64() - 1.0);
-    match size.judge_pace {
-        true => report.percent(format!("{protocol:?}: slower than that by"), behind, BEHIND_PERCENT),
-        false => report.note(format!("{protocol:?}: slower than that by"), format!("{behind:.2} %")),
-    }
-    let end = activator.load()?;
-    report.count(format!("{protocol:?}: left behind"), end.held + end.in_flight, 0);
+    report.percent(format!("{protocol:?}: slower than that by"), behind, BEHIND_PERCENT);
+    activator.until("nothing is left behind", |load| load.held + load.in_flight == 0).await?;
     Ok(report)
 }
 

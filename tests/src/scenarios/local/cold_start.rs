@@ -19,6 +19,8 @@ const MEDIAN: Duration = Duration::from_millis(5);
 const WORST: Duration = Duration::from_millis(25);
 /// Of a core, while the app starts.
 const CPU_PERCENT: f64 = 5.0;
+/// Even without optimisation, one start costs no more processor time than this or than half of its length.
+const CPU_MAX: Duration = Duration::from_millis(50);
 /// An app that starts faster than this gives no share of a core worth telling.
 const LONG_START: Duration = Duration::from_millis(100);
 
@@ -29,8 +31,6 @@ pub struct Size {
     pub instances: usize,
     /// Starts of each.
     pub starts: usize,
-    /// See [`Report`].
-    pub slack: u32,
 }
 
 /// One start.
@@ -67,11 +67,11 @@ pub async fn run(open_after: &str, size: Size) -> anyhow::Result<Report> {
             bare.push(bare_start(open_after).await?);
         }
     }
-    Ok(judge(&starts, &bare, size.slack))
+    Ok(judge(&starts, &bare))
 }
 
-fn judge(starts: &[Start], bare: &[Start], slack: u32) -> Report {
-    let mut report = Report::new(slack);
+fn judge(starts: &[Start], bare: &[Start]) -> Report {
+    let mut report = Report::default();
     report.note("starts", starts.len());
     let (median, worst) = median_and_worst(starts.iter().map(|start| start.overhead).collect());
     report.time("overhead of a start, median", median, MEDIAN);
@@ -84,7 +84,9 @@ fn judge(starts: &[Start], bare: &[Start], slack: u32) -> Report {
     report.note("bare fork, exec and connect instead, worst", show(worst));
     tell_phases(&mut report, "bare: ", bare);
     let (cpu, _) = median_and_worst(starts.iter().map(|start| start.cpu).collect());
-    report.note("processor time of zeroscale and reaper for one start, median", show(cpu));
+    let (length, _) = median_and_worst(starts.iter().map(|start| start.whole).collect());
+    let what = "processor time of zeroscale and reaper for one start, median: us";
+    report.at_most(what, cpu.as_micros() as u64, CPU_MAX.max(length / 2).as_micros() as u64);
     let whole: Duration = starts.iter().map(|start| start.whole).sum();
     if whole > LONG_START * u32::try_from(starts.len()).unwrap_or(u32::MAX) {
         let spent: Duration = starts.iter().map(|start| start.cpu).sum();
@@ -144,7 +146,7 @@ async fn bare_start(open_after: &str) -> anyhow::Result<Start> {
     let began = Instant::now();
     // Polls ten times as often as `poll` does, because this delay is measured.
     let connected = tokio::task::spawn_blocking(move || {
-        while TcpStream::connect(address).is_err() && began.elapsed() < 3 * TIMEOUT {
+        while TcpStream::connect(address).is_err() && began.elapsed() < TIMEOUT {
             std::thread::sleep(Duration::from_micros(100));
         }
     });

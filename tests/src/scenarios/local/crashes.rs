@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// How much is done.
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +24,6 @@ pub struct Size {
     pub time: Duration,
     /// Apps that are killed meanwhile.
     pub kills: u32,
-    /// See [`Report`].
-    pub slack: u32,
 }
 
 /// Requests at one pod at a time, and how long each takes.
@@ -34,7 +32,7 @@ const WORK_MS: u32 = 20;
 
 /// Sends the load, kills, and judges by what the apps wrote down.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
-    let mut report = Report::new(size.slack);
+    let mut report = Report::default();
     let app = TestApp::new(&format!("--work {WORK_MS}"))?;
     let pods = size.pods;
     let flags = format!("--window 6s --container-concurrency {LIMIT} --min-scale {pods} --max-scale {pods}");
@@ -51,11 +49,12 @@ pub async fn run(size: Size) -> anyhow::Result<Report> {
             (id.clone(), Request::get(id).body(10).send(address).await.unwrap_or_default())
         });
     }
-    for n in 1..=size.kills {
-        sleep_until(began + size.time * n / (size.kills + 1)).await;
-        // The one that works: a pod that has just been started may have nothing yet.
-        wait_for("an app runs", async || !instance.apps().is_empty()).await?;
+    for killed in 1..=size.kills as usize {
+        // Each pause begins when all pods are ready, because an exit in a pod's first moments is a failed start.
+        sleep(size.time / (size.kills + 1)).await;
         kill(instance.apps().first().context("an app runs")?.pid, Signal::KILL)?;
+        wait_for("another app listens", async || app.journal().of("open").count() >= pods + killed).await?;
+        instance.until_status("the pods are ready again", |status| status.pods("ready") == pods).await?;
     }
     let responses = clients.join_all().await;
     let took = began.elapsed();

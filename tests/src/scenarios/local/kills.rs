@@ -8,6 +8,7 @@ use crate::support::report::{Report, show};
 use crate::support::*;
 use anyhow::Context;
 use rustix::process::Signal;
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,15 +19,15 @@ use tokio::task::JoinSet;
 const GONE: Duration = Duration::from_secs(1);
 
 /// The app is killed with requests in its hands, and others held behind it.
-pub async fn app(in_hands: usize, held: usize, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn app(in_hands: usize, held: usize) -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let app = TestApp::new("--work 400")?;
     let flags = format!("--window 6s --max-scale 1 --container-concurrency {in_hands}");
     let instance = Instance::start(&flags, &app.command).await?;
     let mut clients = JoinSet::new();
     let mut ask = |id: String| {
         let address = instance.address;
-        let path = if id.starts_with("in-hands") { "/work/60000" } else { "/" };
+        let path = if id.starts_with("in-hands") { format!("/work/{}", NEVER.as_millis()) } else { "/".to_owned() };
         // With a body: one without, whose repetition does no harm, would be asked again.
         let request = Request::get(id.clone()).path(path).body(10);
         clients.spawn(async move { (id, request.send(address).await.unwrap_or_default()) });
@@ -55,11 +56,11 @@ pub async fn app(in_hands: usize, held: usize, slack: u32) -> anyhow::Result<Rep
 }
 
 /// `zeroscale` itself is killed under load.
-pub async fn zeroscale(slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn zeroscale() -> anyhow::Result<Report> {
+    let mut report = Report::default();
     // A daemon, and nothing that hears TERM: only KILL gets rid of these.
     let app = TestApp::deaf("--work 20 --daemon")?;
-    let flags = "--window 6s --container-concurrency 1 --max-scale 3";
+    let flags = "--window 6s --stop-timeout 1h --container-concurrency 1 --max-scale 3";
     let instance = Instance::start(flags, &app.command).await?;
     let load = Load::on(instance.address, 12);
     let daemons = || app.journal().of("daemon").count();
@@ -79,8 +80,8 @@ pub async fn zeroscale(slack: u32) -> anyhow::Result<Report> {
 }
 
 /// The reaper is killed under load; `zeroscale` lives on.
-pub async fn reaper(slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn reaper() -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let app = TestApp::deaf("--work 20 --daemon")?;
     let flags = "--window 6s --stop-timeout 300ms --container-concurrency 1 --max-scale 3";
     let instance = Instance::start(flags, &app.command).await?;
@@ -109,26 +110,42 @@ pub async fn reaper(slack: u32) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Requests go on while their pods are to be scaled down: one that is silent
+/// An app whose responses end once the file `go` exists. Until then `/stream` sends pieces, and `/work` nothing.
+const UNTIL_GO: &str = r"
+import http.server, os, time
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        unsent = b'HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n'
+        while not os.path.exists(os.environ['XDG_RUNTIME_DIR'] + '/go'):
+            if self.path == '/stream':
+                self.wfile.write(unsent + b'5\r\npiece\r\n')
+                unsent = b''
+            time.sleep(0.1)
+        self.wfile.write(unsent + b'0\r\n\r\n')
+http.server.ThreadingHTTPServer(('127.0.0.1', int(os.environ['PORT'])), Handler).serve_forever()";
+
+/// Requests go on for `time` after their pods are to be scaled down: one that is silent
 /// until its end, and one that streams.
-pub async fn long_requests(time: Duration, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
-    let (silent, streaming) = tokio::try_join!(long_request("work", time, slack), long_request("stream", time, slack))?;
+pub async fn long_requests(time: Duration) -> anyhow::Result<Report> {
+    let mut report = Report::default();
+    let (silent, streaming) = tokio::try_join!(long_request("work", time), long_request("stream", time))?;
     report.rows.extend(silent.rows.into_iter().chain(streaming.rows));
     Ok(report)
 }
 
-async fn long_request(kind: &str, time: Duration, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
-    let app = TestApp::new("")?;
+async fn long_request(kind: &str, time: Duration) -> anyhow::Result<Report> {
+    let mut report = Report::default();
+    let command = ["python3", "-c", UNTIL_GO].map(OsString::from);
     // One request in a minute is no load by this metric: the pod is not wanted.
-    let instance = Instance::start("--window 6s --metric rps --target 1", &app.command).await?;
-    let ask = Request::get(kind).path(format!("/{kind}/{}", time.as_millis()));
+    let instance = Instance::start("--window 6s --metric rps --target 1", &command).await?;
+    let ask = Request::get(kind).path(format!("/{kind}"));
     let address = instance.address;
-    let request = tokio::spawn(async move { ask.send(address).await });
+    let request = tokio::spawn(async move { ask.send_without_timeout("app.localhost", address).await });
     instance.until_status("its pod is to go", |status| status.pods("terminating") == 1).await?;
-    report.holds(format!("/{kind}: its pod is to go before it ends"), !request.is_finished(), show(time));
-    let response = request.await??;
+    tokio::time::sleep(time).await;
+    report.holds(format!("/{kind}: it goes on although its pod is to go"), !request.is_finished(), show(time));
+    std::fs::write(instance.file("go"), "")?;
+    let response = tokio::time::timeout(TIMEOUT, request).await???;
     report.holds(format!("/{kind}: it ends whole, with 200"), response.is_good(), response.status);
     report.note(format!("/{kind}: at zero after its end"), show(instance.until_zero().await?));
     Ok(report)

@@ -25,7 +25,7 @@ pub struct Size {
 /// # Errors
 /// When `zeroscale` does not start or respond.
 pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
-    let (mut report, app, folder) = (Report::new(1), TestApp::new("")?, tempfile::tempdir()?);
+    let (mut report, app, folder) = (Report::default(), TestApp::new("")?, tempfile::tempdir()?);
     let command = serde_json::to_string(&Vec::from_iter(app.command.iter().map(|word| word.to_string_lossy())))?;
     let document = |number| {
         format!(

@@ -22,8 +22,8 @@ pub enum End {
 }
 
 /// Starts the app, ends its pod, and looks for what is left.
-pub async fn run(end: End, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn run(end: End) -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let app = TestApp::deaf("--daemon")?;
     let instance = Instance::start("--window 6s --stop-timeout 300ms", &app.command).await?;
     let response = Request::get("one").send(instance.address).await?;

@@ -1,10 +1,10 @@
 //! Failed starts are reported promptly, and the service recovers once the cause is fixed.
 
-use crate::support::binaries;
 use crate::support::local::client::{Request, Response};
 use crate::support::local::{Instance, TestApp};
 use crate::support::report::{Report, show};
 use crate::support::testapp::monotonic_ns;
+use crate::support::{TIMEOUT, binaries};
 use anyhow::Context;
 use std::time::{Duration, Instant};
 
@@ -16,8 +16,8 @@ const AFTER_CRASHES: Duration = Duration::from_secs(1);
 const MENDED: Duration = Duration::from_secs(12);
 
 /// A command that is not there, and then is.
-pub async fn missing_command(slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn missing_command() -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("app");
     let app = TestApp::at(program.clone(), "")?;
@@ -32,8 +32,8 @@ pub async fn missing_command(slack: u32) -> anyhow::Result<Report> {
 }
 
 /// A command that exits with 1, until a file is there.
-pub async fn crashes(slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn crashes() -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let folder = tempfile::tempdir()?;
     let mended = folder.path().join("mended");
     let app = TestApp::new(&format!("--exit 1 --exit-unless {}", mended.display()))?;
@@ -53,8 +53,8 @@ pub async fn crashes(slack: u32) -> anyhow::Result<Report> {
 }
 
 /// A command that does not open its port, until a file is there.
-pub async fn never_opens(start_timeout: Duration, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn never_opens(start_timeout: Duration) -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let folder = tempfile::tempdir()?;
     let mended = folder.path().join("mended");
     let app = TestApp::new(&format!("--open-when {}", mended.display()))?;
@@ -88,14 +88,29 @@ async fn fails_fast(report: &mut Report, instance: &Instance) -> anyhow::Result<
     let (response, took) = asked(instance).await?;
     report.count("the next request: status", response.status.into(), 503);
     report.time("the next request: refused after", took, AT_ONCE);
+    let mut most_held = 0;
+    tokio::select! {
+        responses = async { tokio::try_join!(asked(instance), asked(instance)) } => drop(responses?),
+        failed = watch_held(instance, &mut most_held) => failed?,
+    }
+    // One request at a time may be held, as a trial.
+    report.at_most("two more requests: held at once", most_held as u64, 1);
     Ok(())
+}
+
+/// Keeps `most` at the most requests that were held at once. It returns only with an error.
+async fn watch_held(instance: &Instance, most: &mut usize) -> anyhow::Result<()> {
+    loop {
+        *most = instance.status().await?.held().max(*most);
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 /// Nothing is restarted by hand.
 async fn recovers(report: &mut Report, instance: &Instance) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut response = Response::default();
-    while !response.is_good() && began.elapsed() < MENDED {
+    while !response.is_good() && began.elapsed() < TIMEOUT {
         response = Request::get("again").send(instance.address).await?;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 const TO_ZERO: Duration = Duration::from_secs(15);
 
 /// Serves `command` through `rounds` sleeps.
-pub async fn run(command: &[OsString], rounds: usize, slack: u32) -> anyhow::Result<Report> {
-    let mut report = Report::new(slack);
+pub async fn run(command: &[OsString], rounds: usize) -> anyhow::Result<Report> {
+    let mut report = Report::default();
     let instance = Instance::start("--window 6s", command).await?;
     report.count("processes of the app before the first request", instance.apps().len(), 0);
     for round in 1..=rounds {

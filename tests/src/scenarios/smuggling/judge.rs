@@ -4,6 +4,7 @@ use super::lenient::{First, Request, requests};
 use super::{Case, May, Outcome};
 use crate::support::wire::frames::{self, kind};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 /// How many requests of the case the app got; or what is wrong.
 ///
@@ -30,13 +31,7 @@ pub fn judge(case: &Case, outcome: &Outcome) -> Result<usize, String> {
     if outcome.after != 200 || after != 1 {
         return Err(format!("the next client got {}, and the app had its request {after} times", outcome.after));
     }
-    let may = match case.may {
-        May::Nothing => 0..=0,
-        May::One => 0..=1,
-        May::Just => 1..=1,
-        May::Two => 2..=2,
-    };
-    if !may.contains(&of_case) {
+    if !allowed(case.may).contains(&of_case) {
         return Err(format!("the app got {of_case}, and may get {:?}; the client got {}", case.may, short(outcome)));
     }
     if case.http2 {
@@ -55,6 +50,24 @@ pub fn judge(case: &Case, outcome: &Outcome) -> Result<usize, String> {
             Err(format!("it is no fault of ours or the app's: {}", short(outcome)))
         }
         _ => Ok(of_case),
+    }
+}
+
+/// Whether the app has yet to get a request that the case must bring it.
+pub(super) fn is_pending(case: &Case, recorded: &[Vec<u8>]) -> bool {
+    let mut arrived = 0;
+    for bytes in recorded {
+        arrived += if bytes.starts_with(b"PRI ") { streams(bytes) } else { requests(bytes, First::Length).len() };
+    }
+    arrived < *allowed(case.may).start()
+}
+
+fn allowed(may: May) -> RangeInclusive<usize> {
+    match may {
+        May::Nothing => 0..=0,
+        May::One => 0..=1,
+        May::Just => 1..=1,
+        May::Two => 2..=2,
     }
 }
 

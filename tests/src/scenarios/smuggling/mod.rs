@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// What the app may get of a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub struct Case {
     pub http2: bool,
 }
 
-/// How long a client waits for something to come.
+/// How long a client waits for more than must come.
 const QUIET: Duration = Duration::from_millis(300);
 /// Cases at a time.
 const AT_ONCE: usize = 16;
@@ -72,7 +72,7 @@ pub struct Outcome {
 /// Runs them all, each with an app, a sidecar, and perhaps an activator, of
 /// its own.
 pub async fn run(through: Through, cases: Vec<Case>) -> Report {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let (mut left, mut running, mut faults) = (VecDeque::from(cases), JoinSet::new(), Vec::new());
     let (total, mut refused, mut served) = (left.len(), 0, 0);
     loop {
@@ -107,21 +107,26 @@ async fn try_out(through: Through, case: &Case) -> anyhow::Result<Outcome> {
     let app = recorder.address;
     // Starting one blocks.
     let chain = tokio::task::spawn_blocking(move || Chain::start(through, app, &[])).await?;
-    let responses = speak(chain.main, &case.bytes).await?;
+    let responses = speak(chain.main, case, &recorder).await?;
     let after = h1::fetch(chain.main, b"GET /after HTTP/1.1\r\nhost: shop.example\r\n\r\n").await?.status;
     Ok(Outcome { responses, recorded: recorder.recorded(), after })
 }
 
 /// Sends the bytes; what came until the end, or until nothing more came.
-async fn speak(sidecar: SocketAddr, bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
+async fn speak(sidecar: SocketAddr, case: &Case, recorder: &Recorder) -> anyhow::Result<Vec<u8>> {
     let Conn { stream, mut seen } = Conn::open(sidecar).await?;
     let (mut read, mut write): (_, _) = TcpStream::into_split(stream);
-    let bytes = bytes.to_vec();
+    let bytes = case.bytes.clone();
     // It may close while we are still sending.
     let sending = tokio::spawn(async move {
         let _ = write.write_all(&bytes).await;
         write
     });
+    // A request that does not arrive is left to the judge, which shows what came instead.
+    let began = Instant::now();
+    while judge::is_pending(case, &recorder.recorded()) && began.elapsed() < TIMEOUT {
+        sleep(Duration::from_millis(5)).await;
+    }
     while let Ok(Ok(1..)) = timeout(QUIET, read.read_buf(&mut seen)).await {}
     sending.abort();
     Ok(seen)

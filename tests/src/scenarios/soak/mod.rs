@@ -52,7 +52,7 @@ pub struct Size {
 
 /// Runs it.
 pub async fn run(size: Size) -> anyhow::Result<Report> {
-    let mut report = Report::new(1);
+    let mut report = Report::default();
     let mut app = App::start()?;
     let program = SidecarProcess::start(app.address, &[LIMIT]);
     let files = open_files(program.pid());

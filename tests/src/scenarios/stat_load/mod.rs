@@ -25,8 +25,6 @@ use std::time::{Duration, Instant};
 const TICK_MAX: Duration = Duration::from_millis(200);
 /// What an idle revision may cost, without its history.
 const IDLE_BYTES_MAX: u64 = 4096;
-/// A stat's processor time, with a share of everything else.
-const STAT_MAX: Duration = Duration::from_micros(1);
 
 /// How much of it.
 #[derive(Clone, Copy, Debug)]
@@ -41,8 +39,8 @@ pub struct Settings {
     pub load: Duration,
     /// The stable window; the panic window is a tenth of it.
     pub window: Duration,
-    /// What limits of times are stretched by.
-    pub slack: u32,
+    /// A stat's processor time at most, with a share of everything else.
+    pub stat_max: Duration,
 }
 
 /// Runs it.
@@ -50,9 +48,9 @@ pub struct Settings {
 /// # Errors
 /// When something cannot be tried, or does not come.
 pub fn run(settings: Settings) -> Result<Report> {
-    let Settings { revisions, pods, slack, .. } = settings;
+    let Settings { revisions, pods, .. } = settings;
     let all = revisions as u64;
-    let mut report = Report::new(slack);
+    let mut report = Report::default();
     // Before memory is looked at.
     let batches = senders::batches(&settings);
     let message_bytes = batches.iter().map(|of| of.each.len()).max().unwrap_or_default();
@@ -106,7 +104,7 @@ pub fn run(settings: Settings) -> Result<Report> {
     let mut each: Vec<u64> = spent.windows(2).map(|ends| (of(ends) * 1e9) as u64).collect();
     each.sort_unstable();
     let median = each.get(each.len() / 2).copied().unwrap_or_default();
-    report.at_most("a stat, with all else, median: ns", median, STAT_MAX.as_nanos() as u64 * u64::from(slack));
+    report.at_most("a stat, with all else, median: ns", median, settings.stat_max.as_nanos() as u64);
     report.note(
         "the same at its least and most",
         format_args!("{} ns, {} ns", each.first().unwrap_or(&0), each.last().unwrap_or(&0)),
@@ -117,7 +115,7 @@ pub fn run(settings: Settings) -> Result<Report> {
     // Windows have emptied a second after their length, by the next tick.
     let until = Instant::now() + settings.window + Duration::from_secs(4);
     let mut after = side.autoscaler.bytes().1;
-    while Instant::now() < until + Duration::from_secs(10) {
+    while Instant::now() < until + TIMEOUT {
         after = side.autoscaler.bytes().1;
         if Instant::now() >= until && after <= fresh + revisions * pods * PUSHER_BYTES {
             break;

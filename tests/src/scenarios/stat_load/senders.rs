@@ -21,8 +21,6 @@ use tokio::time::{MissedTickBehavior, interval_at};
 const EVERY: Duration = Duration::from_secs(1);
 /// Each pod has so many requests in progress.
 const LOAD: f64 = 50.0;
-/// How long the last receipts may take.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 pub(super) struct Senders {
     stop: Arc<Notify>,
@@ -136,7 +134,7 @@ async fn one(
                 stream.send(&message).map_err(ended)?;
                 open.push_back(Instant::now());
             }
-            event = tokio::time::timeout(DEADLINE, stream.next()) => {
+            event = tokio::time::timeout(TIMEOUT, stream.next()) => {
                 if let Event::Message(_) = event.context("no receipt")?.map_err(ended)? {
                     let since = open.pop_front().context("a receipt for nothing")?;
                     sent = Sent { taken: sent.taken + 1, slowest: sent.slowest.max(since.elapsed()) };

@@ -20,8 +20,6 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-const DEADLINE: Duration = Duration::from_secs(60);
-
 pub(super) struct Side {
     pub(super) autoscaler: Autoscaler,
     pub(super) world: watch::Sender<Arc<Snapshot>>,
@@ -58,13 +56,13 @@ impl Side {
                 written.await.context("the order file")
             })
         });
-        let (address, times) = told.recv_timeout(DEADLINE)?;
+        let (address, times) = told.recv_timeout(TIMEOUT)?;
         Ok(Side { autoscaler, world, address, shutdown, times, thread })
     }
 
     /// Waits for the end of a round of decisions that is later than that one.
     pub(super) fn tick_after(&self, number: u64) -> Result<Tick> {
-        poll_blocking(DEADLINE, || self.autoscaler.last_tick(), |tick| tick.number > number)
+        poll_blocking(TIMEOUT, || self.autoscaler.last_tick(), |tick| tick.number > number)
     }
 
     /// Its thread's processor time so far.

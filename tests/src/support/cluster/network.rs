@@ -11,11 +11,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 use tokio::time::timeout;
-
-/// How long code in a namespace may take.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The pod's address.
 pub const POD: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 244, 0, 78));
@@ -123,7 +119,7 @@ impl Namespace {
         T: Send + 'static,
         F: Future<Output = T>,
     {
-        let limited = || async { timeout(DEADLINE, work()).await.expect("it takes too long") };
+        let limited = || async { timeout(TIMEOUT, work()).await.expect("it takes too long") };
         self.spawn(limited).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }

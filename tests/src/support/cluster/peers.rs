@@ -7,9 +7,7 @@ use http::Request;
 use proto::stats::Stat;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use tokio::time::timeout;
 
 /// A response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,8 +28,7 @@ impl Response {
     }
 }
 
-/// A container's readiness probe, sent once by a kubelet; without a response in
-/// `timeoutSeconds` its status is 0.
+/// A container's readiness probe, sent once by a kubelet that ignores `timeoutSeconds`.
 ///
 /// # Panics
 /// When the probe is no HTTP probe, or nobody listens.
@@ -43,9 +40,7 @@ pub async fn kubelet_probe(pod: IpAddr, probe: &Value) -> Response {
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {pod}:{port}\r\nUser-Agent: kube-probe/1.34\r\nAccept: */*\r\n{fields}Connection: close\r\n\r\n"
     );
-    let limit = Duration::from_secs(probe["timeoutSeconds"].as_u64().unwrap_or(1));
-    let asked = async { exchange((pod, port).into(), &request).await };
-    timeout(limit, asked).await.map(|text| Response::read(&text)).unwrap_or_default()
+    Response::read(&exchange((pod, port).into(), &request).await)
 }
 
 /// A container's preStop hook, called by a kubelet.

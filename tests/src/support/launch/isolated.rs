@@ -48,7 +48,7 @@ impl IsolatedActivator {
 
     /// Waits until its load `holds`.
     pub async fn until(&self, what: &str, holds: impl Fn(Load) -> bool) -> Result<Load> {
-        let load = poll(3 * TIMEOUT, async || self.load(), |load| load.as_ref().map_or(true, |load| holds(*load)));
+        let load = poll(TIMEOUT, async || self.load(), |load| load.as_ref().map_or(true, |load| holds(*load)));
         load.await.with_context(|| what.to_owned())?
     }
 }

@@ -3,7 +3,8 @@
 use crate::replay::cases::env::BASE;
 use crate::support::wire::h1;
 use crate::support::{
-    ANY_PORT, App, Process, TIMEOUT, Variables, binaries, closed_address, fixtures, poll, port_after,
+    ANY_PORT, App, NEVER, Process, TIMEOUT, Variables, binaries, closed_address, fixtures, head_and_body, poll,
+    port_after,
 };
 use http_proxy::config::http1::Http1;
 use http_proxy::message::trust::Trust;
@@ -34,7 +35,7 @@ pub struct TestSidecar {
 }
 
 impl TestSidecar {
-    /// Starts one in front of `app`, with this concurrency limit and long timeouts.
+    /// Starts one in front of `app`, with this concurrency limit and timeouts that never fire.
     pub async fn start(app: SocketAddr, limit: u32) -> TestSidecar {
         TestSidecar::with(app, limit, |_, _| {}).await
     }
@@ -58,17 +59,40 @@ impl TestSidecar {
         limit: u32,
         change: impl FnOnce(&mut Config, &mut Options),
     ) -> TestSidecar {
-        let (mut config, mut options) =
-            (Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback()), Options::default());
+        TestSidecar::launch(http1, app, limit, change, |_| {}).await
+    }
+
+    /// Like [`TestSidecar::with`], and `add_ports` gives it more listeners than the main one.
+    pub async fn with_ports(
+        app: SocketAddr,
+        change: impl FnOnce(&mut Config, &mut Options),
+        add_ports: impl FnOnce(&mut Sockets),
+    ) -> TestSidecar {
+        TestSidecar::launch(Http1::Own, app, 0, change, add_ports).await
+    }
+
+    async fn launch(
+        http1: Http1,
+        app: SocketAddr,
+        limit: u32,
+        change: impl FnOnce(&mut Config, &mut Options),
+        add_ports: impl FnOnce(&mut Sockets),
+    ) -> TestSidecar {
+        let mut config = Config::new("pod-1", fixtures::id("rev"), app, Trust::loopback());
         config.limit_to(limit);
         config.timeouts = fixtures::LONG_TIMEOUTS;
+        config.serve.head_timeout = NEVER;
+        let mut options = Options::default();
         change(&mut config, &mut options);
         let listener = TcpListener::bind(ANY_PORT).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let ((sink, stats), shutdown) = (stats::link(), Shutdown::new());
+        let mut sockets = Sockets::serving(listener);
+        add_ports(&mut sockets);
+        let (sink, stats) = stats::link();
+        let shutdown = Shutdown::new();
         let worker = Worker::with(&shutdown, Budget::unlimited(), http1);
         let links = Links { stats: Some(sink), observer: Observer::off(), worker };
-        let run = queue_proxy::run_with(config, options, Sockets::serving(listener), links, shutdown.clone());
+        let run = queue_proxy::run_with(config, options, sockets, links, shutdown.clone());
         TestSidecar { address, shutdown, stats, ended: tokio::spawn(run) }
     }
 }
@@ -87,6 +111,9 @@ pub struct SidecarProcess {
 deref!(SidecarProcess, process: Process);
 
 impl SidecarProcess {
+    /// Opens the lease port. A test that must act within the quiet period holds that open with a lease.
+    pub const LEASE_PORT: (&str, &str) = ("ZEROSCALE_LEASE_PORT", "0");
+
     /// The command with the environment of Knative's controller, free ports, and `changes`.
     fn command(app: SocketAddr, changes: &Variables) -> Command {
         let ports = ["QUEUE_SERVING_PORT", "QUEUE_SERVING_TLS_PORT", "ZEROSCALE_ADMIN_PORT", "ZEROSCALE_METRICS_PORT"];
@@ -125,6 +152,19 @@ impl SidecarProcess {
         self.find_line(&marker, |line| port_after(line, &marker))
     }
 
+    /// Sets its busy lease, which needs [`SidecarProcess::LEASE_PORT`].
+    pub async fn lease(&self, span: &str) {
+        let path = format!("/v1/lease?for={span}");
+        let (head, body) = head_and_body(self.port("lease"), "POST", &path, "content-length: 0\r\n").await;
+        assert!(head.starts_with("http/1.1 200"), "{head}: {body}");
+    }
+
+    /// Sends SIGTERM, and waits until the quiet period has begun.
+    pub async fn begin_drain(&self) {
+        self.terminate();
+        self.logged("to allow K8s propagation").await;
+    }
+
     /// Scrapes its stat.
     pub async fn stat(&self) -> Stat {
         let response = h1::fetch(self.metrics, b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").await;
@@ -133,6 +173,6 @@ impl SidecarProcess {
 
     /// Scrapes until a stat `holds`, and returns it.
     pub async fn stat_with(&self, what: &str, holds: impl Fn(&Stat) -> bool) -> Stat {
-        poll(2 * TIMEOUT, async || self.stat().await, holds).await.expect(what)
+        poll(TIMEOUT, async || self.stat().await, holds).await.expect(what)
     }
 }

@@ -1,5 +1,6 @@
 //! Clients that speak raw HTTP/1.1: one request, one connection.
 
+use crate::support::TIMEOUT;
 use crate::support::testapp::monotonic_ns;
 use std::io;
 use std::io::{Read as _, Write as _};
@@ -8,8 +9,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longest wait for a response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const HOST: &str = "app.localhost";
 
 /// What is asked.
@@ -63,21 +62,27 @@ impl Request {
     /// # Errors
     /// When there is no connection, or no response in time.
     pub async fn send_to(&self, host: &str, address: SocketAddr) -> io::Result<Response> {
-        let exchange = async {
-            let mut stream = TcpStream::connect(address).await?;
-            let sent = stream.write_all(self.head(host).as_bytes()).await;
-            let sent = match self.body_bytes {
-                Some(bytes) if sent.is_ok() => stream.write_all(&vec![b'x'; bytes]).await,
-                _ => sent,
-            };
-            let mut response = Vec::new();
-            // A refusal may come before the body has gone out; read it anyhow.
-            match (stream.read_to_end(&mut response).await, sent) {
-                (Err(error), _) | (Ok(0), Err(error)) if response.is_empty() => Err(error),
-                _ => Ok(Response::parse(response)),
-            }
+        let exchange = self.send_without_timeout(host, address);
+        tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    /// Like [`Request::send_to`], for a request that may outlast the guard against hanging.
+    ///
+    /// # Errors
+    /// When there is no connection, or no response.
+    pub async fn send_without_timeout(&self, host: &str, address: SocketAddr) -> io::Result<Response> {
+        let mut stream = TcpStream::connect(address).await?;
+        let sent = stream.write_all(self.head(host).as_bytes()).await;
+        let sent = match self.body_bytes {
+            Some(bytes) if sent.is_ok() => stream.write_all(&vec![b'x'; bytes]).await,
+            _ => sent,
         };
-        tokio::time::timeout(RESPONSE_TIMEOUT, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        let mut response = Vec::new();
+        // A refusal may come before the body has gone out; read it anyhow.
+        match (stream.read_to_end(&mut response).await, sent) {
+            (Err(error), _) | (Ok(0), Err(error)) if response.is_empty() => Err(error),
+            _ => Ok(Response::parse(response)),
+        }
     }
 
     /// Sends it and leaves when `patience` has passed since its head went out,
@@ -114,7 +119,7 @@ impl Request {
             let sent = monotonic_ns();
             let mut stream = std::net::TcpStream::connect(address)?;
             stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             stream.write_all(head.as_bytes())?;
             stream.read_exact(&mut [0])?;
             let first = monotonic_ns();

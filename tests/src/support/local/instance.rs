@@ -133,7 +133,7 @@ impl Instance {
 
     /// Waits for its end.
     pub async fn ended(&self) -> anyhow::Result<Ended> {
-        let code = poll(3 * TIMEOUT, async || self.process.try_exit_code(), Option::is_some)
+        let code = poll(TIMEOUT, async || self.process.try_exit_code(), Option::is_some)
             .await
             .context("zeroscale does not exit")?;
         Ok(Ended { code: code.filter(|code| *code >= 0), stderr: stderr_of(self.folder.path()) })

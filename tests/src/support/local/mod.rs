@@ -2,7 +2,6 @@
 
 pub mod client;
 pub mod instance;
-pub mod jitter;
 pub mod journal;
 pub mod processes;
 pub mod status;

@@ -1,13 +1,11 @@
 //! The fields of the admin socket's status that tests read.
 
+use crate::support::TIMEOUT;
 use anyhow::Context;
 use serde::Deserialize;
 use std::path::Path;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
-
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The response to GET /status.
 #[derive(Clone, Debug, Deserialize)]
@@ -46,7 +44,7 @@ impl Status {
     /// # Errors
     /// When nobody answers, or not with a status.
     pub async fn ask(socket: &Path) -> anyhow::Result<Status> {
-        tokio::time::timeout(RESPONSE_TIMEOUT, ask(socket)).await.context("no status in time")?
+        tokio::time::timeout(TIMEOUT, ask(socket)).await.context("no status in time")?
     }
 
     /// Requests that wait.

@@ -34,7 +34,7 @@ pub fn spawn(address: Option<SocketAddr>, work: Duration) -> anyhow::Result<(Soc
     let address = address.map_or_else(|| TcpListener::bind(ANY_PORT)?.local_addr(), Ok)?;
     let (port, work) = (address.port().to_string(), work.as_millis().to_string());
     let app = Process::spawn(Command::new(binaries::testapp()?).args(["--port", &port, "--work", &work]));
-    poll_blocking(3 * TIMEOUT, || TcpStream::connect(address), |stream| stream.is_ok() || !app.is_running())??;
+    poll_blocking(TIMEOUT, || TcpStream::connect(address), |stream| stream.is_ok() || !app.is_running())??;
     Ok((address, app))
 }
 

@@ -1,7 +1,7 @@
 //! HTTP/1 on one connection, byte for byte, as a client or as an app.
 
-use super::EXCHANGE_TIMEOUT;
 use crate::replay::cases::wire::{Body, Framing, Head};
+use crate::support::TIMEOUT;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,7 +51,7 @@ impl Conn {
 
     /// Connects.
     pub async fn open(address: SocketAddr) -> io::Result<Conn> {
-        let connected = timeout(EXCHANGE_TIMEOUT, TcpStream::connect(address)).await;
+        let connected = timeout(TIMEOUT, TcpStream::connect(address)).await;
         Ok(Conn::over(connected.map_err(|_| io::Error::from(ErrorKind::TimedOut))??))
     }
 
@@ -113,7 +113,7 @@ impl Conn {
     /// # Errors
     /// When none comes in time, or the connection ends before its head has.
     pub async fn response(&mut self) -> io::Result<Response> {
-        match timeout(EXCHANGE_TIMEOUT, self.read_answer()).await {
+        match timeout(TIMEOUT, self.read_answer()).await {
             Ok(response) => response,
             Err(_) => Err(ErrorKind::TimedOut.into()),
         }

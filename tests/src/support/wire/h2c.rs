@@ -1,6 +1,6 @@
 //! A client over HTTP/2 without TLS.
 
-use super::EXCHANGE_TIMEOUT;
+use crate::support::TIMEOUT;
 use anyhow::Context;
 use bytes::Bytes;
 use h2::SendStream;
@@ -40,7 +40,7 @@ impl Response {
 impl Client {
     /// Connects.
     pub async fn open(address: SocketAddr) -> anyhow::Result<Client> {
-        let stream = timeout(EXCHANGE_TIMEOUT, TcpStream::connect(address)).await??;
+        let stream = timeout(TIMEOUT, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
         let (send, connection) = h2::client::Builder::new().handshake(stream).await?;
         tokio::spawn(connection);
@@ -52,7 +52,7 @@ impl Client {
     /// # Errors
     /// When the connection is of no use any more.
     pub async fn begin(&self, head: Request<()>, ended: bool) -> anyhow::Result<(ResponseFuture, SendStream<Bytes>)> {
-        let mut send = timeout(EXCHANGE_TIMEOUT, self.send.clone().ready()).await.context("no stream is free")??;
+        let mut send = timeout(TIMEOUT, self.send.clone().ready()).await.context("no stream is free")??;
         Ok(send.send_request(head, ended)?)
     }
 
@@ -77,7 +77,7 @@ pub fn request(method: &str, path: &str) -> Request<()> {
 /// # Errors
 /// When it does not come, or not whole.
 pub async fn read(response: ResponseFuture) -> anyhow::Result<Response> {
-    timeout(EXCHANGE_TIMEOUT, read_all(response)).await.context("no whole answer in time")?
+    timeout(TIMEOUT, read_all(response)).await.context("no whole answer in time")?
 }
 
 async fn read_all(response: ResponseFuture) -> anyhow::Result<Response> {

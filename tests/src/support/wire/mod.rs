@@ -9,4 +9,4 @@ pub mod tls;
 use std::time::Duration;
 
 /// How long one request and its response may take.
-pub const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+pub const EXCHANGE_TIMEOUT: Duration = super::TIMEOUT;

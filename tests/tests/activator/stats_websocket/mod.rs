@@ -56,8 +56,9 @@ fn one(messages: &WireStatMessages) -> (String, f64) {
     (message.revision().name.to_string(), message.stat.as_ref().unwrap().request_count)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_batch_is_one_message_in_order_on_one_connection() {
+    pace_clock();
     let mut server = Server::start(&[Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Better);
     link.is(Reach::Up).await;
@@ -139,7 +140,6 @@ async fn a_poke_that_has_arrived_is_not_sent_again() {
     assert_eq!(one(&server.stats().await).0, "a");
     // Its ping has been heard, and answered before anything else was.
     while !matches!(server.any().await, Received::Ping(_)) {}
-    tokio::time::sleep(Duration::from_millis(200)).await;
     link.report("b", 1.0);
     assert_eq!(one(&server.stats().await).0, "b");
     link.is(Reach::Lost).await;
@@ -184,12 +184,15 @@ async fn a_stalled_server_blocks_no_sender_and_misses_no_poke() {
     assert_eq!(pokes, (0..300).map(|n| format!("rev-{n}")).collect::<Vec<_>>());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_server_that_sends_no_pong_times_out_after_ten_seconds() {
+    pace_clock();
     let mut server = Server::start(&[Behavior::Mute, Behavior::Serve]);
     let mut link = Link::to(server.address, Compat::Strict);
     link.is(Reach::Up).await;
     let began = Instant::now();
+    link.is(Reach::Lost).await;
+    let held = began.elapsed();
     let mut pings = 0;
     loop {
         match server.any().await {
@@ -202,8 +205,7 @@ async fn a_server_that_sends_no_pong_times_out_after_ten_seconds() {
             _ => break,
         }
     }
-    let held = began.elapsed();
-    assert!(pings >= 2 && held >= Duration::from_secs(9) && held < 2 * TIMEOUT, "{pings} pings in {held:?}");
+    assert!(pings >= 2 && (9..=10).contains(&held.as_secs()), "{pings} pings in {held:?}");
     link.is(Reach::Up).await;
 }
 
@@ -233,8 +235,9 @@ async fn shutdown_flushes_stats_and_sends_a_close_frame() {
     assert!(server.next().await == Received::Gone && server.is_silent(Duration::from_millis(300)).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shutdown_does_not_wait_for_an_unreachable_autoscaler() {
+    pace_clock();
     let address = closed_address();
     let link = Link::to(address, Compat::Better);
     link.poke("a");

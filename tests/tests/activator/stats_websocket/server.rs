@@ -88,7 +88,7 @@ impl Server {
 
     /// The next thing that was heard.
     pub(crate) async fn any(&mut self) -> Received {
-        tokio::time::timeout(2 * TIMEOUT, self.received.recv()).await.expect("nothing was heard").expect("it serves")
+        tokio::time::timeout(TIMEOUT, self.received.recv()).await.expect("nothing was heard").expect("it serves")
     }
 
     /// The next message.

@@ -100,7 +100,6 @@ impl Ours {
 
 #[tokio::test]
 async fn no_request_that_ingress_nginx_guards_reaches_an_app() {
-    let _cpu = tests::support::cpu::reserve();
     let ours = Ours::start().await;
     let [mut all, mut guarded, mut same] = [0; 3];
     for (ingresses, servers, mut random) in sets().take(setting("ZEROSCALE_TEST_SETS", 600) as usize) {

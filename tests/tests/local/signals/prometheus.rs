@@ -61,7 +61,7 @@ async fn prometheus_scales_from_zero_and_back_and_its_failures_are_never_zero() 
 async fn an_endless_or_empty_body_is_a_failure() {
     let five = r#"{"status":"success","data":{"resultType":"vector","result":[{"value":[1,"5"]}]}}"#;
     let server = Endpoint::start(ok(five)).await;
-    let instance = worker(&triggers(&server.address, "20s"), &[]).await;
+    let instance = worker(&triggers(&server.address, "60s"), &[]).await;
     until_pods(&instance, 1).await;
     server.set(Response::Endless);
     until_fallback(&instance, "larger than 4 MiB").await;
@@ -76,7 +76,7 @@ async fn each_kind_of_result_is_read_over_tls() {
     let web = "tls_server_config: {cert_file: tls.crt, key_file: tls.key}";
     let Some(server) = prometheus(&exporter, web).await else { return };
     let address = format!("https://localhost:{}/", server.port);
-    let base = json!({"serverAddress": address, "query": "vector(7)", "threshold": 1, "timeout": "20s"});
+    let base = json!({"serverAddress": address, "query": "vector(7)", "threshold": 1});
     let trusted = json!({"ca": server.read("tls.crt")});
     reading(poller("prometheus", base.clone(), trusted.clone()), Result::is_ok).await.unwrap();
 

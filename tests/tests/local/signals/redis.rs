@@ -140,7 +140,7 @@ async fn collections_and_streams_are_counted_over_mutual_tls() {
     let Some(server) = redis(&format!("{tls} --requirepass {PASSWORD}")).await else { return };
     let (cert, key) = (server.read("tls.crt"), server.read("tls.key"));
     let secret = json!({"tls": "enable", "ca": cert, "cert": cert, "key": key, "password": format!("{PASSWORD}\n")});
-    let base = json!({"address": format!("localhost:{}", server.port), "timeout": "20s"});
+    let base = json!({"address": format!("localhost:{}", server.port)});
 
     execute(&server, "RPUSH list a; ZADD zset 1 a 2 b; HSET hash a 1 b 2 c 3; SET text a");
     let length = async |name: &str| poll_once("redis", merged(&base, json!({"listName": name})), secret.clone()).await;

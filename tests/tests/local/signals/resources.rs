@@ -3,36 +3,43 @@
 use super::support::{until_pods, until_why};
 use crate::support::{body, python, run};
 use std::time::Duration;
-use tests::support::cpu;
 use tests::support::local::Instance;
+use tests::support::local::client::Request;
+use tokio::task::JoinSet;
 
-/// Each request costs 5 ms of CPU time, however busy the machine is.
+/// Each request costs 5.5 ms of CPU time on any machine, because the work of serving it counts too.
 const BURN: &str = "
+end = time.process_time()
 def burn(path):
-    end = time.process_time() + 0.005
+    global end
+    end += 0.0055
     while time.process_time() < end:
         sum(range(2000))
     return 200, 'done'
 serve(listen(), burn)";
 
-/// Sends requests at a steady rate while waiting for `until`. Each must succeed.
+/// Sends requests at a steady rate, however long they take, while waiting for `until`. Each must succeed.
 async fn under_load(instance: &Instance, per_second: u32, until: impl Future<Output = ()>) {
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / per_second);
+    let mut requests = JoinSet::new();
+    let address = instance.address;
     let load = async {
         loop {
             ticks.tick().await;
-            assert_eq!(body(instance, "/").await, "done");
+            requests.spawn(async move { Request::get("").body(0).send(address).await.unwrap() });
         }
     };
     tokio::select! {
         _ = load => {}
         () = until => {}
     }
+    for response in requests.join_all().await {
+        assert!(response.is_good() && response.text.ends_with("done"), "{}", response.text);
+    }
 }
 
 #[tokio::test]
 async fn cpu_follows_a_step_up_and_down_from_zero_and_back() {
-    let _cpu = cpu::reserve();
     // Under a shell, so that the usage is that of a child process.
     let mut command = python(BURN);
     command.splice(0..0, ["sh", "-c", "\"$@\"; exit", "sh"].map(Into::into));

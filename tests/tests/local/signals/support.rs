@@ -103,6 +103,8 @@ impl Credentials for Secret {
 
 /// A poller of one trigger, which gets `secret` as its Secret.
 pub(super) fn poller(kind: &str, metadata: Value, secret: Value) -> Poller {
+    // This is the longest timeout that a trigger accepts.
+    let metadata = merged(&json!({"timeout": "60s"}), metadata);
     let trigger = json!({"type": kind, "metadata": metadata, "authenticationRef": {"name": "auth"}});
     Poller {
         namespace: "default".to_owned(),
@@ -131,7 +133,7 @@ pub(super) async fn reading(
     };
     tokio::select! {
         never = poller.run(move |reading| drop(sender.send(reading))) => match never {},
-        value = tokio::time::timeout(3 * TIMEOUT, receive) => value.expect("a reading arrives"),
+        value = tokio::time::timeout(TIMEOUT, receive) => value.expect("a reading arrives"),
     }
 }
 

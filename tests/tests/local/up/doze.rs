@@ -99,7 +99,7 @@ async fn a_dozing_pod_makes_room_for_a_request_to_another_service() {
     let [one, two] =
         ["one", "two"].map(|name| annotated(service(name, &python("serve(listen())")), annotations.clone()));
     let file = File::with(yaml(&[&one, &two]));
-    let instance = file.up("--max-pods 1 --wait-limit 20s").await;
+    let instance = file.up("--max-pods 1 --wait-limit 1h").await;
     assert!(post(instance.address, "one", "/").await.is_good());
     until_dozing(&instance).await;
     assert!(post(instance.address, "two", "/").await.is_good());

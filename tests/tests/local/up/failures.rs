@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::support::python;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 async fn metrics(instance: &Instance) -> String {
@@ -80,7 +79,7 @@ async fn errors_and_clients_that_leave_are_counted_for_their_service_until_it_is
 
     file.save(json!({"apps": {"unused": entry(&web, json!({}))}}).to_string());
     let is_gone = |page: &String| !page.contains("zeroscale_service_responses_total{revision=\"default/web");
-    let page = poll(3 * TIMEOUT, async || metrics(&instance).await, is_gone).await.unwrap();
+    let page = poll(TIMEOUT, async || metrics(&instance).await, is_gone).await.unwrap();
     assert!(!page.lines().any(|line| line.starts_with("zeroscale_service_") && line.contains("unused")));
 }
 
@@ -100,6 +99,6 @@ serve(server, lambda path: (status, ''))";
         }
         output(&instance, "status").await
     };
-    poll(Duration::from_secs(60), under_load, |table| table.contains("fails, and is ejected")).await.unwrap();
+    poll(TIMEOUT, under_load, |table| table.contains("fails, and is ejected")).await.unwrap();
     until_sample(&instance, "ejected_pods", "web", "} 1").await;
 }

@@ -77,7 +77,7 @@ async fn an_edit_that_is_refused_still_takes_access_away() {
     let becomes = async |summary: &str, case: &str| {
         let request = b"GET / HTTP/1.1\r\nhost: a.localhost\r\nauthorization: Basic YW5uOm9uZQ==\r\n\r\n";
         let fetch = async || wire::h1::fetch(instance.address, request).await.unwrap().summary();
-        poll(3 * TIMEOUT, fetch, |got| got.trim() == summary).await.expect(case);
+        poll(TIMEOUT, fetch, |got| got.trim() == summary).await.expect(case);
     };
     let with_other_error = |text: &str| format!("{text}\n---\n{{kind: Servise}}");
     for (edit, new_users, summary) in [

@@ -51,7 +51,7 @@ async fn cpu_use_keeps_a_pod_until_it_ends() {
     outlast_the_idle_time(&instance).await;
     assert_eq!(stops_of_web(&instance), 0);
     create(&instance, "go");
-    poll(3 * TIMEOUT, async || stops_of_web(&instance), |stops| *stops == 1).await.unwrap();
+    poll(TIMEOUT, async || stops_of_web(&instance), |stops| *stops == 1).await.unwrap();
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn connections_that_only_ping_stop_keeping_the_service_awake() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(3 * TIMEOUT, pinging).await.expect("the quiet socket is closed");
+    tokio::time::timeout(TIMEOUT, pinging).await.expect("the quiet socket is closed");
     rest(events).await;
     instance.until_zero().await.unwrap();
 }

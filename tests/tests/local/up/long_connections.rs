@@ -114,7 +114,7 @@ async fn a_restart_ends_an_event_source_once_the_running_requests_have_finished(
 #[tokio::test]
 async fn a_service_at_max_pods_gets_its_turn_although_the_other_is_never_idle() {
     let file = File::with(yaml(&[&app("web", "LOCK=gpu", ""), &app("other", "LOCK=gpu", "")]));
-    let instance = file.up("--max-pods 1 --wait-limit 20s").await;
+    let instance = file.up("--max-pods 1 --wait-limit 1h").await;
     pid(&instance, "web").await;
     let load = Load::on(instance.address, "web");
     pid(&instance, "other").await;

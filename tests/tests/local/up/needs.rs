@@ -108,7 +108,7 @@ async fn a_request_while_the_database_stops_starts_no_second_copy() {
     let db = worker("db", &script, json!([]), json!({"exec": {"command": ["test", "-e", started]}}));
     let app = TestApp::new("").unwrap();
     let file = File::with(yaml(&[&needing("web", &app.command, awaited("db")), &db]));
-    let instance = file.up("").await;
+    let instance = file.up("--stop-timeout 1h").await;
     assert!(post(instance.address, "web", "/").await.is_good());
     output(&instance, "sleep web").await;
     until_pods(&instance, "ready", 0).await;
@@ -257,11 +257,11 @@ async fn an_app_that_exits_without_its_postgres_wakes_and_sleeps_cleanly() {
     let port = free_port().to_string();
     let server = format!("cd /; exec {as_user} {programs}/postgres -D {data} -p {port} -k '' -h 127.0.0.1");
     let is_ready = [&format!("{programs}/pg_isready"), "-h", "127.0.0.1", "-p", &port, "-U", "app", "-d", "postgres"];
-    let db = worker("db", &server, json!([]), json!({"exec": {"command": is_ready}, "timeoutSeconds": 10}));
+    let db = worker("db", &server, json!([]), json!({"exec": {"command": is_ready}, "timeoutSeconds": 3600}));
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/local/up/postgres_app.py");
     let command = ["python3", script, &format!("{programs}/psql"), &port].map(OsString::from);
     let file = File::with(yaml(&[&needing("web", &command, awaited("db")), &db]));
-    let instance = file.up("--sleep-after 1s").await;
+    let instance = file.up("--sleep-after 1s --stop-timeout 1h").await;
 
     for round in 1..=rounds {
         let response = post(instance.address, "web", "/").await;

@@ -127,7 +127,7 @@ async fn an_edit_that_failed_beside_the_old_copy_succeeds_once_that_sleeps() {
 async fn a_service_that_is_removed_and_put_back_waits_for_its_old_copy() {
     let other = yaml(&[&service("other", &["true".into()])]);
     let file = File::with(locking("VERSION=1 SAVED=saved", "max-scale=1"));
-    let instance = file.up("").await;
+    let instance = file.up("--stop-timeout 1h").await;
     until_version(&instance, "1").await;
     file.save(other);
     wait_for("it saves", async || !noted(&instance, "terms").is_empty()).await.unwrap();
@@ -155,7 +155,7 @@ async fn a_spare_pod_that_fails_leaves_the_requests_to_the_one_that_is_starting(
 #[tokio::test]
 async fn workers_stop_after_the_services() {
     let file = File::with(yaml(&[&app("database", "", "worker=true"), &app("web", "SAVED=saved", "")]));
-    let instance = file.up("").await;
+    let instance = file.up("--stop-timeout 1h").await;
     let web = pid(&instance, "web").await;
     wait_for("both run", async || noted(&instance, "starts").len() == 2).await.unwrap();
     instance.signal(Signal::TERM).unwrap();

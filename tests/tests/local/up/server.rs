@@ -13,7 +13,7 @@ fn database(port: u16) -> Value {
 }
 
 async fn until_table_has(instance: &Instance, part: &str) {
-    poll(3 * TIMEOUT, async || output(instance, "status").await, |table| table.contains(part)).await.expect(part);
+    poll(TIMEOUT, async || output(instance, "status").await, |table| table.contains(part)).await.expect(part);
 }
 
 #[tokio::test]
@@ -140,10 +140,10 @@ async fn the_waiting_page_names_what_it_waits_for_and_shows_visitors_no_output()
         stream.read_to_string(&mut page).await.unwrap();
         page
     };
-    let waiting = page().await;
-    assert!(waiting.contains("web is waiting for db.") && waiting.contains(" s so far"), "{waiting}");
+    let waiting = poll(TIMEOUT, &page, |page| page.contains("web is waiting for db.")).await.unwrap();
+    assert!(waiting.contains(" s so far"), "{waiting}");
     std::fs::write(instance.file("go"), "").unwrap();
-    let failed = poll(3 * TIMEOUT, page, |page| page.contains("This page keeps trying")).await.unwrap();
+    let failed = poll(TIMEOUT, page, |page| page.contains("This page keeps trying")).await.unwrap();
     assert!(!failed.contains("password") && !failed.contains("python"), "{failed}");
 }
 

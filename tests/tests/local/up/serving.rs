@@ -26,7 +26,7 @@ async fn a_service_gets_its_arguments_variables_hosts_and_siblings() {
     container["env"] = json!([{"name": "A", "value": 1.5}, {"name": "B", "value": "$(A) $(K_REVISION)"}]);
     container["args"] = json!(["$(B)", "$$(B)", "$(PORT)", "$(BACK_END_URL)"]);
     let file = File::with(yaml(&[&front, &evaluator("back-end")]));
-    let instance = file.up("").await;
+    let instance = file.up("--shutdown-timeout 1h").await;
     let ask = async |expression| evaluate(instance.address, "front.localhost:80", expression).await;
 
     assert_eq!(ask("sys.argv[1:3]").await, "['1.5 front-00001', '$(B)']");
@@ -69,8 +69,9 @@ h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
     let bounds = json!({"autoscaling.knative.dev/min-scale": 1, "autoscaling.knative.dev/maxScale": 1});
     let mut limited = annotated(service("limited", &app.command), bounds);
     limited["spec"]["template"]["spec"]["containerConcurrency"] = 2.into();
-    limited["spec"]["template"]["spec"]["responseStartTimeoutSeconds"] = 2.into();
-    let file = File::with(yaml(&[&probed, &limited]));
+    let mut impatient = service("impatient", &app.command);
+    impatient["spec"]["template"]["spec"]["responseStartTimeoutSeconds"] = 2.into();
+    let file = File::with(yaml(&[&probed, &limited, &impatient]));
     let instance = file.up("").await;
     instance.until_status("min-scale has started a pod", |status| status.pods("ready") == 1).await.unwrap();
     assert!(error(&instance, "sleep limited").await.contains("its min-scale is 1"));
@@ -85,8 +86,11 @@ h.HTTPServer(('127.0.0.1', PORT), App).serve_forever()";
 
     let burst: JoinSet<_> = (0..6).map(|_| post(instance.address, "limited", "/work/100")).collect();
     assert!(burst.join_all().await.iter().all(Response::is_good));
+    // These requests do not end, so they overlap on any host.
+    let _endless: JoinSet<_> = (0..6).map(|_| post(instance.address, "limited", "/work/3600000")).collect();
+    wait_for("two are at the app", async || app.journal().of("begin").count() >= 8).await.unwrap();
+    assert_eq!(post(instance.address, "impatient", "/work/3600000").await.reason(), Some("first_byte_timeout"));
     assert_eq!(app.journal().most_at_once(), 2);
-    assert_eq!(post(instance.address, "limited", "/work/60000").await.reason(), Some("first_byte_timeout"));
 }
 
 #[tokio::test]

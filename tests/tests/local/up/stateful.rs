@@ -71,6 +71,6 @@ pub(super) async fn echoes(socket: &mut TcpStream, first_byte: u8) -> bool {
 /// What arrives until the connection ends.
 pub(super) async fn rest(mut stream: TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let _ = tokio::time::timeout(3 * TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the connection ends");
     bytes
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::support::{python, until_logged};
+use std::time::Instant;
 
 /// The cells of a service's row.
 async fn row(instance: &Instance, service: &str) -> Vec<String> {
@@ -46,7 +47,7 @@ async fn each_kind_of_waker_is_named_in_the_log_and_by_status_and_why() {
     post(instance.address, "web", "/later").await;
     output(&instance, "wake manual").await;
     post(instance.address, "dozer", "/first").await;
-    poll(3 * TIMEOUT, async || row(&instance, "dozer").await, |cells| cells[1] == "dozing").await.unwrap();
+    poll(TIMEOUT, async || row(&instance, "dozer").await, |cells| cells[1] == "dozing").await.unwrap();
     post(instance.address, "dozer", "/second").await;
 
     for (service, waker) in [
@@ -71,13 +72,22 @@ async fn percentiles_tell_slow_requests_from_fast_ones() {
     let (_file, instance) =
         up_with(json!({"web": entry(&test_app.command, json!({})), "unused": entry(&test_app.command, json!({}))}))
             .await;
-    for path in ["/"; 27].into_iter().chain(["/work/1000"; 3]) {
-        assert!(post(instance.address, "web", path).await.is_good());
+    let began = Instant::now();
+    for _ in 0..27 {
+        assert!(post(instance.address, "web", "/").await.is_good());
+    }
+    // The median is one of these requests, and at least ten of them took as long.
+    let median_max = began.elapsed().as_secs_f64() / 10.0;
+    for _ in 0..3 {
+        assert!(post(instance.address, "web", "/work/1000").await.is_good());
     }
     let status: Value = serde_json::from_str(&output(&instance, "status --json").await).unwrap();
     let [unused, web] = &status[0]["revisions"].as_array().unwrap()[..] else { panic!("{status}") };
     let seconds = |key: &str| web["request_latency"][key].as_f64().unwrap();
-    assert!(seconds("p50_seconds") < 0.9 && seconds("p95_seconds") > 0.96 && seconds("p99_seconds") > 0.96, "{web}");
+    assert!(
+        seconds("p50_seconds") <= median_max && seconds("p95_seconds") > 0.96 && seconds("p99_seconds") > 0.96,
+        "{web}"
+    );
     assert_eq!([&web["request_latency"]["count"], &web["cold_start_latency"]["count"]], [30, 1]);
     assert!(unused.get("request_latency").is_none() && unused.get("cold_start_latency").is_none());
     let details = output(&instance, "status web").await;
@@ -98,7 +108,7 @@ while True:
         "broken": {"command": "echo cannot lock the queue; exit 1"},
     }))
     .await;
-    assert_eq!(post(instance.address, "slow", "/work/60000").await.reason(), Some("total_timeout"));
+    assert_eq!(post(instance.address, "slow", "/work/3600000").await.reason(), Some("total_timeout"));
     let _ = Request::get("").body(1).send_to("stalled.localhost", instance.address).await;
     assert_eq!(post(instance.address, "broken", "/").await.reason(), Some("start_failed"));
 

@@ -65,7 +65,7 @@ async fn responses_announce_the_close_while_the_port_is_still_open() {
     let Some(network) = SlowNetwork::enter(ms(2)) else { return };
     let app = App::start().await;
     for kind in KINDS {
-        let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "60s")]).await;
+        let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "1h")]).await;
         let mut connections = [kept(proxy.near).await, kept(proxy.near).await];
         let mut http2 = Mute::open(proxy.near).await;
         http2.get().await;
@@ -98,7 +98,7 @@ async fn strict_mode_announces_nothing_before_the_port_closes() {
     let Some(network) = SlowNetwork::enter(ms(2)) else { return };
     let app = App::start().await;
     for kind in [Kind::Sidecar, Kind::Activator] {
-        let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "60s"), ("ZEROSCALE_COMPAT", "strict")]).await;
+        let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "1h"), ("ZEROSCALE_COMPAT", "strict")]).await;
         let probe = b"GET / HTTP/1.1\r\nhost: a\r\nk-network-probe: probe\r\nk-network-hash: h\r\n\r\n";
         let mut connection = Conn::open(proxy.near).await.unwrap();
         proxy.begin_drain().await;

@@ -85,7 +85,7 @@ impl Proxy {
         let files = PlatformFiles::default();
         write_atomically(&files.snapshots, &format!("{snapshot}\n...\n"));
         // A probe takes three round trips, which may exceed the default timeout.
-        let own = [ALL_ADDRESSES, ("ZEROSCALE_WORKERS", "1"), ("PROBE_TIMEOUT", "10s")];
+        let own = [ALL_ADDRESSES, ("ZEROSCALE_WORKERS", "1"), ("PROBE_TIMEOUT", "1h")];
         let process = ActivatorProcess::start(&files, &[&own, variables].concat());
         let near = SocketAddr::from((Ipv4Addr::LOCALHOST, ingress_port.unwrap_or(process.http.port())));
         let accepts = async || h1::Conn::open(near).await.is_ok();
@@ -109,7 +109,7 @@ impl Proxy {
 
 fn sidecar(app: SocketAddr, variables: &Variables<'_>) -> SidecarProcess {
     // Without a period, the probe times out after 100 ms, which may be less than a round trip.
-    let probe = r#"{"tcpSocket":{},"periodSeconds":1,"timeoutSeconds":10}"#;
+    let probe = r#"{"tcpSocket":{},"periodSeconds":1,"timeoutSeconds":3600}"#;
     let own = [ALL_ADDRESSES, ("ZEROSCALE_APP_PROTOCOL", "http1"), ("SERVING_READINESS_PROBE", probe)];
     SidecarProcess::start(app, &[&own, variables].concat())
 }

@@ -9,8 +9,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Longer than the proxies need to notice a disconnect.
+/// In paused time, longer than the proxies need to pass on a request or a disconnect.
 const NOTICED: Duration = Duration::from_millis(300);
+/// In paused time, well below [`HOLD_MAX`], after which every abandoned request frees its slot.
+const PROMPTLY: Duration = Duration::from_secs(10);
+
 const CHUNKED: &str = "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n";
 
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +90,7 @@ impl SlowApp {
     }
 
     async fn expect(&mut self, event: &str) {
-        assert_eq!(timeout(TIMEOUT, self.events.recv()).await.expect(event), Some(event));
+        assert_eq!(timeout(PROMPTLY, self.events.recv()).await.expect(event), Some(event));
     }
 
     async fn serve(&mut self, mut client: TcpStream) {
@@ -97,8 +100,9 @@ impl SlowApp {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_app_sees_the_disconnect_at_once_and_the_slot_stays_taken_until_it_responds() {
+    pace_clock();
     let case = async |(entry, leaving): (Entry, Leaving)| {
         let mut app = SlowApp::start(false).await;
         let front = Front::start(entry, app.address, 1, Compat::Better).await;
@@ -114,8 +118,9 @@ async fn the_app_sees_the_disconnect_at_once_and_the_slot_stays_taken_until_it_r
     join_all(cases().map(case)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_app_that_cancels_frees_the_slot_at_once_as_any_does_in_strict_mode() {
+    pace_clock();
     let case = async |(entry, leaving): (Entry, Leaving), compat| {
         let mut app = SlowApp::start(compat == Compat::Better).await;
         let front = Front::start(entry, app.address, 1, compat).await;
@@ -128,8 +133,9 @@ async fn an_app_that_cancels_frees_the_slot_at_once_as_any_does_in_strict_mode()
     join_all(ENTRIES.map(|entry| case((entry, Leaving::Reset), Compat::Strict))).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_app_that_never_responds_gets_the_next_request_after_the_timeout_or_the_bound() {
+    pace_clock();
     let case = async |total: Duration| {
         let mut app = SlowApp::start(false).await;
         let sidecar = TestSidecar::with(app.address, 1, |config, _| config.timeouts.total = total).await;
@@ -141,14 +147,15 @@ async fn an_app_that_never_responds_gets_the_next_request_after_the_timeout_or_t
         let bound = total.min(HOLD_MAX);
         sleep(bound / 2).await;
         let _next = send(sidecar.address, GET).await;
-        assert_eq!(timeout(bound + TIMEOUT, app.events.recv()).await, Ok(Some("request")));
+        assert_eq!(timeout(bound / 2 + PROMPTLY, app.events.recv()).await, Ok(Some("request")));
         assert!(began.elapsed() >= bound, "{total:?}: freed after {:?}", began.elapsed());
     };
     join_all([Duration::from_secs(6), Duration::from_secs(300)].map(case)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_sidecar_counts_abandoned_requests_for_the_activator_up_to_a_bound() {
+    pace_clock();
     for (limit, abandoned, counted) in [(3, 3, 3), (0, 3, 3), (0, UNLIMITED_MAX + 8, UNLIMITED_MAX)] {
         let app = App::gated().await;
         let mut front = Front::start(Entry::Both, app.address, limit, Compat::Better).await;
@@ -161,7 +168,7 @@ async fn the_sidecar_counts_abandoned_requests_for_the_activator_up_to_a_bound()
                 let (_, stat) = front.sidecar.stats.next().await.unwrap().stats.remove(0);
                 (stat.average_concurrency, stat.average_proxied_concurrency)
             };
-            poll(TIMEOUT, load, |load| *load == (wanted as f64, 0.0)).await.unwrap();
+            timeout(PROMPTLY, poll(TIMEOUT, load, |load| *load == (wanted as f64, 0.0))).await.unwrap().unwrap();
         };
         until_load(counted).await;
         app.release_all();
@@ -169,12 +176,13 @@ async fn the_sidecar_counts_abandoned_requests_for_the_activator_up_to_a_bound()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gunicorn_finishes_an_abandoned_request_before_it_gets_the_next() {
+    pace_clock();
     let Some(app) = RealApp::gunicorn() else { return };
     let front = Front::start(Entry::Both, app.address, 1, Compat::Better).await;
     assert_ok(&mut front.request("/", "").await).await;
-    let began = Instant::now();
+    let began = std::time::Instant::now();
     let client = front.request("/work/2000", "").await;
     sleep(NOTICED).await;
     drop(client);
@@ -182,14 +190,21 @@ async fn gunicorn_finishes_an_abandoned_request_before_it_gets_the_next() {
     assert!(began.elapsed() >= Duration::from_secs(2), "{:?}", began.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_and_uvicorn_close_an_abandoned_request_and_get_the_next_at_once() {
+    pace_clock();
     for app in [RealApp::node("http"), RealApp::uvicorn()].into_iter().flatten() {
         let front = Front::start(Entry::Both, app.address, 1, Compat::Better).await;
-        assert_ok(&mut front.request("/", "").await).await;
-        let client = front.request("/work/60000", "").await;
-        sleep(NOTICED).await;
-        drop(client);
-        assert_ok(&mut front.request("/", "").await).await;
+        assert!(get(front.address, "/", "").await.starts_with("HTTP/1.1 200"));
+        // The rounds share one guard, which they would trip if each slot stayed taken for `HOLD_MAX`.
+        let rounds = async {
+            for _ in 0..=TIMEOUT.as_secs() / HOLD_MAX.as_secs() {
+                let client = front.request("/work/3600000", "").await;
+                sleep(NOTICED).await;
+                drop(client);
+                assert!(get(front.address, "/", "").await.starts_with("HTTP/1.1 200"));
+            }
+        };
+        timeout(TIMEOUT, rounds).await.expect("the slots are freed");
     }
 }

@@ -3,7 +3,10 @@
 use super::*;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::AsyncWriteExt;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// Lies between the requests of a loop, because paused time passes only while the thread is idle.
+const PAUSE: Duration = Duration::from_millis(10);
 
 const LONG: &str = "GET /work/600000 HTTP/1.1\r\nhost: a\r\n\r\n";
 
@@ -45,8 +48,9 @@ async fn a_failing_pod_gets_a_request_a_second_at_most_but_all_of_them_in_strict
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_ejected_pod_lets_requests_wait_and_returns_by_itself() {
+    pace_clock();
     let (is_mended, healthy) = (Arc::new(AtomicBool::new(false)), App::start().await);
     let (activator, _pods) = balancing(&[healthy.address, failing(is_mended.clone()).await], Compat::Better).await;
     let _long = send(activator.address, LONG).await;
@@ -58,27 +62,31 @@ async fn an_ejected_pod_lets_requests_wait_and_returns_by_itself() {
             head = read_head(&mut client) => assert!(head.starts_with("HTTP/1.1 500") && began.elapsed() < TIMEOUT),
             () = until("the ejection", || activator.held() == 1 && activator.in_flight() == 1) => break client,
         }
+        sleep(PAUSE).await;
     };
     assert!(began.elapsed() >= Duration::from_secs(1));
     is_mended.store(true, Ordering::SeqCst);
     assert_ok(&mut waiting).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_path_that_fails_everywhere_ejects_no_pod() {
+    pace_clock();
     let apps = [App::start().await, App::start().await, App::start().await];
     let (activator, _pods) = balancing(&apps.each_ref().map(|app| app.address), Compat::Better).await;
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(2500) {
         assert!(get(activator.address, "/status/500", "").await.starts_with("HTTP/1.1 500"));
+        sleep(PAUSE).await;
     }
     let _long = futures::future::join_all([LONG; 3].map(|request| send(activator.address, request))).await;
     until("all have arrived", || activator.held() + activator.in_flight() == 3).await;
     assert_eq!(activator.held(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_grpc_call_that_fails_in_its_head_counts_against_its_pod() {
+    pace_clock();
     let app = async |code: &'static str| {
         let respond = hyper::service::service_fn(move |_| async move {
             http::Response::builder()

@@ -29,8 +29,9 @@ fn modes() -> impl Iterator<Item = (Entry, Compat)> {
     ENTRIES.into_iter().flat_map(|entry| [(entry, Compat::Better), (entry, Compat::Strict)])
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_departure_the_newest_goes_first_unless_the_oldest_has_proven_patient() {
+    pace_clock();
     let case = async |(entry, compat)| {
         let (app, front, _first) = busy(entry, compat).await;
         let _patient = front.request("/patient", "").await;
@@ -46,8 +47,9 @@ async fn after_a_departure_the_newest_goes_first_unless_the_oldest_has_proven_pa
     join_all(modes().map(case)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_leaves_after_it_got_its_slot_is_a_departure_but_one_that_leaves_a_response_is_not() {
+    pace_clock();
     let case = async |entry, path, expected| {
         let (app, front, _first) = busy(entry, Compat::Better).await;
         let mut leaving = front.request(path, "").await;
@@ -70,8 +72,9 @@ async fn a_client_that_leaves_after_it_got_its_slot_is_a_departure_but_one_that_
     join_all(ENTRIES.into_iter().flat_map(|entry| cases.map(|(path, expected)| case(entry, path, expected)))).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wait_limit_is_no_departure() {
+    pace_clock();
     let app = App::gated().await;
     let sidecar = TestSidecar::start(app.address, 1).await;
     let activator = TestActivator::with(1, |config| config.wait_max = Duration::from_secs(4)).await;

@@ -7,12 +7,9 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
-use std::time::Duration;
+use tests::support::TIMEOUT;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-/// How long a response may take on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Client(SendRequest<Full<Bytes>>);
 
@@ -37,14 +34,14 @@ impl Client {
             self.0.ready().await?;
             self.0.send_request(request.body(Full::new(body)).expect("a request")).await
         };
-        timeout(DEADLINE, exchange).await.expect("an answer in time")
+        timeout(TIMEOUT, exchange).await.expect("an answer in time")
     }
 
     /// Status and body.
     pub(crate) async fn ask(&mut self, method: Method, path: &str, body: Bytes) -> Result<(u16, Bytes), hyper::Error> {
         let response = self.begin(method, path, body).await?;
         let status = response.status().as_u16();
-        let body = timeout(DEADLINE, response.into_body().collect()).await.expect("the whole answer in time")?;
+        let body = timeout(TIMEOUT, response.into_body().collect()).await.expect("the whole answer in time")?;
         Ok((status, body.to_bytes()))
     }
 

@@ -10,13 +10,12 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tests::support::apps::EVENTS;
-use tests::support::testapp::monotonic_ns;
 use tests::support::*;
-use tokio::time::sleep;
+use tokio::sync::Semaphore;
 
-const EVERY: Duration = Duration::from_millis(200);
+/// `/next` adds a permit, and each wait takes one.
+static TURNS: Semaphore = Semaphore::const_new(0);
 
 type Reply = Response<BoxBody<Bytes, hyper::Error>>;
 
@@ -35,13 +34,15 @@ async fn reply(request: Request<Incoming>) -> Result<Reply, hyper::Error> {
     Ok(match path.as_str() {
         "/echo" => whole(request.into_body().collect().await?.to_bytes()),
         "/stream" => stream(),
-        _ => match path.strip_prefix("/work/").and_then(|millis| millis.parse().ok()) {
-            Some(millis) => {
-                sleep(Duration::from_millis(millis)).await;
-                whole(Bytes::from("done"))
-            }
-            None => whole(Bytes::from("ok")),
-        },
+        "/wait" => {
+            TURNS.acquire().await.unwrap().forget();
+            whole(Bytes::from("done"))
+        }
+        "/next" => {
+            TURNS.add_permits(1);
+            whole(Bytes::from("ok"))
+        }
+        _ => whole(Bytes::from("ok")),
     })
 }
 
@@ -52,12 +53,12 @@ fn whole(body: Bytes) -> Reply {
 fn stream() -> Reply {
     let (mut sender, body) = Channel::<Bytes, hyper::Error>::new(1);
     tokio::spawn(async move {
-        for _ in 0..EVENTS {
-            let event = format!("{:.<48}\n\n", format!("data: {} ", monotonic_ns()));
+        for number in 0..EVENTS {
+            let event = format!("data: {number}\n\n");
             if sender.send_data(Bytes::from(event)).await.is_err() {
                 return;
             }
-            sleep(EVERY).await;
+            TURNS.acquire().await.unwrap().forget();
         }
     });
     let mut reply = Response::new(body.boxed());

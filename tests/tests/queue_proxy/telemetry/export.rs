@@ -8,6 +8,7 @@ use tests::support::*;
 
 const HTTP: &str = "http/protobuf";
 const GRPC: &str = "grpc";
+const NO_TIMEOUT: (&str, &str) = ("OTEL_EXPORTER_OTLP_TIMEOUT", "0");
 const ROOTS: &str = "OTEL_EXPORTER_OTLP_CERTIFICATE";
 
 fn success(protocol: &str, message: &[u8]) -> Reply {
@@ -40,7 +41,7 @@ async fn exports_use_mutual_tls_on_one_connection() {
                 (roots, server.path()),
                 ("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", client.path()),
                 ("OTEL_EXPORTER_OTLP_METRICS_CLIENT_KEY", client.path()),
-                ("OTEL_EXPORTER_OTLP_TIMEOUT", "0"),
+                NO_TIMEOUT,
             ];
             let _program = exporter(protocol, scheme, &collector, &variables).await;
             let (first, second) = (collector.next().await, collector.next().await);
@@ -105,7 +106,7 @@ async fn resource_exhausted_without_retry_info_is_not_retried() {
 #[tokio::test]
 async fn a_closed_connection_is_replaced_without_a_failure() {
     let mut collector = Server::start(vec![Reply::http(200, &[("connection", "close")])], None).await;
-    let program = exporter(HTTP, "http://", &collector, &[("SERVING_LOGGING_LEVEL", "debug")]).await;
+    let program = exporter(HTTP, "http://", &collector, &[("SERVING_LOGGING_LEVEL", "debug"), NO_TIMEOUT]).await;
     for _ in 0..3 {
         collector.next().await;
     }
@@ -122,7 +123,7 @@ async fn rejected_spans_are_counted_and_logged() {
             "requestMetrics": { "protocol": "prometheus", "endpoint": ":0" },
             "tracing": { "protocol": protocol, "endpoint": format!("http://{}", collector.address), "samplingRate": 1 },
         });
-        let program = SidecarProcess::start(app().await, &[(CONFIG, &config.to_string())]);
+        let program = SidecarProcess::start(app().await, &[(CONFIG, &config.to_string()), NO_TIMEOUT]);
         get(program.main, "/", "").await;
         until_series(&program, "zeroscale_telemetry_dropped_total", &["spans"], 2).await;
         program.logged("too old").await;

@@ -37,7 +37,7 @@ async fn a_probe_reads_the_body_to_its_end_and_no_further() {
                 sender.send((written, closed_by_prober)).unwrap();
             }
         });
-        let program = probing(app.await, "HTTP", 600, &[]);
+        let program = probing(app.await, "HTTP", 3600, &[]);
         assert!(is_ready(&program).await, "{pieces:?}");
         assert_eq!(outcome.recv().await, Some((true, true)), "{pieces:?}");
     }
@@ -45,7 +45,7 @@ async fn a_probe_reads_the_body_to_its_end_and_no_further() {
 
 #[tokio::test]
 async fn a_stalled_or_endless_body_does_not_fail_the_probe() {
-    for (endless, seconds) in [(false, 3), (true, 600)] {
+    for (endless, seconds) in [(false, 3), (true, 3600)] {
         let app = listen(move |mut stream| async move {
             read_head(&mut stream).await;
             stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
@@ -61,9 +61,9 @@ async fn an_https_probe_verifies_the_certificate_only_in_strict_mode() {
     let certificate = Certificate::new("127.0.0.1", |_| {});
     let replies = vec![Reply::http(302, &[("location", "/next")]), Reply::http(200, &[])];
     let app = Server::start(replies, Some(certificate.acceptor(None))).await.address;
-    assert!(is_ready(&probing(app, "HTTPS", 9, &[])).await);
-    assert!(!is_ready(&probing(app, "HTTPS", 9, &[STRICT])).await);
-    assert!(is_ready(&probing(app, "HTTPS", 9, &[STRICT, ("SSL_CERT_FILE", certificate.path())])).await);
+    assert!(is_ready(&probing(app, "HTTPS", 3600, &[])).await);
+    assert!(!is_ready(&probing(app, "HTTPS", 3600, &[STRICT])).await);
+    assert!(is_ready(&probing(app, "HTTPS", 3600, &[STRICT, ("SSL_CERT_FILE", certificate.path())])).await);
 }
 
 #[tokio::test]
@@ -73,9 +73,9 @@ async fn a_redirect_is_followed_only_on_the_same_host() {
     for (host, followed) in [("localhost", false), ("127.0.0.1", true)] {
         let location = format!("https://{host}:{}/login", failing.address.port());
         let app = Server::start(vec![Reply::http(302, &[("location", &location)])], None).await.address;
-        assert_eq!(is_ready(&probing(app, "HTTP", 9, &[])).await, !followed);
+        assert_eq!(is_ready(&probing(app, "HTTP", 3600, &[])).await, !followed);
         assert_eq!(failing.received.len(), usize::from(followed));
-        assert!(!is_ready(&probing(app, "HTTP", 9, &[STRICT])).await);
+        assert!(!is_ready(&probing(app, "HTTP", 3600, &[STRICT])).await);
     }
 }
 
@@ -95,7 +95,7 @@ async fn only_a_trusted_peer_may_call_the_drain_hook() {
 #[tokio::test]
 async fn probes_of_an_unready_app_back_off() {
     let app = Server::start(vec![Reply::http(503, &[])], None).await;
-    let program = probing(app.address, "HTTP", 9, &[]);
+    let program = probing(app.address, "HTTP", 3600, &[]);
     let began = std::time::Instant::now();
     while began.elapsed() < Duration::from_secs(1) {
         assert!(!is_ready(&program).await);

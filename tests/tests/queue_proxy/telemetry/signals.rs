@@ -1,15 +1,17 @@
 //! Metrics, traces and the request log of the real binary.
 
+use observe::{Component, Sending, Setup};
+use runtime::config::env::Env;
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tests::replay::cases::env::BASE;
 use tests::support::local::processes::voluntary_switches;
 use tests::support::otlp::collector;
 use tests::support::*;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 
-/// The quiet time and a second.
-const END_MAX: Duration = Duration::from_millis(1100);
 /// A quiet time that is over soon.
 const SETTLE: (&str, &str) = ("ZEROSCALE_DRAIN_SETTLE", "100ms");
 const PROMETHEUS: &str = r#"{"requestMetrics":{"protocol":"prometheus","endpoint":":0"}}"#;
@@ -79,7 +81,7 @@ async fn a_user_metrics_port_that_is_taken_does_not_keep_requests_from_being_ser
     let config = format!(r#"{{"requestMetrics":{{"protocol":"prometheus","endpoint":":{port}"}}}}"#);
     let program = SidecarProcess::start(App::start().await.address, &[("OBSERVABILITY_CONFIG", &config)]);
     ok(&mut TcpStream::connect(program.main).await.unwrap(), GET).await;
-    let told = program.lines().into_iter().find(|line| line.contains("user metrics port stays closed")).unwrap();
+    let told = program.logged("user metrics port stays closed").await;
     assert!(told.contains("\"ERROR\"") && told.contains(&port.to_string()), "{told}");
 }
 
@@ -92,8 +94,7 @@ const LOG: &str = concat!(
 async fn each_request_is_logged_with_its_outcome() {
     let seen = App::start().await;
     let app = seen.address;
-    let changes = [("OBSERVABILITY_CONFIG", LOG), ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", "1")];
-    let program = SidecarProcess::start(app, &changes);
+    let program = SidecarProcess::start(app, &[("OBSERVABILITY_CONFIG", LOG)]);
     let mut stream = TcpStream::connect(program.main).await.unwrap();
     ok(&mut stream, "GET /a?x HTTP/1.1\r\nhost: a\r\ntraceparent: 00-abc-def-01\r\n\r\n").await;
     assert_eq!(program.logged_lines("|LOG", 1).await, ["GET /a|200|2|abc|LOG"]);
@@ -104,19 +105,22 @@ async fn each_request_is_logged_with_its_outcome() {
     assert!(!response.ends_with("0\r\n\r\n"), "{response}");
     assert_eq!(program.logged_lines("|LOG", 2).await[1..], ["GET /cut|500|0||LOG"]);
     let slow = "GET /hang HTTP/1.1\r\nhost: a\r\n\r\n";
-    assert!(read_until(&mut send(program.main, slow).await, "request timeout").await.contains("504"));
-    assert_eq!(program.logged_lines("|LOG", 3).await[2..], ["GET /hang|504|15||LOG"]);
     let before = seen.received();
     let leaver = send(program.main, slow).await;
     until("the app has the request", || seen.received() > before).await;
     drop(leaver);
-    assert_eq!(program.logged_lines("|LOG", 4).await[3..], ["GET /hang|499|0||LOG"]);
+    assert_eq!(program.logged_lines("|LOG", 3).await[2..], ["GET /hang|499|0||LOG"]);
     let mut tunnel = send(program.main, UPGRADE).await;
     let response = read_head(&mut tunnel).await;
     tunnel.shutdown().await.unwrap();
     let (_, ended) = read_to_end(&mut tunnel).await;
     assert!(response.starts_with("HTTP/1.1 101") && ended, "{response}");
-    assert_eq!(program.logged_lines("|LOG", 5).await[4..], ["GET /echo|101|0||LOG"]);
+    assert_eq!(program.logged_lines("|LOG", 4).await[3..], ["GET /echo|101|0||LOG"]);
+
+    let changes = [("OBSERVABILITY_CONFIG", LOG), ("REVISION_RESPONSE_START_TIMEOUT_SECONDS", "1")];
+    let impatient = SidecarProcess::start(app, &changes);
+    assert!(read_until(&mut send(impatient.main, slow).await, "request timeout").await.contains("504"));
+    assert_eq!(impatient.logged_lines("|LOG", 1).await, ["GET /hang|504|15||LOG"]);
 }
 
 #[tokio::test]
@@ -153,8 +157,8 @@ async fn a_trace_goes_on_at_the_app_and_to_the_collector() {
     assert!(ours[16..].starts_with("-01") && !ours.starts_with("b7ad6b7169203331"), "{head}");
     program.assert_stops().await;
     let mut messages = Vec::new();
-    while let Ok(message) = got.try_recv() {
-        messages.push(message);
+    for _ in 0..2 {
+        messages.push(timeout(TIMEOUT, got.recv()).await.expect("spans and metrics").unwrap());
     }
     let (_, spans) = messages.iter().find(|(head, _)| head.starts_with("post /v1/traces ")).expect("spans");
     let span = u64::from_str_radix(&ours[..16], 16).unwrap().to_be_bytes();
@@ -169,7 +173,6 @@ async fn a_trace_goes_on_at_the_app_and_to_the_collector() {
 
 #[tokio::test]
 async fn a_hanging_collector_does_not_delay_shutdown() {
-    let _cpu = cpu::reserve();
     let hanging = listen(|stream| async move {
         let _stream = stream;
         std::future::pending().await
@@ -180,21 +183,27 @@ async fn a_hanging_collector_does_not_delay_shutdown() {
             r#"{{"tracing":{{"protocol":"{protocol}","endpoint":"http://{hanging}","samplingRate":1}},
                 "requestMetrics":{{"protocol":"{protocol}","endpoint":"http://{hanging}","exportInterval":1000000}}}}"#
         );
-        // The best of three, since the machine may be busy.
-        let mut took = Duration::MAX;
-        for _ in 0..3 {
-            let program =
-                SidecarProcess::start(App::start().await.address, &[("OBSERVABILITY_CONFIG", &config), SETTLE]);
-            ok(&mut TcpStream::connect(program.main).await.unwrap(), GET).await;
-            let began = Instant::now();
-            program.assert_stops().await;
-            took = took.min(began.elapsed());
-            if took < END_MAX {
-                break;
-            }
-        }
-        assert!(took < END_MAX, "{protocol}: {took:?}");
+        let changes = [("OBSERVABILITY_CONFIG", config.as_str()), ("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000"), SETTLE];
+        let program = SidecarProcess::start(App::start().await.address, &changes);
+        ok(&mut TcpStream::connect(program.main).await.unwrap(), GET).await;
+        program.assert_stops().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_final_export_gets_half_a_second() {
+    let hanging = TcpListener::bind(ANY_PORT).unwrap();
+    let collector = hanging.local_addr().unwrap();
+    let config = format!(r#"{{"requestMetrics":{{"protocol":"http/protobuf","endpoint":"http://{collector}"}}}}"#);
+    let variables = BASE.iter().copied().chain([("OBSERVABILITY_CONFIG", config.as_str())]);
+    let mut env = Env::new(variables.map(|(name, value)| (name.into(), value.into())));
+    let settings = queue_proxy::env::read(&mut env, |_| false);
+    let setup =
+        Setup { component: Component::Sidecar, who: settings.identity, compat: settings.config.compat, app: None };
+    let telemetry = Sending::start(settings.observe, setup);
+    let began = Instant::now();
+    telemetry.end().await;
+    assert_eq!(began.elapsed(), Duration::from_millis(500));
 }
 
 #[tokio::test]

@@ -317,5 +317,5 @@ async fn a_reading_wakes_the_running_decision_loop() {
     }
     autoscaler.observe(&id(), &Reading::Trigger { name: "jobs".into(), value: Ok(queue(12.0)) }, clock::now());
     let woken = async { while ordered.recv().await.unwrap().wanted != 3 {} };
-    tokio::time::timeout(30 * SECOND, woken).await.unwrap();
+    tokio::time::timeout(60 * SECOND, woken).await.unwrap();
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The guard against hanging.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 const ONE: &str = "revisions:
 - name: default/shop-00001

@@ -19,8 +19,10 @@ use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Nothing in these tests takes this long unless it is broken.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
+/// The guard against hanging.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+/// The length of a timer that must not fire.
+pub(crate) const NEVER: Duration = Duration::from_secs(3600);
 
 /// The apps' output lines and the sidecars' events, in order.
 pub(crate) type Log = Arc<Mutex<Vec<String>>>;
@@ -69,7 +71,11 @@ impl Harness {
         let log = Log::default();
         let mut service = Service::new(web(), spec(), command);
         service.cwd = Some(dir.path().to_owned());
+        service.start_timeout = NEVER;
+        service.stop_timeout = NEVER;
         let mut config = Config::new(vec![service], Routes::default(), reaper());
+        config.probing.attempt = NEVER;
+        config.seat_timeout = NEVER;
         let lines = Arc::clone(&log);
         config.output.sink = Arc::new(move |line| {
             let kind = match line.stream {

@@ -85,7 +85,7 @@ impl Exchange<'_> {
             };
         }
         if let Some(ms) = act.sleep_ms {
-            tokio::time::sleep(Duration::from_millis(ms)).await;
+            self.log.pause(ms).await;
         }
         if act.read_body == Some(true) {
             self.read_body(peer).await;

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 /// One request, as an app saw it.
@@ -40,9 +40,13 @@ pub struct Seen {
     pub reset_by_proxy: Option<u32>,
 }
 
-/// What all apps of a case saw.
+/// What all apps of a case saw, and which of their pauses are held.
 #[derive(Debug, Default)]
-pub struct Log(Mutex<Entries>);
+pub struct Log {
+    entries: Mutex<Entries>,
+    /// Pauses of at least so many milliseconds cannot end at present.
+    held: watch::Sender<Option<u64>>,
+}
 
 #[derive(Debug, Default)]
 struct Entries {
@@ -74,12 +78,22 @@ impl Log {
         });
     }
 
+    /// Keeps the HTTP/1 apps' pauses of at least `ms` from ending, until the next call.
+    pub fn hold_pauses(&self, ms: Option<u64>) {
+        self.held.send_replace(ms);
+    }
+
+    async fn pause(&self, ms: u64) {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        let _ = self.held.subscribe().wait_for(|held| held.is_none_or(|held| ms < held)).await;
+    }
+
     fn connected(&self) {
         self.with(|entries| entries.connections += 1);
     }
 
     fn with<T>(&self, what: impl FnOnce(&mut Entries) -> T) -> T {
-        what(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        what(&mut self.entries.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// All requests so far, as rows write them.

@@ -55,7 +55,7 @@ fn app_saw_as_recorded(seen: &Observed) -> Held {
     let last = seen.case.steps.iter().zip(seen.got).rfind(|(step, _)| step.op.name() == "upstream");
     match last {
         Some((step, got)) => {
-            super::super::compare::step(step, got, seen.slack).map_err(|miss| format!("what the app saw: {miss:?}"))
+            super::super::compare::step(step, got).map_err(|miss| format!("what the app saw: {miss:?}"))
         }
         None => Err("the app was not asked".to_owned()),
     }

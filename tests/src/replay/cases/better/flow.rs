@@ -48,7 +48,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("expect-100-continue", "the client need not wait for its 100", |seen| {
         let early = seen.answer(0)?;
         early.status(100)?;
-        let soon = early.number("elapsed_ms").is_some_and(|elapsed| elapsed < 500.0);
+        let soon = early.number("elapsed_ms").is_some_and(|elapsed| seen.case.is_untimed || elapsed < 500.0);
         holds(soon, || format!("it came late: {}", early.shown()))?;
         seen.answer(1)?.status(200)?;
         let requests = seen.requests()?;

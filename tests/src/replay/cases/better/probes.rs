@@ -21,8 +21,7 @@ pub(super) const CHECKS: &[Check] = &[
     check("probe-tcp-period-down", "it is 503 at once", |seen| {
         let answer = seen.answer(0)?;
         answer.status(503)?;
-        let limit = 400.0 + seen.slack.0.as_secs_f64() * 1000.0;
-        let soon = answer.number("elapsed_ms").is_some_and(|elapsed| elapsed <= limit);
+        let soon = answer.number("elapsed_ms").is_some_and(|elapsed| seen.case.is_untimed || elapsed <= 400.0);
         holds(soon, || format!("it came late: {}", answer.shown()))
     }),
     check("probe-grpc-serving", "the app is asked for that service", |seen| {

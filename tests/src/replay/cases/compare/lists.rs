@@ -1,6 +1,6 @@
 //! Upstream requests, HTTP/2 responses and metrics.
 
-use super::{Slack, is_yes, part, same_value, told, window};
+use super::{is_yes, part, same_value, told, window};
 use crate::replay::row::{Miss, Verdict, differs, located};
 use serde_json::Value;
 
@@ -10,26 +10,26 @@ pub(super) fn requests(want: &Value, got: &Value, in_order: bool) -> Verdict {
         if want.get("body").is_some() && want.get("incomplete").is_none() && is_yes(&got["incomplete"]) {
             return differs(format!("incomplete: not expected; {}", told(got)));
         }
-        parts(want, got, Slack::default())
+        parts(want, got)
     };
     each("request", want, got, in_order, one)
 }
 
 /// Exactly these answers came.
-pub(super) fn responses(want: &Value, got: &Value, in_order: bool, slack: Slack) -> Verdict {
+pub(super) fn responses(want: &Value, got: &Value, in_order: bool) -> Verdict {
     let one = |want: &Value, got: &Value| {
         for key in ["reset", "cancelled", "unfinished", "informational"] {
             if want.get(key).is_none() && is_yes(&got[key]) {
                 return differs(format!("{key}: not expected; {}", told(got)));
             }
         }
-        parts(want, got, slack)
+        parts(want, got)
     };
     each("response", want, got, in_order, one)
 }
 
 /// The figures of a Stat.
-pub(super) fn stat(want: &Value, got: &Value, slack: Slack) -> Verdict {
+pub(super) fn stat(want: &Value, got: &Value) -> Verdict {
     // From then on the first report may be there.
     const REPORTS_AFTER_MS: u64 = 900;
     for (key, want) in want.as_object().into_iter().flatten() {
@@ -37,10 +37,7 @@ pub(super) fn stat(want: &Value, got: &Value, slack: Slack) -> Verdict {
         let may_be_there = got["age_ms"].as_u64().is_some_and(|age| age >= REPORTS_AFTER_MS);
         match key.as_str() {
             "process_uptime_present" if want == &Value::Bool(false) && may_be_there => {}
-            _ if want.is_array() => {
-                let share = slack.0.as_secs_f64() * want[1].as_f64().unwrap_or_default().max(1.0);
-                window(key, want, there, share)?;
-            }
+            _ if want.is_array() => window(key, want, there)?,
             _ => same_value(key, want, there)?,
         }
     }
@@ -68,11 +65,11 @@ pub(super) fn named(what: &str, want: &Value, got: &Value) -> Verdict {
     all.try_for_each(|(name, want)| same_value(&format!("{what} of {name}"), want, &got[name]))
 }
 
-fn parts(want: &Value, got: &Value, slack: Slack) -> Verdict {
+fn parts(want: &Value, got: &Value) -> Verdict {
     let Some(expect) = want.as_object() else {
         return differs(format!("malformed row: {want}"));
     };
-    expect.iter().try_for_each(|(key, want)| part(key, want, expect, got, slack))
+    expect.iter().try_for_each(|(key, want)| part(key, want, expect, got))
 }
 
 fn each(what: &str, want: &Value, got: &Value, in_order: bool, one: impl Fn(&Value, &Value) -> Verdict) -> Verdict {

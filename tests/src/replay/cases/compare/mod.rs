@@ -14,20 +14,8 @@ use super::latin;
 use super::pattern::Pattern;
 use crate::replay::row::{Miss, Verdict, differs};
 use serde_json::Value;
-use std::time::Duration;
 
 pub use value::same_value;
-
-/// How much later than recorded something may be on this machine, beyond
-/// what the windows of the rows allow.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Slack(pub Duration);
-
-impl Slack {
-    fn millis(self) -> f64 {
-        self.0.as_secs_f64() * 1000.0
-    }
-}
 
 /// What must not be there where a row does not list it: without these an
 /// answer would count as whole.
@@ -37,7 +25,7 @@ const ABSENT_MEANS_NO: [&str; 6] = ["timeout", "eof", "incomplete", "send_error"
 ///
 /// # Errors
 /// The difference, in one sentence.
-pub fn step(step: &Step, got: &Value, slack: Slack) -> Verdict {
+pub fn step(step: &Step, got: &Value) -> Verdict {
     let none = serde_json::Map::new();
     let expect = step.expect.as_object().unwrap_or(&none);
     // What a step brought counts only where the row says something about it;
@@ -56,20 +44,20 @@ pub fn step(step: &Step, got: &Value, slack: Slack) -> Verdict {
     for (key, want) in status_first.chain(expect) {
         match key.as_str() {
             "requests" => lists::requests(want, &got[key], in_order)?,
-            "responses" => lists::responses(want, &got[key], in_order, slack)?,
+            "responses" => lists::responses(want, &got[key], in_order)?,
             "lines" => lines::same(want, &got[key])?,
-            "stat" => lists::stat(want, got, slack)?,
+            "stat" => lists::stat(want, got)?,
             "series" => lists::series(want, &got[key])?,
             "types" | "bucket_bounds" => lists::named(key, want, &got[key])?,
             "raw" => raw::same(want, &got[key])?,
-            _ => part(key, want, expect, got, slack)?,
+            _ => part(key, want, expect, got)?,
         }
     }
     Ok(())
 }
 
 /// One key of an answer, a request, or a plain outcome.
-fn part(key: &str, want: &Value, expect: &serde_json::Map<String, Value>, got: &Value, slack: Slack) -> Verdict {
+fn part(key: &str, want: &Value, expect: &serde_json::Map<String, Value>, got: &Value) -> Verdict {
     match key {
         "headers" => headers::same(want, &got[key], expect.contains_key("body_re")),
         "trailers" => headers::same(want, &got[key], false),
@@ -92,20 +80,19 @@ fn part(key: &str, want: &Value, expect: &serde_json::Map<String, Value>, got: &
         "body_re" => matches("body", text(want), body(got)),
         "raw_re" => matches("raw", text(want), text(&got["raw"])),
         "extra_bytes" => raw::extra(want, &got["extra"]),
-        "elapsed_ms" | "elapsed_ms_since_signal_or_start" => window(key, want, &got[key], slack.millis()),
+        "elapsed_ms" | "elapsed_ms_since_signal_or_start" => window(key, want, &got[key]),
         _ => same_value(key, want, &got[key]),
     }
 }
 
-/// A number within a window that is wider by `slack` on both sides: what
-/// came before it may be late too.
-fn window(key: &str, want: &Value, got: &Value, slack: f64) -> Verdict {
+/// A number within a window.
+fn window(key: &str, want: &Value, got: &Value) -> Verdict {
     let (Some(low), Some(high)) = (want[0].as_f64(), want[1].as_f64()) else {
         return differs(format!("malformed row: {key}: {want}"));
     };
     match got.as_f64() {
-        Some(number) if number >= low - slack && number <= high + slack => Ok(()),
-        _ => differs(format!("{key}: expected {low} to {high} (and {slack:.0} for this machine), got {got}")),
+        Some(number) if (low..=high).contains(&number) => Ok(()),
+        _ => differs(format!("{key}: expected {low} to {high}, got {got}")),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Requests over one HTTP/2 connection.
 
 use super::super::app::h2::{fields, header_map};
-use super::super::case::{H2, H2Request, Port, TIMEOUT_MS};
+use super::super::case::{H2, H2Request, Port};
 use super::super::stage::Stage;
 use super::super::{latin, tls, wire};
 use super::illegal_fields::{inject, is_illegal};
@@ -32,7 +32,7 @@ struct Exchange {
 }
 
 /// Sends all requests, then reads all answers.
-pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2) -> anyhow::Result<Value> {
+pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2, limit: Duration) -> anyhow::Result<Value> {
     if stage.h2.contains_key(name) {
         anyhow::ensure!(!has_illegal_fields(step), "illegal fields can be sent only in a connection's first step");
     } else {
@@ -46,7 +46,7 @@ pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2) -> anyhow
         };
     }
     let conn = stage.h2.get_mut(name).context("the connection was opened just now")?;
-    let deadline = Instant::now() + Duration::from_millis(step.timeout_ms.unwrap_or(TIMEOUT_MS));
+    let deadline = Instant::now() + limit;
     let mut exchanges = Vec::new();
     for request in &step.requests {
         exchanges.push(conn.begin(request).await?);

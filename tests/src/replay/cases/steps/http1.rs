@@ -1,10 +1,11 @@
 //! Steps on HTTP/1 connections.
 
-use super::super::case::{Port, TIMEOUT_MS, Tls};
+use super::super::case::{Port, Step, Tls};
 use super::super::client::Conn;
 use super::super::latin;
 use super::super::stage::Stage;
 use super::super::tls;
+use crate::support::TIMEOUT;
 use anyhow::Context;
 use serde_json::{Value, json};
 use std::io;
@@ -32,10 +33,32 @@ pub(super) async fn send(
         }
     }
     let bytes = latin::bytes(data, fill)?;
-    if let Err(error) = conn(stage, name)?.send(&bytes, Duration::from_millis(TIMEOUT_MS)).await {
+    if let Err(error) = conn(stage, name)?.send(&bytes, TIMEOUT).await {
         told["send_error"] = json!(error.to_string());
     }
     Ok(told)
+}
+
+/// Reads a response, and what follows it if the row asks.
+pub(super) async fn recv(conn: &mut Conn, step: &Step, to_head: bool, limit: Duration) -> Value {
+    let mut told = conn.recv(to_head, false, limit).await;
+    if step.expect["connection"].is_null() || told["status"].is_null() {
+        return told;
+    }
+    let more_follows = step.expect["connection"] == "closed" || !step.expect["extra_bytes"].is_null();
+    if more_follows && step.patience.awaits_recorded {
+        conn.wait_for_input().await;
+    }
+    conn.watch(&mut told).await;
+    told
+}
+
+/// Reads raw bytes. Where the row also waits out its timeout, that wait may begin with the first byte.
+pub(super) async fn recv_raw(conn: &mut Conn, step: &Step, bytes: Option<usize>, limit: Duration) -> Value {
+    if step.patience.awaits_recorded && step.expect["raw"].as_str().is_some_and(|raw| !raw.is_empty()) {
+        conn.wait_for_input().await;
+    }
+    conn.recv_raw(bytes, limit).await
 }
 
 /// An open connection.

@@ -7,18 +7,13 @@ use super::super::latin;
 use super::super::pattern::Pattern;
 use super::super::stage::Stage;
 use super::super::stat;
+use crate::support::TIMEOUT;
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// The port for the autoscaler.
 const STAT_PORT: u16 = 9090;
-
-/// How long an answer may take.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(8);
-
-/// How long a report may take: it comes each second.
-const TICKS_WITHIN: Duration = Duration::from_secs(6);
 
 /// How often a new report is looked for.
 const LOOK: Duration = Duration::from_millis(10);
@@ -44,11 +39,11 @@ pub(super) async fn wait_tick() -> anyhow::Result<Value> {
         let body = latin::bytes(answer["body"].as_str().unwrap_or_default(), None)?;
         Ok(stat::decode(&body).map_err(anyhow::Error::msg)?["process_uptime"].clone())
     };
-    let deadline = Instant::now() + TICKS_WITHIN;
+    let deadline = Instant::now() + TIMEOUT;
     let before = uptime().await?;
     while uptime().await? == before {
         if Instant::now() > deadline {
-            bail!("no new report on port {STAT_PORT} within {TICKS_WITHIN:?}");
+            bail!("no new report on port {STAT_PORT} within {TIMEOUT:?}");
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -71,8 +66,8 @@ pub(super) async fn text(port: Option<&Port>, path: &str, grep: Option<&str>) ->
 async fn get(port: u16, path: &str) -> anyhow::Result<Value> {
     let (mut conn, _) = Conn::open(port, None, None).await.with_context(|| format!("connecting to port {port}"))?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n\r\n");
-    conn.send(request.as_bytes(), ANSWERS_WITHIN).await?;
-    let answer = conn.recv(false, false, ANSWERS_WITHIN).await;
+    conn.send(request.as_bytes(), TIMEOUT).await?;
+    let answer = conn.recv(false, false, TIMEOUT).await;
     conn.close().await;
     if answer["status"].is_null() {
         bail!("port {port} gave no answer: {answer}");

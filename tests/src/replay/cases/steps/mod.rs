@@ -17,16 +17,14 @@ use std::time::Duration;
 /// When the step makes no sense, or what it needs is not there.
 pub async fn take(stage: &mut Stage, step: &Step) -> anyhow::Result<Value> {
     let conn = step.op.conn().unwrap_or_default();
+    let limit = Duration::from_millis(step.op.timeout_ms()) + step.patience.extra_wait;
     Ok(match &step.op {
         Op::Send { data, fill, port, tls, .. } => {
             http1::send(stage, conn, data, *fill, port.as_ref(), tls.as_ref()).await?
         }
-        Op::Recv { timeout_ms, head, .. } => {
-            let stays = !step.expect["connection"].is_null();
-            http1::conn(stage, conn)?.recv(*head, stays, millis(*timeout_ms)).await
-        }
-        Op::RecvHead { timeout_ms, .. } => http1::conn(stage, conn)?.recv_head(millis(*timeout_ms)).await,
-        Op::RecvRaw { timeout_ms, bytes, .. } => http1::conn(stage, conn)?.recv_raw(*bytes, millis(*timeout_ms)).await,
+        Op::Recv { head, .. } => http1::recv(http1::conn(stage, conn)?, step, *head, limit).await,
+        Op::RecvHead { .. } => http1::conn(stage, conn)?.recv_head(limit).await,
+        Op::RecvRaw { bytes, .. } => http1::recv_raw(http1::conn(stage, conn)?, step, *bytes, limit).await,
         Op::Close { .. } => http1::close(stage, conn).await?,
         Op::HalfClose { .. } => {
             http1::conn(stage, conn)?.half_close().await;
@@ -41,7 +39,7 @@ pub async fn take(stage: &mut Stage, step: &Step) -> anyhow::Result<Value> {
             process::signal(stage, signal)?;
             json!({})
         }
-        Op::WaitExit { timeout_ms } => process::wait_exit(stage, millis(*timeout_ms)).await,
+        Op::WaitExit { .. } => process::wait_exit(stage, limit).await,
         Op::WaitTick => metrics::wait_tick().await?,
         Op::Stat => metrics::stat(stage).await?,
         Op::Text { port, path, grep } => {
@@ -49,7 +47,7 @@ pub async fn take(stage: &mut Stage, step: &Step) -> anyhow::Result<Value> {
         }
         Op::Stdout { grep } => process::lines(stage.sidecar.stdout(), grep.as_deref())?,
         Op::Stderr { grep } => process::lines(stage.sidecar.stderr(), grep.as_deref())?,
-        Op::H2(h2) => h2::requests(stage, conn, h2).await?,
+        Op::H2(h2) => h2::requests(stage, conn, h2, limit).await?,
         Op::Upstream => json!({ "requests": stage.log.requests(), "connections": stage.log.connections() }),
         Op::UpstreamCount => json!({ "count": stage.log.count() }),
         Op::StopApp => {
@@ -59,11 +57,11 @@ pub async fn take(stage: &mut Stage, step: &Step) -> anyhow::Result<Value> {
     })
 }
 
-/// Whether looking again may tell more: logs lag behind what they log.
-pub fn lags(op: &Op) -> bool {
-    matches!(op, Op::Stdout { .. } | Op::Stderr { .. } | Op::Upstream | Op::UpstreamCount)
-}
-
-fn millis(timeout: Option<u64>) -> Duration {
-    Duration::from_millis(timeout.unwrap_or(super::case::TIMEOUT_MS))
+/// Whether looking again may tell more: logs lag behind what they log, and a first report may be still to come.
+pub fn lags(op: &Op, got: &Value) -> bool {
+    match op {
+        Op::Stdout { .. } | Op::Stderr { .. } | Op::Upstream | Op::UpstreamCount => true,
+        Op::Stat => got["stat"]["process_uptime_present"] != true,
+        _ => false,
+    }
 }

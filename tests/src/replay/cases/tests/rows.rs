@@ -3,10 +3,11 @@
 use super::recorded::outcomes;
 use crate::replay::cases::better;
 use crate::replay::cases::case::{Case, Kind};
-use crate::replay::cases::compare::{self, Slack};
+use crate::replay::cases::compare;
 use crate::replay::cases::judge::judge;
 use crate::replay::cases::observed::Observed;
 use crate::replay::cases::table::DIFFERENT_BY_DEFAULT;
+use crate::replay::cases::untimed::lift_upper_limits;
 use crate::replay::row::Miss;
 use model::compat::Compat;
 use serde_json::{Value, json};
@@ -30,7 +31,7 @@ fn cases_in(folder: &str) -> Vec<Case> {
 }
 
 fn seen<'a>(case: &'a Case, got: &'a [Value], mode: Compat) -> Observed<'a> {
-    Observed { case, got, mode, slack: Slack::default() }
+    Observed { case, got, mode }
 }
 
 #[test]
@@ -69,12 +70,25 @@ fn anything_else_than_what_was_recorded_is_noticed() {
                     other => panic!("{}: {key}: {other}", case.name),
                 };
                 changes += 1;
-                let noticed = compare::step(step, &changed, Slack::default());
+                let noticed = compare::step(step, &changed);
                 assert!(noticed.is_err(), "{}: {} {key}", case.name, step.op.name());
             }
         }
     }
     assert!(changes > 1000, "{changes}");
+}
+
+#[test]
+fn without_upper_limits_a_late_response_passes_and_an_early_one_does_not() {
+    let mut case = cases().into_iter().find(|case| case.name == "timeout-response-start").unwrap();
+    let mut late = outcomes(&case);
+    late[1]["elapsed_ms"] = json!(50_000);
+    let mut early = outcomes(&case);
+    early[1]["elapsed_ms"] = json!(500);
+    assert!(judge(&seen(&case, &late, Compat::Strict)).is_err());
+    lift_upper_limits(&mut case);
+    assert_eq!(judge(&seen(&case, &late, Compat::Strict)), Ok(()));
+    assert!(judge(&seen(&case, &early, Compat::Strict)).is_err());
 }
 
 #[test]

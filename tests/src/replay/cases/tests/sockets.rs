@@ -5,12 +5,12 @@ use crate::replay::cases::case::{App, Case, Tls};
 use crate::replay::cases::client::Conn;
 use crate::replay::cases::stage::Stage;
 use crate::replay::cases::tls::{self, Mounted};
+use crate::replay::cases::untimed::lift_upper_limits;
+use crate::support::{TIMEOUT, until};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-
-const LIMIT: Duration = Duration::from_secs(5);
 
 /// An app with these routes, on a free port.
 async fn app(speaks: &str, routes: &str) -> (u16, Arc<Log>) {
@@ -33,8 +33,8 @@ async fn conn(port: u16) -> Conn {
 }
 
 async fn ask(conn: &mut Conn, request: &str) -> Value {
-    conn.send(request.as_bytes(), LIMIT).await.unwrap();
-    conn.recv(false, true, LIMIT).await
+    conn.send(request.as_bytes(), TIMEOUT).await.unwrap();
+    conn.recv(false, true, TIMEOUT).await
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn pipelined_responses_are_read_one_after_another() {
     let mut conn = conn(port).await;
     let first = ask(&mut conn, "GET /1 HTTP/1.1\r\n\r\nGET /2 HTTP/1.1\r\n\r\n").await;
     assert!(first["extra"].as_str().unwrap().ends_with("ok"));
-    assert_eq!(conn.recv(false, false, LIMIT).await["body"], "ok");
+    assert_eq!(conn.recv(false, false, TIMEOUT).await["body"], "ok");
 }
 
 #[tokio::test]
@@ -75,8 +75,8 @@ async fn a_truncated_response_is_incomplete_and_a_missing_one_is_a_close() {
         assert_eq!((&answer["eof"], &answer["status"]), (&json!(true), &Value::Null), "{target}");
     }
     let mut raw = conn(port).await;
-    raw.send(b"GET /rst HTTP/1.1\r\n\r\n", LIMIT).await.unwrap();
-    assert_eq!(raw.recv_raw(None, LIMIT).await["reset"], true);
+    raw.send(b"GET /rst HTTP/1.1\r\n\r\n", TIMEOUT).await.unwrap();
+    assert_eq!(raw.recv_raw(None, TIMEOUT).await["reset"], true);
 }
 
 #[tokio::test]
@@ -85,8 +85,8 @@ async fn an_early_response_is_recognised() {
         r#"{"/e":[{"before_body":true},{"send":"HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx"},{"read_body":true}]}"#;
     let (port, log) = app("http1", early).await;
     let mut conn = conn(port).await;
-    conn.send(b"POST /e HTTP/1.1\r\nContent-Length: 4\r\n\r\nab", LIMIT).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    conn.send(b"POST /e HTTP/1.1\r\nContent-Length: 4\r\n\r\nab", TIMEOUT).await.unwrap();
+    conn.wait_for_input().await;
     let answer = ask(&mut conn, "cd").await;
     assert_eq!((&answer["before_last_send"], &answer["body"]), (&json!(true), &json!("x")));
     assert_eq!(log.requests()[0]["body"], "abcd");
@@ -97,12 +97,14 @@ async fn an_early_response_is_recognised() {
 #[tokio::test]
 async fn a_head_can_be_read_before_the_rest() {
     let slow = r#"{"/s":[{"send":"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nab"},{"sleep_ms":150},{"send":"cd"}]}"#;
-    let (port, _) = app("http1", slow).await;
+    let (port, log) = app("http1", slow).await;
+    log.hold_pauses(Some(0));
     let mut conn = conn(port).await;
-    conn.send(b"GET /s HTTP/1.1\r\n\r\n", LIMIT).await.unwrap();
-    assert_eq!(conn.recv_head(LIMIT).await["status"], 200);
-    assert_eq!(conn.recv(false, false, Duration::from_millis(40)).await["timeout"], true);
-    let whole = conn.recv(false, false, LIMIT).await;
+    conn.send(b"GET /s HTTP/1.1\r\n\r\n", TIMEOUT).await.unwrap();
+    assert_eq!(conn.recv_head(TIMEOUT).await["status"], 200);
+    assert_eq!(conn.recv(false, false, Duration::from_millis(200)).await["timeout"], true);
+    log.hold_pauses(None);
+    let whole = conn.recv(false, false, TIMEOUT).await;
     assert_eq!((&whole["status"], &whole["body"]), (&json!(200), &json!("abcd")));
 }
 
@@ -110,16 +112,16 @@ async fn a_head_can_be_read_before_the_rest() {
 async fn raw_bytes_are_echoed_and_the_end_is_seen_on_both_sides() {
     let (port, log) = app("http1", r#"{"/e":[{"echo_raw":true}],"/w":[{"wait_eof":true}]}"#).await;
     let mut echo = conn(port).await;
-    echo.send(b"GET /e HTTP/1.1\r\n\r\nab", LIMIT).await.unwrap();
-    assert_eq!(echo.recv_raw(Some(2), LIMIT).await["raw"], "ab");
+    echo.send(b"GET /e HTTP/1.1\r\n\r\nab", TIMEOUT).await.unwrap();
+    assert_eq!(echo.recv_raw(Some(2), TIMEOUT).await["raw"], "ab");
     echo.half_close().await;
-    assert_eq!(echo.recv_raw(None, LIMIT).await["eof"], true);
+    assert_eq!(echo.recv_raw(None, TIMEOUT).await["eof"], true);
     let mut waits = conn(port).await;
-    waits.send(b"GET /w HTTP/1.1\r\n\r\n", LIMIT).await.unwrap();
+    waits.send(b"GET /w HTTP/1.1\r\n\r\n", TIMEOUT).await.unwrap();
     assert_eq!(waits.recv_raw(None, Duration::from_millis(30)).await["timeout"], true);
     waits.close().await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(log.requests()[1]["connection_closed_by_proxy"], true);
+    until("the app sees the end", || log.requests().get(1).is_some_and(|it| it["connection_closed_by_proxy"] == true))
+        .await;
 }
 
 #[tokio::test]
@@ -132,18 +134,18 @@ async fn a_connection_can_be_refused_its_second_request() {
 }
 
 /// A stage whose main port is one of ours, since rows name ports by number.
-async fn over_h2(routes: &str, requests: Value) -> (Value, Vec<Value>) {
+async fn over_h2(routes: &str, requests: Value) -> (Value, Arc<Log>) {
     let (port, log) = app("h2", routes).await;
     let step = json!({ "op": "h2", "port": port, "requests": requests, "expect": {} });
     let case = json!({
         "name": "n", "group": "g", "about": "", "verdict": "match", "wait_for_ports": false, "steps": [step],
     });
-    let case: Case = serde_json::from_value(case).unwrap();
+    let mut case: Case = serde_json::from_value(case).unwrap();
+    lift_upper_limits(&mut case);
     let sleeper = std::path::Path::new("/bin/true");
     let mut stage = Stage::set(&case, model::compat::Compat::Strict, sleeper).await.unwrap();
     let got = crate::replay::cases::steps::take(&mut stage, &case.steps[0]).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(50)).await;
-    (got, log.requests())
+    (got, log)
 }
 
 fn get(path: &str) -> Value {
@@ -165,32 +167,41 @@ async fn requests_over_http2_bring_headers_bodies_and_trailers_both_ways() {
         { "headers": get("/t?q"), "body": "hi", "trailers": [["t", "v"]] },
         { "headers": get("/none") },
     ]);
-    let (got, seen) = over_h2(routes, requests).await;
+    let (got, log) = over_h2(routes, requests).await;
     let first = &got["responses"][0];
     assert_eq!(first["headers"], json!([[":status", "200"], ["a", "1"]]));
     assert_eq!((&first["body"], &first["ended"]), (&json!("\0\u{1}"), &json!(true)));
     assert_eq!(first["trailers"], json!([["late", "1"]]));
     assert_eq!(got["responses"][1]["body"], "ok");
+    let seen = log.requests();
     let request = seen.iter().find(|request| request["target"] == "/t?q").unwrap();
     assert_eq!((&request["authority"], &request["body"]), (&json!("a.example"), &json!("hi")));
     assert_eq!(request["headers"], json!([["x", "1"], ["x", "2"]]));
     assert_eq!((&request["trailers"], &request["proto"]), (&json!([["t", "v"]]), &json!("HTTP/2.0")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn resets_over_http2_are_seen_on_both_sides() {
+    // The paused clock moves by one millisecond in each turn of the runtime, so a stall cannot use up a pause.
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
     let routes = r#"{"/rst":[{"headers":[[":status","200"]]},{"data":"x"},{"sleep_ms":50},{"rst":7}],
-        "/early":[{"rst":8}],"/hang":[{"sleep_ms":3000}]}"#;
+        "/early":[{"rst":8}],"/hang":[{"sleep_ms":3600000}]}"#;
     let requests = json!([
         { "headers": get("/rst") },
         { "headers": get("/early") },
         { "headers": get("/hang"), "cancel_after_ms": 50 },
     ]);
-    let (got, seen) = over_h2(routes, requests).await;
+    let (got, log) = over_h2(routes, requests).await;
     let all = &got["responses"];
     assert_eq!((&all[0]["reset"], &all[0]["body"], &all[0]["ended"]), (&json!(7), &json!("x"), &Value::Null));
     assert_eq!((&all[1]["reset"], &all[1]["headers"]), (&json!(8), &Value::Null));
     assert_eq!((&all[2]["cancelled"], &all[2]["body"]), (&json!(true), &json!("")));
+    until("the app sees a reset", || log.requests().iter().any(|it| !it["reset_by_proxy"].is_null())).await;
+    let seen = log.requests();
     let codes: Vec<&Value> = seen.iter().map(|request| &request["reset_by_proxy"]).collect();
     assert_eq!(codes, [&Value::Null, &Value::Null, &json!(8)]);
 }
@@ -213,7 +224,7 @@ async fn secured(mounted: &Mounted, versions: &'static [&'static rustls::Support
     tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
         let accepted = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(stream).await;
-        tokio::time::sleep(LIMIT).await;
+        tokio::time::sleep(TIMEOUT).await;
         drop(accepted);
     });
     port

@@ -121,7 +121,7 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     output(&instance, "sleep web").await;
     kill(engine.daemon_pid(), Signal::STOP).unwrap();
     let recovers = async {
-        poll(3 * TIMEOUT, async || instance.output(), |log| log.contains("timed out revision=")).await.unwrap();
+        poll(TIMEOUT, async || instance.output(), |log| log.contains("timed out revision=")).await.unwrap();
         kill(engine.daemon_pid(), Signal::CONT).unwrap();
     };
     assert_eq!(tokio::join!(page(&instance, "web"), recovers).0, "hello");

@@ -141,10 +141,10 @@ impl Engine {
     async fn restart(self, signal: Signal) {
         let pid = self.daemon_pid();
         kill(pid, signal).unwrap();
-        poll(6 * TIMEOUT, async || Path::new(&format!("/proc/{pid}")).exists(), |exists| !exists).await.unwrap();
+        poll(TIMEOUT, async || Path::new(&format!("/proc/{pid}")).exists(), |exists| !exists).await.unwrap();
         checked(Command::new("bash").arg("/run/engine/start"));
         let responds = async || Command::new("docker").arg("version").output().unwrap().status.success();
-        poll(6 * TIMEOUT, responds, |responds| *responds).await.unwrap();
+        poll(TIMEOUT, responds, |responds| *responds).await.unwrap();
     }
 
     async fn until_listed(self, flags: &str, expected: &[&str]) {
@@ -153,7 +153,7 @@ impl Engine {
             tokio::time::sleep(Duration::from_millis(200)).await;
             self.names(flags)
         };
-        poll(6 * TIMEOUT, list, |names| names == expected).await.unwrap();
+        poll(TIMEOUT, list, |names| names == expected).await.unwrap();
     }
 }
 

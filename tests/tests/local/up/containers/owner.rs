@@ -24,7 +24,7 @@ async fn until_stopped(engine: Engine, container: &str) {
         tokio::time::sleep(Duration::from_millis(300)).await;
         is_running(engine, container)
     };
-    poll(6 * TIMEOUT, look, |is_running| !is_running).await.unwrap();
+    poll(TIMEOUT, look, |is_running| !is_running).await.unwrap();
 }
 
 pub(super) async fn what_the_owner_does_wins(engine: Engine) {
@@ -103,7 +103,7 @@ async fn a_stop_a_pause_and_a_command_are_not_undone(engine: Engine) {
     let dump = project.try_compose("exec -T db timeout 60 sh /lab/dump");
     std::fs::write(project.file.folder.path().join("dump"), "until [ -e /lab/done ]; do sleep 0.2; done").unwrap();
     let finish = async {
-        poll(3 * TIMEOUT, async || instance.output(), |log| log.contains("a command runs in it")).await.unwrap();
+        poll(TIMEOUT, async || instance.output(), |log| log.contains("a command runs in it")).await.unwrap();
         std::fs::write(project.file.folder.path().join("done"), "").unwrap();
     };
     assert!(tokio::join!(dump, finish).0);
@@ -132,7 +132,7 @@ pub(super) async fn only_a_broken_dependency_is_restarted_under_its_dependant(en
     kill(engine.daemon_pid(), Signal::STOP).unwrap();
     instance.signal(Signal::CONT).unwrap();
     let terminating = async || instance.status().await.map_or(0, |status| status.pods("terminating"));
-    poll(3 * TIMEOUT, terminating, |pods| *pods == 2).await.unwrap();
+    poll(TIMEOUT, terminating, |pods| *pods == 2).await.unwrap();
     let resume = async {
         until_logged(&instance, "woken by web").await;
         kill(engine.daemon_pid(), Signal::CONT).unwrap();
@@ -141,7 +141,7 @@ pub(super) async fn only_a_broken_dependency_is_restarted_under_its_dependant(en
     assert_eq!([project.count("api start"), project.count("db start")], [1, 1], "{}", instance.output());
 
     engine.run("exec late-api-1 killall httpd");
-    poll(6 * TIMEOUT, async || project.count("api start"), |starts| *starts == 2).await.unwrap();
+    poll(TIMEOUT, async || project.count("api start"), |starts| *starts == 2).await.unwrap();
     assert_eq!(page(&instance, "api").await, "api");
 }
 
@@ -158,11 +158,8 @@ async fn an_update_keeps_its_order_and_its_requests() {
 
     project.describe(&services("two", ""));
     // A request may be cut with the old container, as it would be without Zeroscale.
-    let traffic = poll(
-        6 * TIMEOUT,
-        async || post(instance.address, "web", "/cgi-bin/page").await.text,
-        |it| it.contains("page:two"),
-    );
+    let traffic =
+        poll(TIMEOUT, async || post(instance.address, "web", "/cgi-bin/page").await.text, |it| it.contains("page:two"));
     let (has_updated, served) = tokio::join!(project.try_compose("up -d"), traffic);
     assert!(has_updated && served.is_ok(), "{served:?}");
     let notes = project.notes();
@@ -178,7 +175,7 @@ async fn an_update_keeps_its_order_and_its_requests() {
         instance.signal(Signal::STOP).unwrap();
         assert!(project.try_compose("up -d --no-deps web").await);
         instance.signal(Signal::CONT).unwrap();
-        poll(3 * TIMEOUT, async || instance.output(), |log| log.contains("it may be upgrading")).await.unwrap();
+        poll(TIMEOUT, async || instance.output(), |log| log.contains("it may be upgrading")).await.unwrap();
         std::fs::write(project.file.folder.path().join("upgraded"), "").unwrap();
     };
     assert_eq!(tokio::join!(page(&instance, "web"), update).0, "three");

@@ -43,7 +43,7 @@ pub(super) async fn the_examples_work_as_written(engine: Engine) {
             curl.args(["-sk", "--max-time", "30", "--resolve", "vault.localhost:443:127.0.0.1"]);
             String::from_utf8(curl.arg("https://vault.localhost/cgi-bin/page").output().unwrap().stdout).unwrap()
         };
-        poll(6 * TIMEOUT, get, |page| page == "https 443\n").await.unwrap();
+        poll(TIMEOUT, get, |page| page == "https 443\n").await.unwrap();
         project.compose("exec -T zeroscale zeroscale sleep vault");
         assert_eq!(engine.names(""), [format!("vault-{proxy}-1"), "vault-zeroscale-1".to_owned()]);
         assert_eq!(get().await, "https 443\n", "{proxy}");

@@ -39,10 +39,10 @@ async fn is_measured_and_dozes(engine: Engine, instance: &Instance, container: &
     };
     assert_eq!(page(instance, "web").await, "hello");
     let agree = |pairs: &[(Option<f64>, f64); 2]| pairs[1].1 > 64e6 && pairs.iter().all(|it| is_close(it.0, it.1));
-    let [cpu, memory] = poll(12 * TIMEOUT, compare, agree).await.unwrap();
+    let [cpu, memory] = poll(2 * TIMEOUT, compare, agree).await.unwrap();
 
     engine.run(&format!("exec {container} rm /tmp/busy"));
-    let doze = poll(6 * TIMEOUT, async || revision(instance).await["doze"].take(), |doze| doze["after_mib"].is_u64())
+    let doze = poll(TIMEOUT, async || revision(instance).await["doze"].take(), |doze| doze["after_mib"].is_u64())
         .await
         .unwrap();
     eprintln!("{container} on {}: CPU {cpu:?}, memory {memory:?}, {}", engine.0, doze["summary"]);

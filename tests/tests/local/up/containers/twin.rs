@@ -134,7 +134,7 @@ impl Twins {
         if matches!(action, Action::RestartEngine(_)) && self.stopped.iter().all(|service| !MANAGED.contains(service)) {
             // What was awake starts again, one container after another, and that belongs to this step.
             let status = async || output(&self.instance, "status").await;
-            poll(3 * TIMEOUT, status, |table| !table.contains("waking")).await.expect(&self.story);
+            poll(TIMEOUT, status, |table| !table.contains("waking")).await.expect(&self.story);
         }
         let after = [starts(&self.managed), starts(&self.plain)];
         for service in ALL {
@@ -193,7 +193,7 @@ impl Twins {
             // A request would wake what the owner has stopped, and the twins would differ from then on.
             return false;
         }
-        let ours = text_within(6 * TIMEOUT, self.instance.address, app).await;
+        let ours = text_within(TIMEOUT, self.instance.address, app).await;
         assert!(ours.contains(&expected), "{ours:?} is not {expected}: {}\n{}", self.story, self.instance.output());
         true
     }

@@ -217,7 +217,7 @@ impl Trial {
         let request = b"GET /version HTTP/1.1\r\nhost: front.example\r\n\r\n";
         let fetch = async || wire::h1::fetch((self.address(), MAIN_PORT).into(), request).await.unwrap().body;
         let expected = format!("version {}", self.round);
-        poll(3 * TIMEOUT, fetch, |body| *body == expected.as_bytes()).await.expect(&self.story);
+        poll(TIMEOUT, fetch, |body| *body == expected.as_bytes()).await.expect(&self.story);
     }
 
     /// Where clients on this machine connect.
@@ -228,7 +228,7 @@ impl Trial {
     /// New revisions and routes take a moment. Once all requests go as in the model, they must go on doing so.
     async fn check(&mut self) {
         let requests = self.requests();
-        let settled = poll(3 * TIMEOUT, async || self.first_difference(&requests).await, Option::is_none).await;
+        let settled = poll(TIMEOUT, async || self.first_difference(&requests).await, Option::is_none).await;
         settled.expect(&self.story);
         assert_eq!(self.first_difference(&requests).await, None, "{}", self.story);
         self.check_web_pages().await;
