@@ -22,8 +22,8 @@ test *arguments:
 cluster *arguments:
     tests/cluster/run "$@"
 
-# Run everything that must pass, or only lint, test or cluster, as root
-ci *part:
+# Run the checks for a landing, or with `full` all tests or those of some parts, as root
+ci *arguments:
     bash .ci/run "$@"
 
 # Check the dependencies against published advisories

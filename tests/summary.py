@@ -1,4 +1,4 @@
-"""Prints the skipped tests, the slowest ones and the totals of nextest's JUnit report, for `tests/run`."""
+"""Prints the skipped tests, the slowest ones and the totals of nextest's JUnit report, for `tests/nextest`."""
 
 import re
 import sys
@@ -27,7 +27,7 @@ def read(element: ElementTree.Element) -> Case:
     )
 
 
-def main(report: str, ignored: int) -> None:
+def main(report: str) -> None:
     cases = [read(element) for element in ElementTree.parse(report).iter("testcase")]
     print("\nThe slowest tests:")
     for case in sorted(cases, key=lambda case: case.seconds, reverse=True)[:SLOWEST]:
@@ -36,10 +36,10 @@ def main(report: str, ignored: int) -> None:
     skip_lines = [case.skip_line for case in cases if case.skip_line and not case.has_failed]
     for line in skip_lines:
         print(line)
-    passed = len(cases) - failed - len(skip_lines)
-    skipped = len(skip_lines) + ignored
+    skipped = len(skip_lines)
+    passed = len(cases) - failed - skipped
     print(f"{passed} passed, {failed} failed" + (f", {skipped} skipped" if skipped else ""))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], int(sys.argv[2]))
+    main(sys.argv[1])

@@ -5,6 +5,11 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      release:
+        description: Also run the parts that take hours
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -19,9 +24,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, test, cluster]
+        part: [lint, tests, containers, browser, packages, counts, api-server, cluster, nodes, upgrade]
+        exclude:
+          - part: ${{ inputs.release && 'none' || 'nodes' }}
+          - part: ${{ inputs.release && 'none' || 'upgrade' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ matrix.part == 'nodes' && 360 || 90 }}
     container:
       # The scripts install Debian's packages, as root.
       image: rust:1.95-bookworm
@@ -31,11 +39,13 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade builds the last release.
+          fetch-depth: ${{ matrix.part == 'upgrade' && '0' || '1' }}
       - uses: actions/setup-node@v5
         with:
           node-version: 20
       - uses: actions/setup-go@v6
-        if: matrix.part == 'cluster'
+        if: contains(fromJSON('["api-server", "cluster", "nodes", "upgrade"]'), matrix.part)
         with:
           go-version: stable
           cache: false
@@ -47,4 +57,4 @@ jobs:
         with:
           key: ${{ matrix.part }}
           save-if: ${{ github.ref == 'refs/heads/main' }}
-      - run: bash .ci/run ${{ matrix.part }}
+      - run: bash .ci/run full ${{ matrix.part }}

@@ -25,6 +25,8 @@ jobs:
   checks:
     needs: tag
     uses: ./.github/workflows/ci.yaml
+    with:
+      release: true
 
   build:
     needs: tag

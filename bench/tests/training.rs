@@ -13,7 +13,7 @@ const SIDECARS: usize = 8;
 fn train(folder: &Path, variables: &str) -> Command {
     let programs = std::env::var_os("ZEROSCALE_BIN_DIR").map(PathBuf::from);
     let sidecar = programs.unwrap_or_else(|| Path::new(COMPARE).with_file_name("")).join("queue-proxy");
-    let sidecar = sidecar.canonicalize().expect("the sidecar is built, as by `tests/run --with-bench`");
+    let sidecar = sidecar.canonicalize().expect("the sidecar is built, as by `.ci/run`");
     let script = format!(
         "#!/bin/sh\n{variables} '{}' &\ntrap 'kill $!; wait $!; echo $? >>\"$0.exits\"; exit' INT\nwait\n",
         sidecar.display()

@@ -7,14 +7,13 @@ Messages are encoded here from KEDA's field numbers, so that a mistake in our .p
 import json
 import struct
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import grpc  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
-TIMEOUT = 20
+TIMEOUT = 60
 VARINT, DOUBLE, BYTES = 0, 1, 2
 
 
@@ -57,7 +56,7 @@ def decode(method: str, message: bytes) -> dict[str, Any]:
 
 
 def emit(line: dict[str, Any]) -> None:
-    print(json.dumps({**line, "time": time.time()}), flush=True)
+    print(json.dumps(line), flush=True)
 
 
 def connect(address: str, files: list[str]) -> Any:

@@ -1,12 +1,7 @@
-//! The library behind the integration tests and the `campaign`, `counts` and `replay` tools.
-
-pub mod campaign;
-pub mod counts;
-pub mod fuzz;
+//! The library behind the socket tests and the `replay` tool. The package in `tests/extended` builds on it.
 
 pub mod replay;
 pub mod scenarios;
-pub mod simulation;
 pub mod support;
 
 pub use support::skip::skip;

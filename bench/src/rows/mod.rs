@@ -136,7 +136,7 @@ const BASIC: &[Row] = &[
 
 /// Not from here: it has its own clients, and no peer.
 fn autoscaler(session: &mut Session) -> anyhow::Result<()> {
-    let how = "autoscaler: `cargo run --profile dist -p tests --bin campaign -- autoscaler-load` measures it \
+    let how = "autoscaler: `cargo run --profile dist -p extended --bin campaign -- autoscaler-load` measures it \
                (stats ingested per CPU second: 1,000,000 at least; a tick of 20,000 revisions: 200 ms at most)";
     session.book.notes.push(how.to_owned());
     Ok(())

@@ -2,7 +2,7 @@
 //! modes, and compares their mean waits.
 
 use super::fidelity::next_period;
-use crate::simulation::draw::Draw;
+use crate::support::draw::Draw;
 use crate::support::local::client::Request;
 use crate::support::local::{Instance, TestApp};
 use anyhow::{Context, anyhow};

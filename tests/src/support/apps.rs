@@ -95,10 +95,7 @@ fn folder() -> PathBuf {
 /// An interpreter that has all these modules.
 fn python(modules: &[&str]) -> Option<Command> {
     let script = format!("import {}", modules.join(", "));
-    let found = PYTHONS.iter().find(|python| {
-        let mut command = Command::new(python);
-        is_wanted("python3-", modules) && succeeds(command.args(["-c", &script]))
-    });
+    let found = PYTHONS.iter().find(|python| succeeds(Command::new(python).args(["-c", &script])));
     let Some(python) = found else {
         skip(&format!("there is no python3 with {}", modules.join(", ")));
         return None;
@@ -120,17 +117,11 @@ fn node(modules: &[&str]) -> Option<Command> {
         command.env("NODE_PATH", &path);
         command
     };
-    if is_wanted("node-", modules) && succeeds(command().args(["-e", &script])) {
+    if succeeds(command().args(["-e", &script])) {
         return Some(command());
     }
     skip(&format!("there is no node with {}", modules.join(", ")));
     None
-}
-
-/// False when whoever runs the tests has named one of them as to be skipped.
-fn is_wanted(prefix: &str, modules: &[&str]) -> bool {
-    let skipped = std::env::var("ZEROSCALE_TEST_SKIP").unwrap_or_default();
-    !skipped.split(',').any(|name| name.strip_prefix(prefix).is_some_and(|module| modules.contains(&module)))
 }
 
 fn succeeds(command: &mut Command) -> bool {

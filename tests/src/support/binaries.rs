@@ -25,6 +25,7 @@ programs! {
     queue_proxy: "queue-proxy" "queue-proxy",
     activator: "activator" "activator",
     autoscaler: "autoscaler" "autoscaler",
+    replay: "tests" "replay",
     testactivator: "tests" "testactivator",
     testapp: "tests" "testapp",
 }
@@ -39,7 +40,8 @@ fn find(package: &str, name: &str) -> anyhow::Result<PathBuf> {
         return found.with_context(|| format!("there is no {name} in {}", folder.display()));
     }
     // Cargo builds a package's own programs together with its tests.
-    if !(place.is_test && package == env!("CARGO_PKG_NAME") && own.is_file()) {
+    let is_own_package = std::env::var("CARGO_PKG_NAME").is_ok_and(|running| running == package);
+    if !(place.is_test && is_own_package && own.is_file()) {
         build(&place, package, name)?;
     }
     Ok(own)
@@ -84,9 +86,9 @@ fn build(place: &Place, package: &str, name: &str) -> anyhow::Result<()> {
     }
     command.args(["build", "--quiet", "--locked", "--bin", name]);
     if place.is_test {
-        // Selecting any test enables the features of the dev-dependencies, so
+        // Selecting an example enables the features of the dev-dependencies, so
         // cargo reuses the libraries that it built for the tests.
-        command.arg("--test=architecture");
+        command.arg("--examples");
     } else if package == "queue-proxy" {
         // Campaigns measure the sidecar with only its own features, as it ships.
         command.arg("--package=queue-proxy");

@@ -2,22 +2,25 @@
 
 mod app;
 pub mod apps;
+pub mod arguments;
 pub mod binaries;
 mod client;
 pub mod cluster;
 mod counter;
+pub mod draw;
 mod files;
 pub mod fixtures;
 pub mod host;
-pub mod lags;
 pub mod latency;
 mod launch;
 pub mod local;
 pub mod otlp;
+pub mod page;
 mod poll;
 mod process;
 pub mod report;
 mod server;
+pub mod shell;
 pub(crate) mod skip;
 pub mod sockets;
 pub mod swap;

@@ -11,8 +11,8 @@
 //! Options: `--limit N` (0), `--held-max N`, `--wait-limit MS`, `--shutdown-timeout MS` (an hour), and
 //! `--wake ADDR --after MS`, which makes that pod ready that long after the first poke.
 
+use super::arguments::{Arguments, Failure};
 use super::{NEVER, TestActivator};
-use crate::campaign::{Arguments, Failure};
 use runtime::net::fds;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -137,6 +137,7 @@ async fn requests_pipelined_behind_a_held_one_are_served_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn pipelined_input_behind_a_held_request_is_bounded_and_not_lost() {
     const REQUESTS: usize = 4000;
     let zero = Zero::start().await;

@@ -51,6 +51,7 @@ impl Client {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn held_requests_are_pushed_and_counted_also_across_a_restart() {
     let files = PlatformFiles::default();
     put_world(&files, 5, &[]);
@@ -125,6 +126,7 @@ async fn a_request_at_zero_is_pushed_before_the_stream_looks_again() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn specs_follow_the_service_and_what_is_unknown_is_an_error() {
     let files = PlatformFiles::default();
     let (_autoscaler, address) = autoscaler(&files, &["--keda-streams-max", "1"]);
@@ -180,6 +182,7 @@ fn issue(folder: &Path, name: &str) -> [String; 3] {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn mutual_tls_admits_only_clients_of_the_current_authority() {
     let files = PlatformFiles::default();
     put_world(&files, 5, &[]);

@@ -4,5 +4,4 @@ mod activator_http;
 mod cluster_sim;
 mod knative_objects;
 mod queue_proxy_cases;
-mod sidecar_rows;
 mod vectors;

@@ -27,6 +27,7 @@ fn chunked(host: &str, bytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_thousand_requests_that_a_guard_stops_are_counted_and_wake_nothing() {
     let denying = always(401).await;
     let cases = [

@@ -191,32 +191,38 @@ async fn flood_to_the_limit(shapes: &[(Shape, usize, bool)], reason: &str, order
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn all_shapes_at_once() {
     flood_to_the_limit(&all_shapes(), "auth_unavailable", |turns| fastrand::Rng::with_seed(1).shuffle(turns)).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn all_shapes_in_turn() {
     flood_to_the_limit(&all_shapes(), "auth_unavailable", |_| {}).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn all_shapes_with_auth_first() {
     flood_to_the_limit(&all_shapes(), "auth_unavailable", |turns| turns.reverse()).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn uploads_to_a_stalled_app() {
     flood_to_the_limit(&[(http1("uploads", upload("stuck", 200_000)), 6000, false)], "memory_full", |_| {}).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn pipelined_input_for_a_stalled_app() {
     let bytes = encode("GET stuck/", &[]) + &"a".repeat(90_000);
     flood_to_the_limit(&[(http1("pipelined input", bytes), 6000, false)], "memory_full", |_| {}).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
     let server = silent().await;
     let mut file = File::with(&[crate::support::ALL_TO_A, &external_auth("healthy", always(200).await)]).await;
@@ -236,6 +242,7 @@ async fn a_slow_auth_server_takes_one_part_of_the_memory_for_all_its_routes() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
     runtime::net::fds::raise().unwrap();
     let mut file = File { revisions: vec![revision("r", "hosts: [r]", &[])], ..File::default() };
@@ -253,6 +260,7 @@ async fn a_queue_that_is_too_long_to_run_at_once_runs_in_batches() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn idle_connections_cannot_use_up_the_limit() {
     runtime::net::fds::raise().unwrap();
     let file = File::with(&[crate::support::ALL_TO_A]).await;
@@ -276,6 +284,7 @@ async fn idle_connections_cannot_use_up_the_limit() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn http2_connections_pay_for_the_streams_that_they_once_had() {
     let fixed = format!("{{responses: [{{pathPrefix: /, body: {}}}]}}", "a".repeat(16_000));
     let file = File::with(&[&guarded("fixed", &fixed, "upstream: a")]).await;
@@ -292,26 +301,31 @@ async fn http2_connections_pay_for_the_streams_that_they_once_had() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn large_heads() {
     flood(http1("large heads", padded(200_000)), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn unfinished_heads() {
     flood(http1("unfinished heads", padded(200_000).trim_end().into()), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn indexed_http2_headers() {
     flood(floods::indexed_headers(), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn http1_uploads() {
     flood(http1("HTTP/1 uploads", upload("cold", 90_000)), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn uploads_in_tiny_chunks() {
     let chunks = "2\r\nab\r\n".repeat(if is_full_size() { 8200 } else { 1000 });
     let request = format!("PUT / HTTP/1.1\r\nhost: cold\r\ntransfer-encoding: chunked\r\n\r\n{chunks}");
@@ -319,21 +333,25 @@ async fn uploads_in_tiny_chunks() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn pipelined_input() {
     flood(http1("pipelined input", padded(1) + &"a".repeat(90_000)), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn http2_uploads() {
     flood(floods::http2_uploads("cold"), true).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn stalled_http1_readers() {
     flood(http1("stalled HTTP/1 readers", "GET /large HTTP/1.1\r\nhost: plain\r\n\r\n".into()), false).await;
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn stalled_http2_readers() {
     for (name, host) in
         [("stalled HTTP/2 readers, HTTP/1 upstream", "plain"), ("stalled HTTP/2 readers, sidecar", "warm")]
@@ -343,6 +361,7 @@ async fn stalled_http2_readers() {
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_service_keeps_its_reserve_when_others_have_filled_the_queue() {
     let revisions = ["a", "b", "c"].map(|name| revision(name, &format!("hosts: [{name}]"), &[]));
     let file = File { revisions: revisions.into(), ..File::default() };

@@ -57,6 +57,7 @@ async fn a_browser_gets_the_waiting_page_while_other_clients_are_held() {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn in_chromium_the_waiting_page_leads_to_the_app() {
     if Command::new("chromium").arg("--version").output().is_err() {
         return tests::skip("chromium is not installed");

@@ -26,21 +26,25 @@ fn in_chromium(script: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn in_chromium_the_page_follows_services_under_load() {
     in_chromium("live");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn in_chromium_the_page_shows_a_workers_trigger_and_links_to_services() {
     in_chromium("worker");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn in_chromium_the_page_names_what_a_wake_up_waits_for() {
     in_chromium("needs");
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn in_chromium_the_page_is_usable_with_1000_services_and_stalled_viewers() {
     in_chromium("scale");
 }

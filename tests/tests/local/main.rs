@@ -9,6 +9,7 @@ mod input;
 mod kills;
 mod package;
 mod processes;
+mod readme;
 mod release;
 mod signals;
 mod start_failures;

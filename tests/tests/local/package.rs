@@ -46,6 +46,7 @@ fn components(prefix: &Path, program: &str, file: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
     if Command::new("dpkg-deb").arg("--version").output().is_err() {
         tests::skip("dpkg-deb is not installed");
@@ -91,6 +92,7 @@ fn the_archive_and_the_deb_hold_working_programs_completions_and_man_pages() {
 }
 
 #[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn the_smoke_test_fails_for_a_missing_program_another_version_and_a_failed_demo() {
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
@@ -111,6 +113,7 @@ fn the_smoke_test_fails_for_a_missing_program_another_version_and_a_failed_demo(
 }
 
 #[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn an_image_has_root_certificates_or_is_not_built() {
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
@@ -128,6 +131,7 @@ fn an_image_has_root_certificates_or_is_not_built() {
 }
 
 #[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn each_image_passes_the_smoke_test() {
     let directory = tempfile::tempdir().unwrap();
     let run = |command: &str| sh(directory.path(), command);
@@ -141,6 +145,7 @@ fn each_image_passes_the_smoke_test() {
 }
 
 #[test]
+#[ignore = "needs dpkg and skopeo, and packs the programs"]
 fn skopeo_copies_each_image_with_its_labels_licences_and_sbom() {
     if ["skopeo", "dpkg-query"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
         return tests::skip("skopeo or dpkg is not installed");

@@ -141,6 +141,7 @@ async fn grpc(way: Through, app: SocketAddr, scenario: &'static str) -> serde_js
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn grpc_of_all_four_kinds() {
     let Some(app) = RealApp::grpc() else { return };
     for way in WAYS {

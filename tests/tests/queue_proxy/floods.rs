@@ -4,31 +4,37 @@ use tests::scenarios::floods;
 use tests::support::*;
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn slow_senders_cost_little_each() {
     floods::slow_senders_cost_little_each(Through::Sidecar).await.assert();
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not() {
     floods::heads_of_100_000_bytes_pass_and_of_more_than_a_mebibyte_do_not(Through::Sidecar).await.assert();
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind() {
     floods::ten_thousand_streams_opened_and_reset_leave_nothing_behind(Through::Sidecar).await.assert();
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_head_that_never_ends_is_cut_off() {
     floods::a_head_that_never_ends_is_cut_off(Through::Sidecar).await.assert();
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn unread_settings_and_ping_acks_do_not_pile_up() {
     floods::unread_settings_and_ping_acks_do_not_pile_up(Through::Sidecar).await.assert();
 }
 
 #[tokio::test]
+#[ignore = "floods a core"]
 async fn a_closed_flow_control_window_does_not_buffer_whole_responses() {
     floods::a_closed_flow_control_window_does_not_buffer_whole_responses(Through::Sidecar).await.assert();
 }

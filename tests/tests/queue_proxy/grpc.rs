@@ -30,6 +30,7 @@ fn report(client: &Process) -> Value {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn unary_calls_and_streams_of_a_client() {
     let Some((_app, program)) = proxied(&[]) else { return };
     let unary = seen(program.main, "unary");
@@ -39,6 +40,7 @@ fn unary_calls_and_streams_of_a_client() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn each_message_of_a_stream_is_passed_on_at_once() {
     let Some((_app, program)) = proxied(&[]) else { return };
     // The next message is sent only when the last has arrived, so one that is held back stops the stream.
@@ -47,6 +49,7 @@ fn each_message_of_a_stream_is_passed_on_at_once() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_status_of_the_app_arrives_with_and_without_messages_before_it() {
     let Some((_app, program)) = proxied(&[]) else { return };
     let refused = seen(program.main, "refused");
@@ -59,6 +62,7 @@ fn a_status_of_the_app_arrives_with_and_without_messages_before_it() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_deadline_reaches_the_app() {
     let Some((_app, program)) = proxied(&[]) else { return };
     let told = seen(program.main, "long_deadline")["told"][0].as_u64().expect("the app knows the deadline");
@@ -67,6 +71,7 @@ fn a_deadline_reaches_the_app() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_deadline_ends_the_call_at_the_app() {
     let Some((_app, program)) = proxied(&[("CONTAINER_CONCURRENCY", "2")]) else { return };
     let ended = seen(program.main, "deadline");
@@ -75,12 +80,14 @@ fn a_deadline_ends_the_call_at_the_app() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_cancelled_call_is_cancelled_at_the_app() {
     let Some((_app, program)) = proxied(&[("CONTAINER_CONCURRENCY", "2")]) else { return };
     assert_eq!(seen(program.main, "cancel"), json!({"silent": true, "streaming": true}));
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_full_queue_gives_the_grpc_status_unavailable() {
     let changes = [("CONTAINER_CONCURRENCY", "1"), ("ZEROSCALE_QUEUE_DEPTH", "1")];
     let Some((_app, program)) = proxied(&changes) else { return };
@@ -92,6 +99,7 @@ fn a_full_queue_gives_the_grpc_status_unavailable() {
 }
 
 #[test]
+#[ignore = "needs grpcio"]
 fn a_timeout_is_deadline_exceeded_and_a_dead_app_is_unavailable() {
     let Some((_app, program)) = proxied(&[("REVISION_TIMEOUT_SECONDS", "1")]) else { return };
     let ended = seen(program.main, "hang");
@@ -103,6 +111,7 @@ fn a_timeout_is_deadline_exceeded_and_a_dead_app_is_unavailable() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs grpcio"]
 async fn a_stream_that_is_cut_does_not_look_whole() {
     pace_clock();
     let Some(app) = RealApp::grpc() else { return };
@@ -119,6 +128,7 @@ async fn a_stream_that_is_cut_does_not_look_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn a_stream_that_runs_outlives_the_drain_and_later_calls_are_served_or_may_be_tried_again() {
     let Some((_app, program)) = proxied(&[("ZEROSCALE_DRAIN_SETTLE", "0s"), SidecarProcess::LEASE_PORT]) else {
         return;

@@ -105,6 +105,7 @@ async fn a_thousand_sockets_each_hold_a_slot_and_give_it_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs Node"]
 async fn pings_pass_both_ways() {
     let program = SidecarProcess::start(app().await, &[]);
     let mut socket = Socket::open(program.main, "/ws").await.expect("a websocket");

@@ -1,4 +1,4 @@
-//! Limits on time that do not depend on the host's speed.
+//! Limits on time that do not depend on the host's speed. The tests of kube-watch include this file too.
 
 use std::time::Duration;
 

@@ -3,6 +3,7 @@
 use super::Cluster;
 use super::pod::PodInfo;
 use super::scaled::Scaled;
+use clock::{NEVER, without_timers};
 use kube::{Api, Client, Config};
 use kube_api::cache::{Cache, Entry};
 use kube_api::client::Clients;
@@ -19,26 +20,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// The guard against hanging.
-const TIMEOUT: Duration = Duration::from_secs(60);
-/// The length of a timer that must not fire.
-const NEVER: Duration = Duration::from_secs(3600);
-const LATE: &str = r#""9999-12-31T23:59:59Z""#;
+#[path = "../../../http-proxy/tests/h1/clock.rs"]
+#[allow(dead_code, reason = "the tests of http-proxy use all of it")]
+mod clock;
 
-/// Runs `work` while the runtime's clock stands still, so that it cannot wait for a timer.
-async fn without_timers<T>(work: impl Future<Output = T>) -> T {
-    tokio::time::pause();
-    // A paused clock does not skip ahead while a blocking task runs. That task is also the guard against hanging.
-    let (_working, done) = std::sync::mpsc::channel::<()>();
-    let guard = tokio::task::spawn_blocking(move || done.recv_timeout(TIMEOUT));
-    let outcome = tokio::select! {
-        biased;
-        _ = guard => panic!("it hangs, or waits for a timer"),
-        outcome = work => outcome,
-    };
-    tokio::time::resume();
-    outcome
-}
+const LATE: &str = r#""9999-12-31T23:59:59Z""#;
 
 async fn server(deadline: Duration) -> (TcpListener, Client) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -68,7 +68,8 @@ async fn a_drain_times_out() {
 #[tokio::test]
 async fn an_app_that_ignores_term_is_killed() {
     let app = apps::python(r#"on_term(signal.SIG_IGN); server = listen(); note_pid("pid"); serve(server)"#);
-    let stop_timeout = Duration::from_millis(200);
+    // The setting is above the default of 10 s, so the lower limit shows that it applies.
+    let stop_timeout = Duration::from_secs(11);
     let harness = Harness::with(app, |config| config.services[0].stop_timeout = stop_timeout);
     harness.hold(&[]);
     harness.want(1).await;

@@ -26,6 +26,8 @@ pub struct Stage {
     pub log: Arc<Log>,
     /// Its sidecar.
     pub sidecar: Process,
+    /// How the sidecar runs.
+    pub mode: Compat,
     /// When the sidecar was started.
     pub started: Instant,
     /// When the sidecar was started or last signalled.
@@ -57,7 +59,7 @@ impl Stage {
         let sidecar = Process::from(command.spawn().with_context(|| binary.display().to_string())?);
         let started = Instant::now();
         let (conns, h2) = (BTreeMap::new(), BTreeMap::new());
-        let stage = Stage { apps, log, sidecar, started, signalled: started, conns, h2, mounted };
+        let stage = Stage { apps, log, sidecar, mode, started, signalled: started, conns, h2, mounted };
         if case.wait_for_ports {
             let mut ports: Vec<u16> = vec![8022, 9090];
             ports.extend(environment.get("QUEUE_SERVING_PORT").and_then(|port| port.parse::<u16>().ok()));

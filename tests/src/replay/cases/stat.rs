@@ -18,12 +18,7 @@ pub fn decode(mut bytes: &[u8]) -> Result<Value, String> {
     while !bytes.is_empty() {
         let key = varint(&mut bytes)?;
         match (key >> 3, key & 7) {
-            (1, 2) => {
-                let length = usize::try_from(varint(&mut bytes)?).map_err(|error| error.to_string())?;
-                let name = bytes.get(..length).ok_or("the message ends in a string")?;
-                told["pod_name"] = json!(String::from_utf8_lossy(name));
-                bytes = &bytes[length..];
-            }
+            (1, 2) => told["pod_name"] = json!(String::from_utf8_lossy(delimited(&mut bytes)?)),
             (field @ 2..=5, 1) => {
                 let place = usize::try_from(field - 2).unwrap_or_default();
                 told[NUMBERS[place]] = json!(double(&mut bytes)?);
@@ -35,6 +30,11 @@ pub fn decode(mut bytes: &[u8]) -> Result<Value, String> {
             (7, 0) => {
                 varint(&mut bytes)?;
                 told["timestamp_present"] = json!(true);
+            }
+            // The default mode appends its counts of responses, which Knative's autoscaler skips.
+            (100, 2) => {
+                delimited(&mut bytes)?;
+                told["extension_present"] = json!(true);
             }
             (field, wire) => return Err(format!("field {field} with wire type {wire} is none of a Stat's")),
         }
@@ -53,6 +53,11 @@ fn varint(bytes: &mut &[u8]) -> Result<u64, String> {
         }
     }
     Err("a number is too long".to_owned())
+}
+
+fn delimited<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], String> {
+    let length = usize::try_from(varint(bytes)?).map_err(|error| error.to_string())?;
+    Ok(bytes.split_off(..length).ok_or("the message ends in a string")?)
 }
 
 fn double(bytes: &mut &[u8]) -> Result<f64, String> {

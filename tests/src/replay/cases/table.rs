@@ -29,6 +29,9 @@ pub const DIFFERENT_BY_DEFAULT: &[Difference] = &[
     differs("probe-grpc-not-serving", 2, "the reason of a failed probe is a JSON line like all others"),
     differs("probe-empty-object", 2, "the reason of a failed probe is a JSON line like all others"),
     differs("probe-grpc-unimplemented", 2, "the reason of a failed probe is a JSON line like all others"),
+    differs("drain-sequence", 5, "a drain announces the close of each connection from its start"),
+    differs("drain-extended-by-requests", 3, "a drain announces the close of each connection from its start"),
+    differs("drain-probes-do-not-extend", 3, "a drain announces the close of each connection from its start"),
     differs("h2-connection-header", 0, "the stream is reset, as RFC 9113 requires"),
 ];
 

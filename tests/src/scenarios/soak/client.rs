@@ -2,7 +2,7 @@
 //! wrong with clients.
 
 use crate::replay::cases::wire::{Body, Head};
-use crate::simulation::draw::Draw;
+use crate::support::draw::Draw;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

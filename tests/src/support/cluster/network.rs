@@ -20,9 +20,6 @@ pub const NODE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 244, 0, 1));
 
 /// Why this cannot be tried here, if so.
 pub fn missing() -> Option<String> {
-    if std::env::var("ZEROSCALE_TEST_SKIP").is_ok_and(|list| list.split(',').any(|word| word == "netns")) {
-        return Some("ZEROSCALE_TEST_SKIP names netns".to_owned());
-    }
     if !rustix::process::geteuid().is_root() {
         return Some("only root can make a user 65532 without capabilities".to_owned());
     }

@@ -99,6 +99,7 @@ impl Ours {
 }
 
 #[tokio::test]
+#[ignore = "computes for long"]
 async fn no_request_that_ingress_nginx_guards_reaches_an_app() {
     let ours = Ours::start().await;
     let [mut all, mut guarded, mut same] = [0; 3];
@@ -149,6 +150,7 @@ async fn an_open_path_takes_nothing_from_an_older_guarded_one_with_the_same_text
 }
 
 #[tokio::test]
+#[ignore = "needs nginx"]
 async fn the_model_chooses_as_a_real_nginx_does() {
     let [a, b, c, _] = own_address().octets();
     let addresses = (1..=80).map(|d| SocketAddr::from(([a, b, c, d], 1996)));

@@ -25,6 +25,7 @@ fn set_jobs(server: &Server, jobs: u32) {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn an_external_scaler_scales_from_zero_and_back() {
     let Some(server) = scaler("").await else { return };
     let metadata = format!("scalerAddress: '127.0.0.1:{}', queue: mail, tokenFromEnv: TOKEN", server.port);
@@ -47,6 +48,7 @@ async fn an_external_scaler_scales_from_zero_and_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn a_push_wakes_between_polls_also_after_the_scaler_restarts() {
     let Some(mut server) = scaler("").await else { return };
     let trigger = json!({"type": "external-push", "metadata": {"scalerAddress": format!("127.0.0.1:{}", server.port)}});
@@ -61,6 +63,7 @@ async fn a_push_wakes_between_polls_also_after_the_scaler_restarts() {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn metrics_are_combined_and_checked_over_mutual_tls() {
     let Some(server) = scaler("tls").await else { return };
     let cert = server.read("tls.crt");

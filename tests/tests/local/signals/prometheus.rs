@@ -25,6 +25,7 @@ fn triggers(address: &str, timeout: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn prometheus_scales_from_zero_and_back_and_its_failures_are_never_zero() {
     let exporter = Endpoint::start(ok("jobs 0\n")).await;
     let Some(mut server) = prometheus(&exporter, "").await else { return };
@@ -71,6 +72,7 @@ async fn an_endless_or_empty_body_is_a_failure() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn each_kind_of_result_is_read_over_tls() {
     let exporter = Endpoint::start(ok("")).await;
     let web = "tls_server_config: {cert_file: tls.crt, key_file: tls.key}";

@@ -31,6 +31,7 @@ fn execute(server: &Server, commands: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_password() {
     let Some(mut server) = redis(&format!("--port {{port}} --requirepass {PASSWORD}")).await else { return };
     let port = server.port;
@@ -78,6 +79,7 @@ async fn a_list_scales_from_zero_and_back_and_the_run_replays_without_its_passwo
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn without_a_fallback_a_failing_trigger_keeps_the_pods() {
     let Some(mut server) = redis(&format!("--port {{port}} --requirepass {PASSWORD}")).await else { return };
     execute(&server, "XADD events * a 1; XADD events * a 2");
@@ -117,6 +119,7 @@ spec:
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn certificates_without_tls_get_a_warning_and_the_trigger_works() {
     let Some(server) = redis("--port {port}").await else { return };
     let address = format!("127.0.0.1:{}", server.port);
@@ -135,6 +138,7 @@ async fn certificates_without_tls_get_a_warning_and_the_trigger_works() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn collections_and_streams_are_counted_over_mutual_tls() {
     let tls = "--port 0 --tls-port {port} --tls-cert-file tls.crt --tls-key-file tls.key --tls-ca-cert-file tls.crt";
     let Some(server) = redis(&format!("{tls} --requirepass {PASSWORD}")).await else { return };
@@ -168,6 +172,7 @@ async fn collections_and_streams_are_counted_over_mutual_tls() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn a_rotated_password_is_used_after_the_next_failure() {
     let Some(server) = redis(&format!("--port {{port}} --requirepass {PASSWORD}")).await else { return };
     let mut poller = poller("redis", json!({"host": "127.0.0.1", "port": server.port, "listName": "a"}), json!({}));

@@ -39,6 +39,7 @@ async fn until_dozing(instance: &Instance) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs root, to add swap"]
 async fn a_dozing_app_is_paged_out_stays_whole_and_wakes_in_the_same_process() {
     let Some(_swap) = Swap::add(concat!(env!("CARGO_MANIFEST_DIR"), "/hold-swap"), 512) else { return };
     let instance = run("--name web --window 6s --doze 1h --doze-warm /one --doze-warm /two?a=b", APP).await;

@@ -236,6 +236,7 @@ fn postgres_programs() -> PathBuf {
 
 /// `ZEROSCALE_TEST_STEPS` sets the number of rounds.
 #[tokio::test]
+#[ignore = "needs Postgres"]
 async fn an_app_that_exits_without_its_postgres_wakes_and_sleeps_cleanly() {
     if !installed(&["pg_lsclusters"]) {
         return;

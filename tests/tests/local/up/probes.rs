@@ -52,6 +52,7 @@ async fn an_exec_probe_is_repeated_and_its_failure_is_explained() {
 }
 
 #[tokio::test]
+#[ignore = "needs grpcio"]
 async fn a_grpc_probe_waits_for_serving() {
     if !installed(&["/usr/bin/python3", "-c", "import grpc"]) {
         return;

@@ -5,6 +5,7 @@ use crate::support::{free_port, installed};
 use std::process::Command;
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn one_file_holds_a_redis_that_stays_up_and_its_worker() {
     if !installed(&["redis-server", "--version"]) {
         return;

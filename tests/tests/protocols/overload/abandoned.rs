@@ -177,6 +177,7 @@ async fn the_sidecar_counts_abandoned_requests_for_the_activator_up_to_a_bound()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs gunicorn"]
 async fn gunicorn_finishes_an_abandoned_request_before_it_gets_the_next() {
     pace_clock();
     let Some(app) = RealApp::gunicorn() else { return };
@@ -191,6 +192,7 @@ async fn gunicorn_finishes_an_abandoned_request_before_it_gets_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs Node and uvicorn"]
 async fn node_and_uvicorn_close_an_abandoned_request_and_get_the_next_at_once() {
     pace_clock();
     for app in [RealApp::node("http"), RealApp::uvicorn()].into_iter().flatten() {

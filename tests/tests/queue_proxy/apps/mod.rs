@@ -26,6 +26,7 @@ const BODY_BYTES: usize = 20_000;
 const IN_FLIGHT: usize = 8;
 
 #[tokio::test]
+#[ignore = "needs uvicorn"]
 async fn uvicorn() {
     let Some(app) = RealApp::uvicorn() else { return };
     serves(app.address).await;
@@ -33,12 +34,14 @@ async fn uvicorn() {
 }
 
 #[tokio::test]
+#[ignore = "needs gunicorn"]
 async fn gunicorn() {
     let Some(app) = RealApp::gunicorn() else { return };
     serves(app.address).await;
 }
 
 #[tokio::test]
+#[ignore = "needs Node"]
 async fn node_with_express() {
     let Some(app) = RealApp::node("express") else { return };
     serves(app.address).await;
@@ -46,6 +49,7 @@ async fn node_with_express() {
 }
 
 #[tokio::test]
+#[ignore = "needs Node"]
 async fn node_without_a_framework() {
     let Some(app) = RealApp::node("http") else { return };
     serves(app.address).await;
@@ -229,6 +233,7 @@ async fn socket_of_large_frames(name: &str, app: SocketAddr) {
 }
 
 #[tokio::test]
+#[ignore = "needs uvicorn"]
 async fn single_bytes_are_passed_on_at_once_in_both_directions() {
     let Some(app) = RealApp::uvicorn() else { return };
     let program = SidecarProcess::start(app.address, &[]);

@@ -97,6 +97,6 @@ pub(crate) async fn until_gone(pids: &[i32]) {
 }
 
 pub(crate) fn signal(pid: i32, name: &str) {
-    let status = Command::new("kill").args([&format!("-{name}"), "--", &pid.to_string()]).status();
+    let status = Command::new("sh").args(["-c", &format!("kill -s {name} -- {pid}")]).status();
     assert!(status.unwrap().success());
 }

@@ -56,7 +56,7 @@ fn templates(ns: &Namespace, bin: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_chart_with_a_migration_hook_upgrades_from_sleep_and_keeps_its_rows_on_own_node() {
     let ns = Namespace::with("postgres", json!({"zeroscale.dev/inject": "enabled"}));
     ns.add_volumes(1);

@@ -26,7 +26,7 @@ fn a_template_that_changes_at_zero_is_tried_before_any_request() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_chart_from_helm_create_upgrades_at_any_scale_and_a_broken_release_is_caught() {
     let ns = Namespace::with("helm", json!({"zeroscale.dev/inject": "enabled"}));
     let folder = sh("mktemp -d");

@@ -148,7 +148,7 @@ fn watch_for_ten_minutes(path: &str, burst_capacity: i32) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_grpc_stream_outlives_knatives_timeout_on_both_paths() {
     std::thread::scope(|scope| {
         scope.spawn(|| watch_for_ten_minutes("activator", -1));

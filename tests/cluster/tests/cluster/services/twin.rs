@@ -148,7 +148,7 @@ impl Twins {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn whenever_the_twin_serves_ours_does_on_own_node() {
     let first: usize = std::env::var("ZEROSCALE_TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let [asleep, compared] = [0, 0].map(AtomicUsize::new);

@@ -206,7 +206,7 @@ fn run(seed: u64, verdicts: &[AtomicUsize; 2]) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn no_claim_or_dependency_is_lost_and_the_verdicts_agree_on_own_node() {
     let first: usize = std::env::var("ZEROSCALE_TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let verdicts = [0, 0].map(AtomicUsize::new);

@@ -27,7 +27,7 @@ fn scale(program: &str, replicas: u32) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn six_failures_fire_their_alerts_and_clients_mistakes_fire_none_on_own_node() {
     helm_upgrade("--set ingress.enabled=true,activator.terminationGracePeriodSeconds=60");
     until_quiet();

@@ -46,7 +46,7 @@ fn an_upgrade_loses_nothing() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn five_upgrades_on_a_busy_machine_lose_nothing() {
     const REQUESTS_MIN: u64 = 100_000;
     until_settled();
@@ -89,7 +89,7 @@ fn beside_busy_loops(count: usize, work: impl FnOnce()) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_service_wakes_after_all_activators_were_replaced() {
     until_settled();
     let ns = Namespace::new("replaced");
@@ -124,7 +124,7 @@ fn a_crash_fails_only_its_own_requests_on_own_node() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn the_crash_of_a_services_only_activator_refuses_no_connection_on_own_node() {
     until_settled();
     let ns = Namespace::new("only-activator");
@@ -145,7 +145,7 @@ fn the_crash_of_a_services_only_activator_refuses_no_connection_on_own_node() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn control_plane_outages_lose_nothing_on_own_node() {
     until_settled();
     let ns = Namespace::new("outage");

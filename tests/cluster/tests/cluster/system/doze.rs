@@ -134,7 +134,7 @@ fn own_node_a_dozing_pod_gives_its_requests_back_and_regains_them() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn own_node_cycles_lose_nothing_while_agents_and_leaders_are_killed() {
     const SERVICES: usize = 10;
     const CYCLES: usize = 20;
@@ -209,7 +209,7 @@ fn own_node_cycles_lose_nothing_while_agents_and_leaders_are_killed() {
 
 /// `ZEROSCALE_TEST_DOZE_IMAGE` names the archive of another app, `localhost/zeroscale-test/doze:1`, on port 8080.
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn own_node_the_cap_decides_how_many_dozing_services_fit() {
     const NODE_MIB: f64 = 3072.0;
     const SERVICES: usize = 24;

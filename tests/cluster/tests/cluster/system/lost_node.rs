@@ -64,7 +64,7 @@ fn a_hung_activator_leaves_the_slices_and_returns_on_own_node() {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn the_node_of_an_activator_and_the_leader_is_lost_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("dark");
@@ -85,7 +85,8 @@ fn the_node_of_an_activator_and_the_leader_is_lost_on_several_nodes() {
             std::thread::sleep(Duration::from_secs_f64(FAILS_FOR_MAX));
             for wake in asleep.map(|to| std::thread::spawn(move || post_once(to))).map(|it| it.join().unwrap()) {
                 println!("figure: wake-up at {:.1} s took {:.1} s", wake.sent - lost, wake.ended - wake.sent);
-                assert!(wake.error.is_none() && wake.ended < lost + 30.0, "{wake:?}");
+                assert_eq!(wake.error, None);
+                assert!(!is_full() || wake.ended < lost + 30.0, "{wake:?}");
             }
             until_node("n2", "Unknown");
             drop(cut);
@@ -95,11 +96,12 @@ fn the_node_of_an_activator_and_the_leader_is_lost_on_several_nodes() {
         },
     );
     let last = [0, 1, 2].map(|index| last_failure(services[index], &outcomes, addresses[index], lost));
-    assert!(last[0].is_none() && last[1..].iter().all(|last| last.is_some_and(|it| it <= FAILS_FOR_MAX)), "{last:?}");
+    assert!(last[0].is_none() && last[1..].iter().all(Option::is_some), "{last:?}");
+    assert!(!is_full() || last[1..].iter().all(|last| *last <= Some(FAILS_FOR_MAX)), "{last:?}");
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("only");
@@ -133,14 +135,17 @@ fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
         let served = outcomes.iter().filter(|it| it.to == address && it.error.is_none() && it.ended > not_ready);
         let again = served.map(|it| it.ended - not_ready).fold(f64::MAX, f64::min);
         println!("figure: {service} served again {:.1} s after NotReady", again.min(999.0));
-        assert!(service == "plain" || (again <= 10.0 && last <= Some(10.0)), "{service}");
+        if service != "plain" {
+            assert!(again < f64::MAX, "{service} never served again");
+            assert!(!is_full() || (again <= 10.0 && last <= Some(10.0)), "{service}");
+        }
     }
     until_node("n3", "True");
     ns.until_reason("stateful", "Active", "Serving");
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_node_that_loses_only_the_api_server_loses_nothing_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("cut");

@@ -27,7 +27,7 @@ fn until_asleep(ns: &Namespace) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_chain_wakes_in_little_more_than_the_time_of_one_service_on_own_node() {
     until_settled();
     let ns = Namespace::new("chain");

@@ -12,7 +12,7 @@ fn seconds(time: &Value) -> f64 {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_rollout_loses_nothing_and_delays_no_wake_up_on_own_node() {
     let services = count(200, 2000);
     helm_upgrade("--set activator.env.ZEROSCALE_DRAIN_SETTLE=1s");

@@ -100,7 +100,7 @@ fn measure(services: usize) -> [Cost; 2] {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn cost_grows_at_most_linearly_and_nothing_is_written_at_rest_on_own_node() {
     until_settled();
     let ns = Namespace::with("size", json!({}));

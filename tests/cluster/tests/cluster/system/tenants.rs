@@ -66,7 +66,7 @@ fn port_entries() -> usize {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn each_tenant_keeps_its_callers_under_policies() {
     until_settled();
     let tenants: Vec<_> = (0..count(2, 20)).map(|index| Tenant::new(index.is_multiple_of(2))).collect();

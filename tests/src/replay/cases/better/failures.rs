@@ -17,10 +17,14 @@ pub(super) const CHECKS: &[Check] = &[
         seen.answer(1)?.status(200)?;
         seen.answer(1)?.body("ok")
     }),
-    check("app-closes-before-response", "both are 502 and each was sent once", |seen| {
+    check("app-closes-before-response", "both are 502, and only the default mode repeats the GET", |seen| {
         bad_gateway(seen, 0)?;
         bad_gateway(seen, 1)?;
-        app_saw_as_recorded(seen)
+        if seen.mode == Compat::Strict {
+            return app_saw_as_recorded(seen);
+        }
+        let methods: Vec<&str> = seen.requests()?.iter().map(|request| request.text("method")).collect();
+        holds(methods == ["GET", "GET", "POST"], || format!("the app saw {methods:?}"))
     }),
     check("app-resets-before-response", "it is 502", |seen| bad_gateway(seen, 0)),
     check("app-malformed-response", "it is 502", |seen| bad_gateway(seen, 0)),

@@ -2,6 +2,7 @@
 
 use super::super::observed::{Held, Observed, holds};
 use super::{Check, check};
+use model::compat::Compat;
 
 pub(super) const CHECKS: &[Check] = &[
     check("start-bad-integer", "it ends with 1 and names the variable", |seen| {
@@ -10,8 +11,13 @@ pub(super) const CHECKS: &[Check] = &[
     check("start-empty-int", "it ends with 1 and names the variable", |seen| {
         ends_naming(seen, &["CONTAINER_CONCURRENCY"])
     }),
-    check("start-bad-observability", "it ends with 1 and names the variable", |seen| {
-        ends_naming(seen, &["OBSERVABILITY_CONFIG"])
+    check("start-bad-observability", "it names the variable, and ends with 1 only in strict mode", |seen| {
+        if seen.mode == Compat::Strict {
+            return ends_naming(seen, &["OBSERVABILITY_CONFIG"]);
+        }
+        let exit = seen.nth("wait_exit", 0)?;
+        holds(exit.is("running"), || format!("it ended: {}", exit.shown()))?;
+        stderr_names(seen, &["OBSERVABILITY_CONFIG"])
     }),
     check("probe-bad-json", "it ends with 1 and names the probe", |seen| {
         ends_naming(seen, &["SERVING_READINESS_PROBE", "readiness probe"])
@@ -22,6 +28,10 @@ pub(super) const CHECKS: &[Check] = &[
 fn ends_naming(seen: &Observed, names: &[&str]) -> Held {
     let exit = seen.nth("wait_exit", 0)?;
     holds(exit.number("exit_code") == Some(1.0), || format!("it ended otherwise: {}", exit.shown()))?;
+    stderr_names(seen, names)
+}
+
+fn stderr_names(seen: &Observed, names: &[&str]) -> Held {
     let lines = seen.lines("stderr")?;
     let named = lines.iter().any(|line| names.iter().any(|name| line.contains(name)));
     holds(named, || format!("nothing on stderr names {}: {}", names.join(" or "), lines.join(" | ")))

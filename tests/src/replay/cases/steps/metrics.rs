@@ -9,6 +9,7 @@ use super::super::stage::Stage;
 use super::super::stat;
 use crate::support::TIMEOUT;
 use anyhow::{Context, bail};
+use model::compat::Compat;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,9 @@ pub(super) async fn stat(stage: &Stage) -> anyhow::Result<Value> {
     match stat::decode(&body) {
         Ok(stat) => told["stat"] = stat,
         Err(why) => bail!("the body on port {STAT_PORT} is no Stat: {why}"),
+    }
+    if stage.mode == Compat::Strict && told["stat"]["extension_present"] == true {
+        bail!("the Stat has a field that Knative's lacks");
     }
     told["age_ms"] = json!(age);
     Ok(told)

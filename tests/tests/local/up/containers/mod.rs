@@ -5,7 +5,6 @@
 
 use super::*;
 use rustix::process::Signal;
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -23,53 +22,60 @@ mod twin;
 const INNER: &str = "ZEROSCALE_TEST_INNER_SCENARIO";
 const POSTGRES_SCENARIO: &str = "stack";
 const PROXIES_SCENARIO: &str = "proxies";
-/// `tests/with-engine` exits with it where the engine cannot run.
-const UNAVAILABLE: i32 = 77;
 /// BusyBox's server, which as PID 1 ignores SIGTERM. Its one page prints `$TEXT`.
 const SERVER: &str = r"mkdir -p /tmp/cgi-bin; printf '#!/bin/sh\necho\necho %s\n' $TEXT >/tmp/cgi-bin/page; \
     chmod +x /tmp/cgi-bin/page; exec httpd -f -p 8000 -h /tmp";
 
 #[test]
+#[ignore = "needs a container engine"]
 fn on_docker() {
     scenarios(Engine("docker"));
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn on_podman() {
     scenarios(Engine("podman"));
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn with_generated_labels() {
     beside(Engine("docker"), "labels", labels::only_the_requests_that_the_model_allows_reach_a_container);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn beside_an_owner_on_docker() {
     beside(Engine("docker"), "owner", owner::what_the_owner_does_wins);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn beside_an_owner_on_podman() {
     beside(Engine("podman"), "owner", owner::what_the_owner_does_wins);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn under_a_running_dependant() {
     beside(Engine("docker"), "dependant", owner::only_a_broken_dependency_is_restarted_under_its_dependant);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn like_a_plain_project_on_docker() {
     beside(Engine("docker"), "twin", twin::a_managed_project_serves_whenever_a_plain_one_does);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn like_a_plain_project_on_podman() {
     beside(Engine("podman"), "twin", twin::a_managed_project_serves_whenever_a_plain_one_does);
 }
 
 #[test]
+#[ignore = "needs a container engine"]
 fn behind_traefik_and_caddy() {
     beside(Engine("docker"), PROXIES_SCENARIO, proxies::the_examples_work_as_written);
 }
@@ -77,39 +83,32 @@ fn behind_traefik_and_caddy() {
 /// They run in turn, because each start of a container takes a core for a moment. As tests of their own they would
 /// occupy all of the harness's threads while they wait.
 fn scenarios(engine: Engine) {
-    let _ = beside(engine, "wakes", commands::no_request_is_lost_and_no_container_outlives_its_pod)
-        && beside(engine, "cut-short", commands::a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched)
-        && beside(engine, POSTGRES_SCENARIO, compose::a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation)
-        && beside(engine, "failures", compose::what_goes_wrong_is_named_and_passes);
+    beside(engine, "wakes", commands::no_request_is_lost_and_no_container_outlives_its_pod);
+    beside(engine, "cut-short", commands::a_start_that_is_cut_short_leaves_nothing_and_others_are_untouched);
+    beside(engine, POSTGRES_SCENARIO, compose::a_stack_wakes_in_order_and_survives_a_crash_and_a_recreation);
+    beside(engine, "failures", compose::what_goes_wrong_is_named_and_passes);
 }
 
-/// Runs a scenario beside a new engine. Returns false, and marks the test as skipped, if the engine cannot run here.
-fn beside(engine: Engine, name: &str, scenario: impl AsyncFnOnce(Engine)) -> bool {
+/// Runs a scenario beside a new engine. These tests run only on request, so they fail where the engine cannot start.
+fn beside(engine: Engine, name: &str, scenario: impl AsyncFnOnce(Engine)) {
     if let Ok(inner) = std::env::var(INNER) {
         if inner == name {
             tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(scenario(engine));
         }
-        return true;
+        return;
     }
     if std::env::var("ZEROSCALE_TEST_SCENARIO").is_ok_and(|selected| selected != name) {
-        return true;
+        return;
     }
     let test = std::thread::current().name().unwrap().to_owned();
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/with-engine"));
-    command.arg(engine.0).arg(std::env::current_exe().unwrap()).args(["--exact", &test, "--nocapture"]);
+    command.arg(engine.0).arg(std::env::current_exe().unwrap()).args(["--ignored", "--exact", &test, "--nocapture"]);
     command.env(INNER, name).env("POSTGRES", if name == POSTGRES_SCENARIO { "1" } else { "" });
     command.env("PROXIES", if name == PROXIES_SCENARIO { "1" } else { "" });
     let output = command.env("ZEROSCALE_BIN_DIR", binaries::zeroscale().unwrap().parent().unwrap()).output().unwrap();
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
-    if output.status.code() == Some(UNAVAILABLE) {
-        // A skip for a missing tool would fail in CI, whose machine may forbid engines. `println!` would be captured.
-        let line = format!("SKIPPED {test}: {}\n", stderr.replace('\n', " "));
-        std::io::stdout().write_all(line.as_bytes()).unwrap();
-        return false;
-    }
     assert!(output.status.success() && stdout.contains(" 1 passed"), "{name}: {stderr}");
     eprint!("{stderr}");
-    true
 }
 
 #[derive(Clone, Copy)]

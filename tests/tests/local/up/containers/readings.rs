@@ -63,12 +63,14 @@ mod with_swap {
     }
 
     #[test]
+    #[ignore = "needs a container engine and swap"]
     fn on_docker() {
         let Some(_swap) = hold_swap() else { return };
         beside(Engine("docker"), "readings", usage_is_the_containers_own);
     }
 
     #[test]
+    #[ignore = "needs a container engine and swap"]
     fn on_podman() {
         let Some(_swap) = hold_swap() else { return };
         beside(Engine("podman"), "readings", usage_is_the_containers_own);

@@ -41,6 +41,7 @@ async fn nginx(file: &File, servers: &[(u16, &str)]) -> Process {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx"]
 async fn nginx_does_not_make_a_visitor_a_client_on_this_machine() {
     if !installed(&["nginx", "-v"]) || !installed(&["curl", "--version"]) {
         return;

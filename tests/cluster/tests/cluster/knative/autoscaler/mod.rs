@@ -124,7 +124,7 @@ fn with_connections(ns: &Namespace, service: &str, connections: usize, check: im
 
 /// With one pod behind the activator, only the activator's stats show that the revision is busy.
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn replicas_hand_over_buckets_without_scaling_a_busy_revision() {
     let knative = Installation::new(Release::Older, 2);
     let ns = Namespace::with("buckets", json!({}));

@@ -20,7 +20,7 @@ fn until_served(agent: &ureq::Agent, address: &str, host: &str) {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_new_route_serves_at_once_and_memory_stays_flat_on_own_node() {
     enable();
     let (ns, routes) = (Namespace::new("many-routes"), count(200, 5000));

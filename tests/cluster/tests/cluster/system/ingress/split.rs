@@ -25,7 +25,7 @@ fn rules(canary: usize, version: usize) -> Value {
 }
 
 #[test]
-#[ignore = "slow: runs with --full, or by name"]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_split_wakes_both_and_survives_changes_a_rotation_and_a_restart() {
     enable();
     let ns = Namespace::new("split");

@@ -1,0 +1,182 @@
+//! The client and the app on either side of the counted proxy. Each message is
+//! written in one piece, so that the proxy always needs the same number of reads.
+
+use super::proxy::Running;
+use super::workload::{Payload, Transport, Workload};
+use anyhow::ensure;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tests::support::wire::dual::{self, Reply};
+use tests::support::wire::{h2c, tls};
+use tests::support::*;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+use tokio_rustls::client::TlsStream;
+
+const TARGET: &str = "/catalogue/shoes?size=44";
+const CHUNK_BYTES: usize = 256;
+/// Binary WebSocket frames of five bytes. The client's mask is zero.
+const MESSAGE: &[u8] = b"\x82\x85\0\0\0\0hello";
+const REPLY: &[u8] = b"\x82\x05world";
+const EVENT_CHUNK: &[u8] = b"d\r\ndata: hello\n\n\r\n";
+
+pub(super) struct App {
+    pub(super) address: SocketAddr,
+    /// Makes the app send one event, so that no read of the proxy gets two.
+    next_event: Arc<Notify>,
+}
+
+impl App {
+    pub(super) async fn start(workload: &Workload) -> App {
+        let next_event = Arc::new(Notify::new());
+        if let (Transport::Http2, Payload::Sized(bytes)) = (workload.transport, workload.response) {
+            let address = dual::app(move |_| async move { Reply::ok(vec![b'a'; bytes]) }).await;
+            return App { address, next_event };
+        }
+        let Workload { transport, response, .. } = *workload;
+        let events = next_event.clone();
+        let address = listen(move |stream| {
+            let events = events.clone();
+            // Each connection ends with an error, when the proxy closes it.
+            async move { _ = serve(stream, transport, response, &events).await }
+        });
+        App { address: address.await, next_event }
+    }
+}
+
+async fn serve(mut stream: TcpStream, transport: Transport, body: Payload, next_event: &Notify) -> anyhow::Result<()> {
+    stream.set_nodelay(true)?;
+    let response = match transport {
+        Transport::WebSocket => {
+            "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n".to_owned()
+        }
+        Transport::Events => {
+            "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ntransfer-encoding: chunked\r\n\r\n".to_owned()
+        }
+        _ => message("HTTP/1.1 200 OK\r\nserver: app\r\ncontent-type: text/plain\r\n", body),
+    };
+    read_message(&mut stream).await?;
+    stream.write_all(response.as_bytes()).await?;
+    loop {
+        let next = match transport {
+            Transport::WebSocket => expect(&mut stream, MESSAGE).await.map(|()| REPLY)?,
+            Transport::Events => {
+                next_event.notified().await;
+                EVENT_CHUNK
+            }
+            _ => read_message(&mut stream).await.map(|_| response.as_bytes())?,
+        };
+        stream.write_all(next).await?;
+    }
+}
+
+pub(super) enum Client {
+    KeepAlive(TcpStream, String),
+    ConnectionPerRequest(SocketAddr, String),
+    Http2(h2c::Client),
+    Tls(Box<TlsStream<TcpStream>>, String),
+    WebSocket(TcpStream),
+    Events(TcpStream, App),
+}
+
+impl Client {
+    pub(super) async fn connect(workload: &Workload, running: &Running, app: App) -> anyhow::Result<Client> {
+        let proxy = running.address;
+        let method = if matches!(workload.request, Payload::None) { "GET" } else { "POST" };
+        let headers: String = workload.headers.iter().flat_map(|(name, value)| [*name, ": ", *value, "\r\n"]).collect();
+        let request =
+            message(&format!("{method} {TARGET} HTTP/1.1\r\nhost: shop.example\r\n{headers}"), workload.request);
+        Ok(match workload.transport {
+            Transport::KeepAlive => Client::KeepAlive(TcpStream::connect(proxy).await?, request),
+            Transport::ConnectionPerRequest => Client::ConnectionPerRequest(proxy, request),
+            Transport::Http2 => Client::Http2(h2c::Client::open(proxy).await?),
+            Transport::Tls => {
+                let stream = TcpStream::connect(proxy).await?;
+                let handshake = tls::connector(running.certificate.der()).connect("shop.example".try_into()?, stream);
+                Client::Tls(Box::new(handshake.await?), request)
+            }
+            Transport::WebSocket => Client::WebSocket(open_stream(proxy, &request, 101).await?),
+            Transport::Events => Client::Events(open_stream(proxy, &request, 200).await?, app),
+        })
+    }
+
+    /// Sends requests one after the other.
+    pub(super) async fn send(&mut self, count: u64) -> anyhow::Result<()> {
+        for _ in 0..count {
+            match self {
+                Client::KeepAlive(stream, request) => exchange(stream, request).await?,
+                Client::Tls(stream, request) => exchange(stream, request).await?,
+                Client::ConnectionPerRequest(proxy, request) => {
+                    exchange(&mut TcpStream::connect(*proxy).await?, request).await?;
+                }
+                Client::Http2(client) => {
+                    let response = client.fetch(h2c::request("GET", TARGET)).await?;
+                    ensure!(response.status == 200, "{response:?}");
+                }
+                Client::WebSocket(stream) => {
+                    stream.write_all(MESSAGE).await?;
+                    expect(stream, REPLY).await?;
+                }
+                Client::Events(stream, app) => {
+                    app.next_event.notify_one();
+                    expect(stream, EVENT_CHUNK).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sends the request and reads the response's head.
+async fn open_stream(proxy: SocketAddr, request: &str, status: u16) -> anyhow::Result<TcpStream> {
+    let mut stream = TcpStream::connect(proxy).await?;
+    stream.write_all(request.as_bytes()).await?;
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(stream.read_u8().await?.into());
+    }
+    ensure!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{head}");
+    Ok(stream)
+}
+
+async fn expect(stream: &mut TcpStream, expected: &[u8]) -> anyhow::Result<()> {
+    let mut bytes = vec![0; expected.len()];
+    stream.read_exact(&mut bytes).await?;
+    ensure!(bytes == expected, "received {}", bytes.escape_ascii());
+    Ok(())
+}
+
+async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), request: &str) -> anyhow::Result<()> {
+    stream.write_all(request.as_bytes()).await?;
+    let response = read_message(stream).await?;
+    ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
+    Ok(())
+}
+
+fn message(head: &str, payload: Payload) -> String {
+    match payload {
+        Payload::None => format!("{head}\r\n"),
+        Payload::Sized(bytes) => format!("{head}content-length: {bytes}\r\n\r\n{}", "a".repeat(bytes)),
+        Payload::Chunked(bytes) => {
+            let chunk = format!("{CHUNK_BYTES:x}\r\n{}\r\n", "a".repeat(CHUNK_BYTES));
+            format!("{head}transfer-encoding: chunked\r\n\r\n{}0\r\n\r\n", chunk.repeat(bytes / CHUNK_BYTES))
+        }
+    }
+}
+
+async fn read_message(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<String> {
+    let mut bytes = Vec::with_capacity(16 << 10);
+    while !is_complete(str::from_utf8(&bytes)?) {
+        ensure!(stream.read_buf(&mut bytes).await? > 0, "the proxy closed the connection");
+    }
+    Ok(String::from_utf8(bytes)?)
+}
+
+fn is_complete(message: &str) -> bool {
+    let Some((head, body)) = message.split_once("\r\n\r\n") else { return false };
+    match head.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse::<usize>().ok()) {
+        Some(length) => body.len() >= length,
+        None => !head.contains("Transfer-Encoding: chunked") || body.ends_with("0\r\n\r\n"),
+    }
+}

@@ -1,0 +1,119 @@
+//! Which modules may import which.
+
+use crate::sources::{Reference, Sources, WORKSPACE, within};
+use std::collections::BTreeSet;
+
+/// What `module` names outside its unit tests. Fails for an unknown module, so a rename cannot disable a rule.
+fn references<'a>(sources: &'a Sources, module: &str) -> Vec<&'a Reference> {
+    let all = sources.references.iter();
+    let found: Vec<_> = all.filter(|it| within(&it.from, module) && !it.from.contains("::tests")).collect();
+    assert!(!found.is_empty(), "there is no module {module}");
+    found
+}
+
+fn assert_layered(sources: &Sources, package: &str, lower: &[&str], upper: &[&str]) {
+    let used: Vec<_> = lower.iter().flat_map(|module| references(sources, &format!("{package}::{module}"))).collect();
+    for module in upper.iter().map(|module| format!("{package}::{module}")) {
+        references(sources, &module);
+        let upward: Vec<_> = used.iter().filter(|it| within(&it.to, &module)).collect();
+        assert!(upward.is_empty(), "{lower:?} must not import {module}: {upward:#?}");
+    }
+}
+
+/// Checks the files directly in `module`. A folder counts as one file.
+fn assert_no_cycle<'a>(sources: &'a Sources, module: &str) {
+    let child = |path: &'a str| path.strip_prefix(module)?.strip_prefix("::")?.split("::").next();
+    let references = references(sources, module);
+    let files: BTreeSet<_> = references.iter().filter_map(|it| child(&it.from)).collect();
+    let file = |path| child(path).filter(|name| files.contains(name)).unwrap_or("mod");
+    let internal = references.iter().filter(|it| within(&it.to, module));
+    let mut imports: BTreeSet<_> = internal.map(|it| (file(&it.from), file(&it.to))).filter(|(a, b)| a != b).collect();
+    assert!(!imports.is_empty());
+    // An import that no other one leads to, or follows, is not part of a cycle.
+    for _ in 0..=files.len() {
+        let (sources, targets): (BTreeSet<_>, BTreeSet<_>) = imports.iter().copied().unzip();
+        imports.retain(|(from, to)| targets.contains(from) && sources.contains(to));
+    }
+    assert!(imports.is_empty(), "these imports in {module} form a cycle: {imports:?}");
+}
+
+#[test]
+fn the_lower_layers_of_the_proxy_import_nothing_from_the_upper_ones() {
+    let lower = ["scheduling", "config", "net", "admission", "message"];
+    let sources = Sources::read("crates/http-proxy");
+    assert_layered(&sources, "http_proxy", &lower, &["body", "protocol", "client", "server"]);
+}
+
+#[test]
+fn revision_state_does_not_import_the_tasks_that_use_it() {
+    let sources = Sources::read("activator");
+    assert_layered(&sources, "activator", &["revision"], &["proxy", "probing", "stats"]);
+}
+
+#[test]
+fn the_scaler_does_not_import_its_views() {
+    let sources = Sources::read("autoscaler");
+    assert_layered(&sources, "autoscaler", &["scaler"], &["diagnostics"]);
+}
+
+#[test]
+fn the_decider_imports_neither_the_transports_nor_the_autoscaler() {
+    let sources = Sources::read("autoscaler");
+    assert_layered(&sources, "autoscaler", &["scaler::decider"], &["stats"]);
+    let used = references(&sources, "autoscaler::scaler::decider");
+    assert!(!used.iter().any(|it| it.to.split("::").any(|name| name == "Autoscaler")));
+}
+
+#[test]
+fn the_files_of_the_activators_proxy_import_each_other_without_a_cycle() {
+    assert_no_cycle(&Sources::read("activator"), "activator::proxy");
+}
+
+#[test]
+fn the_files_of_the_scaler_and_its_diagnostics_import_each_other_without_a_cycle() {
+    let sources = Sources::read("autoscaler");
+    for module in ["scaler", "scaler::history", "scaler::recording", "diagnostics", "diagnostics::why"] {
+        assert_no_cycle(&sources, &format!("autoscaler::{module}"));
+    }
+}
+
+/// Whether the module exists only for compatibility, or tests a crate that does.
+fn is_released_code(module: &str) -> bool {
+    let package = module.split([':', '/']).next().unwrap();
+    module.contains("released") || ["plumbing", "platform", "kubernetes"].contains(&package)
+}
+
+fn is_test(module: &str) -> bool {
+    module.contains("tests") || module.contains("bench") || module.starts_with("extended")
+}
+
+#[test]
+fn our_code_does_not_use_the_paths_kept_for_compatibility() {
+    let is_released = |path: &str| WORKSPACE.released.iter().any(|old| within(path, old));
+    assert!(["plumbing::conn::Caller", "autoscaler::ingest"].into_iter().all(is_released));
+    let ours = WORKSPACE.references.iter().filter(|it| !is_released_code(&it.from));
+    // The released `Ended::Limit` and `BodyError::Limit` hold the frozen enum, so their modules convert to it.
+    let holders = ["http_proxy::body", "http_proxy::body::meter", "http_proxy::protocol::h1::fast::relay"];
+    let is_forced = |it: &Reference| it.to == "http_proxy::released::reason::Reason" && holders.contains(&&*it.from);
+    let tests_the_model =
+        |it: &Reference| is_test(&it.from) && ["policy::world", "policy::revision"].iter().any(|of| within(&it.to, of));
+    let uses: Vec<_> = ours.filter(|it| is_released(&it.to) && !is_forced(it) && !tests_the_model(it)).collect();
+    assert!(uses.is_empty(), "use the current paths: {uses:#?}");
+}
+
+/// Tests and benchmarks use them on purpose, which exercises the conversions.
+#[test]
+fn the_product_does_not_use_the_released_model() {
+    let frozen = "policy::revision::RevisionSpec policy::evaluate policy::forecast policy::overload
+        policy::world::{Frontend,Frontends,Order,Pod,PodPhase,RevisionView,Snapshot} autoscaler::{Links,run}
+        activator::{Config,Links,run} activator::env::{Settings,read}";
+    let paths = frozen.split_whitespace().flat_map(|group| {
+        let (module, names) = group.rsplit_once("::").unwrap();
+        names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))
+    });
+    let paths: Vec<_> = paths.collect();
+    let is_product = |from: &str| !is_released_code(from) && !is_test(from);
+    let product = WORKSPACE.references.iter().filter(|it| is_product(&it.from));
+    let uses: Vec<_> = product.filter(|it| paths.iter().any(|path| within(&it.to, path))).collect();
+    assert!(uses.is_empty(), "use the current types and functions: {uses:#?}");
+}

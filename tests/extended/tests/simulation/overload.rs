@@ -1,0 +1,30 @@
+//! A slice of `campaign overload`.
+
+use extended::simulation::overload::{Row, capacity, ejection, queue};
+
+#[track_caller]
+fn assert_met(rows: &[Row]) {
+    let table = Vec::from_iter(rows.iter().map(Row::to_string)).join("\n");
+    assert!(rows.iter().all(|row| row.is_met != Some(false)), "{table}");
+}
+
+#[test]
+fn an_overloaded_queue_serves_what_it_can_where_knatives_serves_next_to_nothing() {
+    let rows = queue::sweep(1, 2).unwrap();
+    assert_met(&rows);
+    assert!(rows.iter().filter(|row| row.measure.starts_with("goodput")).all(|row| row.before < 20.0));
+}
+
+#[test]
+fn a_failing_pod_costs_few_requests_and_a_shared_failure_no_pods() {
+    let rows = ejection::sweep(1, 1).unwrap();
+    assert_met(&rows);
+    assert!(rows[0].before > 50.0, "{}", rows[0]);
+}
+
+#[test]
+fn a_learned_capacity_serves_impatient_clients_where_pods_help_and_costs_little_elsewhere() {
+    let rows = capacity::sweep(1, 1, 900).unwrap();
+    assert_met(&rows);
+    assert!(rows[0].before < 80.0, "{}", rows[0]);
+}
