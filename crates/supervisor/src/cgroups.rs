@@ -98,12 +98,19 @@ fn remove_stale(parent: &Path) {
 }
 
 #[cfg(test)]
+#[path = "../../../tests/src/support/swap.rs"]
+#[allow(unreachable_pub, reason = "the test kit exports it")]
+mod swap;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
     #[tokio::test]
     #[ignore = "needs root and swap, and keeps a core busy"]
     async fn the_reclaim_of_a_busy_app_ends_and_leaves_its_swap_limit_as_it_was() {
+        let hold_swap = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/hold-swap");
+        let Some(_swap) = swap::Swap::add(hold_swap, 512) else { return };
         let pod = PodCgroup::create("test").unwrap();
         let cgroup = &pod.0;
         let limit = pod.0.path().join("memory.swap.max");

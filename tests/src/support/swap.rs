@@ -1,4 +1,4 @@
-//! A swap file of a test's own. The cluster tests include this file too.
+//! A swap file of a test's own. The tests of the cluster and of the supervisor include this file too.
 
 use std::io::{Read, Write};
 use std::os::unix::process::CommandExt;
