@@ -15,10 +15,15 @@ pub(super) fn exists(ctx: &RequestContext) -> bool {
     find(ctx).is_some()
 }
 
-/// Requests a slot at the successor. The wait limit keeps running. Returns false if there is none.
+/// Requests a slot at the successor. The wait limit keeps running. Returns false if the revision is gone without one.
 #[cold]
 pub(super) fn move_request(ctx: &mut RequestContext) -> bool {
-    let Some(successor) = find(ctx) else { return false };
+    let successor = match find(ctx) {
+        Some(successor) => successor,
+        None if ctx.revision.is_retired() => return false,
+        // The replacement was taken back after the queue had been handed over.
+        None => ctx.revision.clone(),
+    };
     let (in_flight, wake) = admit::count(&ctx.session, &successor, || None);
     ctx.admission.in_flight = Some(in_flight);
     ctx.admission.wake = wake;

@@ -344,3 +344,17 @@ async fn the_first_request_at_zero_is_reported_again_until_a_pod_exists() {
     assert!(late <= 1, "{late} more although a pod is made");
     assert_eq!(activator.held(), 1);
 }
+
+/// Under `up`, an edit that is taken back at once does this.
+#[tokio::test]
+async fn a_held_request_stays_with_its_revision_if_the_successor_is_withdrawn_before_it_has_moved() {
+    let activator = TestActivator::start(0).await;
+    let mut client = send(activator.address, GET).await;
+    until("the request is held", || activator.held() == 1).await;
+    // Nothing yields between these calls, so the request leaves the queue and then finds no successor.
+    activator.set_successors([(fixtures::id("rev"), fixtures::id("next"))].into());
+    activator.set_successors([].into());
+    let pod = TestSidecar::start(App::start().await.address, 0).await;
+    activator.ready(&[("p", pod.address)]).await;
+    assert_ok(&mut client).await;
+}
