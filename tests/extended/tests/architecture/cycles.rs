@@ -1,6 +1,6 @@
 //! Import cycles between the files of a crate.
 
-use crate::sources::{WORKSPACE, within};
+use crate::sources::{WORKSPACE, is_test, within};
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
@@ -23,7 +23,7 @@ fn imports(package: &str) -> Imports {
     let references = || WORKSPACE.references.iter().filter(|it| within(&it.from, package));
     let re_exports = references().filter_map(|it| Some((it.re_exported_as.as_deref()?, it.to.as_str()))).collect();
     let mut imports = Imports::new();
-    for reference in references().filter(|it| it.re_exported_as.is_none() && !it.from.contains("tests")) {
+    for reference in references().filter(|it| it.re_exported_as.is_none() && !is_test(&it.from)) {
         if let Some(from) = file_of(&reference.from, &BTreeMap::new())
             && let Some(to) = file_of(&reference.to, &re_exports)
             && within(to, package)

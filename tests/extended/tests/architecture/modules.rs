@@ -1,6 +1,6 @@
 //! Which modules may import which.
 
-use crate::sources::{Reference, Sources, WORKSPACE, within};
+use crate::sources::{Reference, Sources, WORKSPACE, is_test, within};
 use std::collections::BTreeSet;
 
 /// What `module` names outside its unit tests. Fails for an unknown module, so a rename cannot disable a rule.
@@ -83,8 +83,8 @@ fn is_released_code(module: &str) -> bool {
     module.contains("released") || ["plumbing", "platform", "kubernetes"].contains(&package)
 }
 
-fn is_test(module: &str) -> bool {
-    module.contains("tests") || module.contains("bench") || module.starts_with("extended")
+fn is_test_or_bench(module: &str) -> bool {
+    is_test(module) || module.contains("bench")
 }
 
 #[test]
@@ -95,8 +95,9 @@ fn our_code_does_not_use_the_paths_kept_for_compatibility() {
     // The released `Ended::Limit` and `BodyError::Limit` hold the frozen enum, so their modules convert to it.
     let holders = ["http_proxy::body", "http_proxy::body::meter", "http_proxy::protocol::h1::fast::relay"];
     let is_forced = |it: &Reference| it.to == "http_proxy::released::reason::Reason" && holders.contains(&&*it.from);
-    let tests_the_model =
-        |it: &Reference| is_test(&it.from) && ["policy::world", "policy::revision"].iter().any(|of| within(&it.to, of));
+    let tests_the_model = |it: &Reference| {
+        is_test_or_bench(&it.from) && ["policy::world", "policy::revision"].iter().any(|of| within(&it.to, of))
+    };
     let uses: Vec<_> = ours.filter(|it| is_released(&it.to) && !is_forced(it) && !tests_the_model(it)).collect();
     assert!(uses.is_empty(), "use the current paths: {uses:#?}");
 }
@@ -112,7 +113,7 @@ fn the_product_does_not_use_the_released_model() {
         names.trim_matches(['{', '}']).split(',').map(move |name| format!("{module}::{name}"))
     });
     let paths: Vec<_> = paths.collect();
-    let is_product = |from: &str| !is_released_code(from) && !is_test(from);
+    let is_product = |from: &str| !is_released_code(from) && !is_test_or_bench(from);
     let product = WORKSPACE.references.iter().filter(|it| is_product(&it.from));
     let uses: Vec<_> = product.filter(|it| paths.iter().any(|path| within(&it.to, path))).collect();
     assert!(uses.is_empty(), "use the current types and functions: {uses:#?}");

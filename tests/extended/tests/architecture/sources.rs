@@ -36,6 +36,11 @@ pub(crate) fn within(path: &str, module: &str) -> bool {
     path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
+/// Whether the module holds tests, or belongs to a package of them.
+pub(crate) fn is_test(module: &str) -> bool {
+    module.contains("tests") || module.starts_with("extended")
+}
+
 impl Sources {
     /// Reads one folder of the workspace. All of it takes seconds, and nextest's processes cannot share the result.
     pub(crate) fn read(folder: &str) -> Sources {
