@@ -126,7 +126,7 @@ fn usage(program: &str) -> (f64, f64) {
 }
 
 #[test]
-#[ignore = "slow: runs with --slow, or by name"]
+#[ignore = "slow: runs with --full, or by name"]
 fn every_failure_in_a_campaign_has_an_excuse_on_several_nodes() {
     let setting = |name, default| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (minutes, seed) = (setting("ZEROSCALE_TEST_MINUTES", 60), setting("ZEROSCALE_TEST_SEED", 1));
