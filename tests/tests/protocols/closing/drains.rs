@@ -39,8 +39,10 @@ impl Mute {
         Mute(frames::open(address, &[]).await.unwrap(), Vec::new())
     }
 
-    async fn get(&mut self) {
-        self.0.write_all(&frames::head(1, END_STREAM, &frames::fields(frames::GET))).await.unwrap();
+    /// The frames up to the head of the response.
+    async fn get(&mut self, stream: u32) -> Vec<Frame> {
+        self.0.write_all(&frames::head(stream, END_STREAM, &frames::fields(frames::GET))).await.unwrap();
+        self.until(kind::HEADERS).await
     }
 
     /// The frames up to the first of this kind, or up to the close.
@@ -61,35 +63,49 @@ impl Mute {
 }
 
 #[tokio::test]
-async fn responses_announce_the_close_while_the_port_is_still_open() {
+async fn only_http1_responses_announce_the_close_while_the_port_is_still_open() {
     let Some(network) = SlowNetwork::enter(ms(2)) else { return };
     let app = App::start().await;
     for kind in KINDS {
         let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "1h")]).await;
         let mut connections = [kept(proxy.near).await, kept(proxy.near).await];
-        let mut http2 = Mute::open(proxy.near).await;
-        http2.get().await;
-        http2.until(kind::HEADERS).await;
+        let mut early = Mute::open(proxy.near).await;
+        early.get(1).await;
         proxy.terminate();
 
-        assert_eq!(http2.last_stream_of_goaway().await, u32::MAX >> 1, "{kind:?}");
+        let is_announced = async || connection_header(&mut Conn::open(proxy.near).await.unwrap(), "").await == "close";
+        wait_for("the close is announced", is_announced).await.unwrap();
         for (connection, header) in connections.iter_mut().zip(["", GENERAL]) {
             assert_eq!(connection_header(connection, header).await, "close", "{kind:?} {header}");
             assert_eq!(connection.more().await.unwrap(), 0);
         }
-        assert_eq!(connection_header(&mut Conn::open(proxy.near).await.unwrap(), "").await, "close", "{kind:?}");
+
+        // Java, httpx and undici fail their open requests at a GOAWAY, and would meet another on each new connection.
+        for mut connection in [early, Mute::open(proxy.near).await] {
+            for stream in [3, 5, 7] {
+                let frames = connection.get(stream).await;
+                assert!(frames.iter().all(|frame| frame.kind != kind::GOAWAY), "{kind:?}");
+                assert_eq!(frames.last().unwrap().kind, kind::HEADERS, "{kind:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn http2_gets_goaway_when_the_port_closes() {
+    let Some(network) = SlowNetwork::enter(ms(2)) else { return };
+    let app = App::start().await;
+    for kind in KINDS {
+        let proxy = Proxy::start(kind, &network, app.address, &[(SETTLE, "0s")]).await;
+        let mut http2 = Mute::open(proxy.near).await;
+        http2.get(1).await;
+        proxy.terminate();
+        assert_eq!(http2.last_stream_of_goaway().await, u32::MAX >> 1, "{kind:?}");
 
         // The final GOAWAY needs no reply, and no PING follows the first, on which Python's h2 would fail.
         let rest = http2.until(u8::MAX).await;
         assert_eq!(Vec::from_iter(rest.iter().map(|frame| frame.kind)), [kind::GOAWAY], "{kind:?}");
         assert_eq!(rest[0].payload[..4], 1_u32.to_be_bytes());
-
-        // A new connection may open a stream first.
-        let mut late = Mute::open(proxy.near).await;
-        late.0.write_all(&frames::frame(kind::PING, 0, 0, &[0; 8])).await.unwrap();
-        assert_eq!(late.until(kind::PING).await.pop().unwrap().flags, frames::ACK, "{kind:?}");
-        late.get().await;
-        late.last_stream_of_goaway().await;
     }
 }
 

@@ -11,7 +11,7 @@ pub const LINGER: Duration = Duration::from_secs(2);
 
 /// A drain that warns clients before it closes their connections.
 pub struct DrainRules {
-    /// Once it is cancelled, responses carry `Connection: close` and HTTP/2 gets GOAWAY, while the port stays open.
+    /// Once it is cancelled, HTTP/1 responses carry `Connection: close`, while the port stays open.
     pub announced: CancellationToken,
     /// Replaces a shorter linger for a client on another machine, which learns of a close too late to avoid it.
     pub remote_linger: Duration,

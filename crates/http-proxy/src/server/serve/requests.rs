@@ -197,11 +197,8 @@ impl<S: HttpService> Requests<'_, S> {
             }
             (answer, self.downstream.begin())
         };
-        // A client that gets GOAWAY before it could open a stream would reconnect for as long as the port is open.
-        let is_leaving = || match self.downstream.requests_begun() {
-            0 => self.stage.has_reached(Stage::Retired),
-            _ => self.stage.has_reached(Stage::Announced),
-        };
+        // Some clients fail their open requests at a GOAWAY. While the port is open, they would reconnect and fail again.
+        let is_leaving = || self.stage.has_reached(Stage::Retired);
         if let Err(error) = http2::serve(socket, self.downstream, limits, once(is_leaving), begin).await {
             tracing::debug!(peer = %self.downstream.peer, %error, "a connection ended with an error");
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Open,
-    /// The next response is the last. Until then, an idle connection stays.
+    /// The next HTTP/1 response is the last. Until then, an idle connection stays.
     Announced,
     /// This connection alone closes after its linger, because it is idle or resources are scarce.
     Retired,
