@@ -59,6 +59,10 @@ impl Options {
         self.token_file.is_some()
     }
 
+    pub(crate) fn is_in_knative(&self) -> bool {
+        self.knative_namespace.is_some() && !self.is_injected()
+    }
+
     /// From the environment; errors are collected in `env`.
     pub fn read(env: &mut Env) -> Options {
         Options {

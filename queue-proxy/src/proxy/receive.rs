@@ -159,9 +159,9 @@ fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFl
     let config = &ctx.sidecar.config;
     AsItCame::alone(parts);
     target::to_app(parts, config.app);
-    match ctx.sidecar.options.embedded {
-        true => headers::to_app_without_peer(&mut parts.headers, flags, config.compat),
-        false => headers::to_app(&mut parts.headers, flags, ctx.downstream.ip(), config.compat),
+    headers::to_app_without_peer(&mut parts.headers, flags, config.compat, ctx.sidecar.settings.repeated_host);
+    if !ctx.sidecar.options.embedded {
+        headers::add_peer(&mut parts.headers, flags, ctx.downstream.ip());
     }
     if parts.version == Version::HTTP_2 {
         join_cookies(&mut parts.headers);

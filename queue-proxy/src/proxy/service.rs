@@ -56,6 +56,7 @@ impl HttpService for ProxyService {
 
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let rules = self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))?;
+        let rules = rules.with_repeated_host(self.0.settings.repeated_host);
         let is_embedded = self.0.options.embedded;
         let rules = if is_embedded { rules.without_peer() } else { rules };
         Some(match &self.0.options.peer_secret {

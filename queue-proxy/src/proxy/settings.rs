@@ -2,6 +2,7 @@
 //! once at startup.
 
 use crate::options::Options;
+use http_proxy::message::forwarded::RepeatedHost;
 use model::compat::Compat;
 use observe::Observer;
 use std::time::Duration;
@@ -38,6 +39,7 @@ pub(crate) struct ProxySettings {
     pub(super) await_small_bodies: bool,
     /// A request body's progress restarts the idle timeout.
     pub(super) upload_resets_idle: bool,
+    pub(super) repeated_host: RepeatedHost,
     /// How long to wait for the app's `100 Continue`. Some apps never send one.
     pub(super) continue_timeout: Duration,
 }
@@ -62,6 +64,7 @@ impl ProxySettings {
             respond_to_malformed_http2: strict,
             await_small_bodies: !strict,
             upload_resets_idle: !strict,
+            repeated_host: if options.is_in_knative() { RepeatedHost::Kept } else { RepeatedHost::LeftOut },
             continue_timeout: if strict { Duration::from_secs(1) } else { Duration::from_millis(5) },
         }
     }

@@ -23,3 +23,21 @@ async fn the_client_is_the_last_entry_of_x_forwarded_for() {
         }
     }
 }
+
+#[tokio::test]
+async fn forwarded_has_no_host_that_needs_quotes_and_only_repeats_host() {
+    let instance = run("--trusted-proxies 127.0.0.1", ECHO).await;
+    for (host, named, expected) in [
+        ("a.example:8080", "a.example:8080", ""),
+        ("[::1]", "[::1]", ""),
+        ("a.example", "a.example", "host=a.example;"),
+        ("a.example", "b.example:8443", "host=\"b.example:8443\";"),
+    ] {
+        for general in ["", "", "te: trailers\r\n"] {
+            let forwarded = format!("x-forwarded-host: {named}\r\nx-forwarded-proto: http");
+            let request = format!("GET / HTTP/1.1\r\nhost: {host}\r\n{general}{forwarded}\r\n\r\n");
+            let head = String::from_utf8(h1::fetch(instance.address, request.as_bytes()).await.unwrap().body).unwrap();
+            assert!(head.contains(&format!("\r\nForwarded: for=127.0.0.1;{expected}proto=http\r\n")), "{head}");
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! Builds the standard `Forwarded` header (RFC 7239) from `X-Forwarded-*`, for apps that read only the former.
 
-use http::header::{FORWARDED, HeaderMap, HeaderName, HeaderValue};
+use super::host;
+use http::header::{self, FORWARDED, HeaderMap, HeaderName, HeaderValue};
 use model::compat::Compat;
 use std::io::Write;
 use std::net::Ipv6Addr;
@@ -10,9 +11,21 @@ const HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const LINE_BYTES_USUAL: usize = 128;
 
+/// What becomes of a `host` that needs quotes and only repeats `Host`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RepeatedHost {
+    Kept,
+    /// Some apps, such as code-server, take the quotes for a part of their name.
+    LeftOut,
+}
+
 /// Adds the header if it is missing or empty and there is data for it. Call it before our own peer is appended, because
 /// the header describes only the earlier hops.
 pub fn add(fields: &mut HeaderMap, compat: Compat) {
+    add_with(fields, compat, RepeatedHost::Kept);
+}
+
+pub(crate) fn add_with(fields: &mut HeaderMap, compat: Compat, repeated_host: RepeatedHost) {
     if fields.get(FORWARDED).is_some_and(|value| !value.is_empty()) {
         return;
     }
@@ -24,11 +37,12 @@ pub fn add(fields: &mut HeaderMap, compat: Compat) {
         Compat::Strict => {
             let first = text(fields, &FOR).map(|line| line.strip_suffix(',').unwrap_or(line));
             let nodes = first.into_iter().flat_map(|line| line.split(',')).map(str::trim);
-            Hops { nodes, host, proto }.write(compat, &mut line)
+            Hops { nodes, host, proto }.write(compat, || false, &mut line)
         }
         Compat::Better => {
             let nodes = nodes(fields.get_all(FOR).iter().filter_map(|line| line.to_str().ok()));
-            Hops { nodes, host, proto }.write(compat, &mut line)
+            let omits_quoted_host = || repeated_host == RepeatedHost::LeftOut && text(fields, &header::HOST) == host;
+            Hops { nodes, host, proto }.write(compat, omits_quoted_host, &mut line)
         }
     };
     if written && let Ok(line) = HeaderValue::from_bytes(&line) {
@@ -54,18 +68,22 @@ pub(crate) struct Hops<'a, N> {
 
 impl<'a, N: Iterator<Item = &'a str>> Hops<'a, N> {
     /// Appends the header's value. Returns false if there is nothing to write.
-    pub(crate) fn write(mut self, compat: Compat, out: &mut Vec<u8>) -> bool {
+    pub(crate) fn write(mut self, compat: Compat, omits_quoted_host: impl Fn() -> bool, out: &mut Vec<u8>) -> bool {
         let start = out.len();
         if let Some(first) = self.nodes.next() {
             write_node(first, compat, out);
         }
         for (name, value) in [("host=", self.host), ("proto=", self.proto)] {
             let Some(value) = value else { continue };
+            let is_quoted = needs_quotes(value, compat);
+            if is_quoted && name == "host=" && omits_quoted_host() {
+                continue;
+            }
             if out.len() > start {
                 out.push(b';');
             }
             out.extend_from_slice(name.as_bytes());
-            write_value(value, compat, out);
+            write_value(value, is_quoted, out);
         }
         for node in self.nodes {
             out.extend_from_slice(b", ");
@@ -84,14 +102,18 @@ fn write_node(given: &str, compat: Compat, out: &mut Vec<u8>) {
     } else if has_colon && let Ok(address) = given.parse::<Ipv6Addr>() {
         let _ = write!(out, "\"[{address}]\"");
     } else {
-        write_value(given, compat, out);
+        write_value(given, needs_quotes(given, compat), out);
     }
 }
 
-/// Writes a value, quoted unless it is a token.
-fn write_value(given: &str, compat: Compat, out: &mut Vec<u8>) {
-    let token = |byte: u8| byte.is_ascii_alphanumeric() || b".-!#$%&'*+^_`|~".contains(&byte);
-    if compat == Compat::Strict || given.bytes().all(token) {
+/// Knative quotes no value.
+fn needs_quotes(value: &str, compat: Compat) -> bool {
+    const TOKEN_BYTES: [bool; 256] = host::table(b".-!#$%&'*+^_`|~");
+    compat != Compat::Strict && !value.bytes().all(|byte| TOKEN_BYTES[usize::from(byte)])
+}
+
+fn write_value(given: &str, is_quoted: bool, out: &mut Vec<u8>) {
+    if !is_quoted {
         return out.extend_from_slice(given.as_bytes());
     }
     out.push(b'"');

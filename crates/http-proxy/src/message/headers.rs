@@ -1,6 +1,7 @@
 //! Header names, and how headers change at each hop. [`receive`] enforces header trust.
 
 use crate::message::flags::HeaderFlags;
+use crate::message::forwarded::RepeatedHost;
 use crate::message::secret::SECRET;
 use crate::message::trust::Trust;
 use crate::message::view::Headers;
@@ -234,19 +235,25 @@ fn has_token(value: &HeaderValue, token: &str) -> bool {
 /// The sidecar's changes towards the app. [`crate::message::target::to_app`] restores the host. `marks`
 /// must be a superset of the head's flags.
 pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: Compat) {
-    to_app_without_peer(fields, marks, compat);
+    to_app_without_peer(fields, marks, compat, RepeatedHost::Kept);
+    add_peer(fields, marks, peer);
+}
+
+/// The part of [`to_app`] that adds the peer to `X-Forwarded-For`.
+#[doc(hidden)]
+pub fn add_peer(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr) {
     match (marks.have(HeaderFlags::ORIGIN), peer_line(peer)) {
         (false, Some(line)) => _ = fields.append(X_FORWARDED_FOR, line),
         _ => forwarded_for(fields, peer),
     }
 }
 
-/// [`to_app`] without adding the peer to `X-Forwarded-For`.
+/// [`to_app`] without [`add_peer`].
 #[inline]
 #[doc(hidden)]
-pub fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat) {
+pub fn to_app_without_peer(fields: &mut HeaderMap, marks: HeaderFlags, compat: Compat, repeated_host: RepeatedHost) {
     if marks.have(HeaderFlags::ORIGIN) {
-        forwarded::add(fields, compat);
+        forwarded::add_with(fields, compat, repeated_host);
     }
     if marks.have(HeaderFlags::OURS) {
         fields.remove(OFFER);

@@ -2,7 +2,7 @@
 
 use super::line::Line;
 use crate::message::flags::is;
-use crate::message::forwarded::{self, Hops};
+use crate::message::forwarded::{self, Hops, RepeatedHost};
 use model::compat::Compat;
 
 /// Lines of `X-Forwarded-For` in a fast request; one with more takes the general path.
@@ -53,15 +53,17 @@ impl<'i> Origin<'i> {
         out.extend_from_slice(b"\r\n");
     }
 
-    /// Writes `Forwarded`, where [`forwarded::add`] would add it.
-    pub(super) fn write_forwarded(&self, out: &mut Vec<u8>) {
+    /// Writes `Forwarded`, where [`forwarded::add`] would add it. `own_host` is the `Host` that the app gets.
+    pub(super) fn write_forwarded(&self, own_host: &[u8], repeated_host: RepeatedHost, out: &mut Vec<u8>) {
         let Origin { host, proto, .. } = *self;
         if self.has_forwarded || self.for_lines[0].or(host).or(proto).is_none() {
             return;
         }
         let before = out.len();
         out.extend_from_slice(b"Forwarded: ");
-        match (Hops { nodes: forwarded::nodes(self.for_lines()), host, proto }).write(Compat::Better, out) {
+        let omits_quoted_host = || repeated_host == RepeatedHost::LeftOut && host.map(str::as_bytes) == Some(own_host);
+        let hops = Hops { nodes: forwarded::nodes(self.for_lines()), host, proto };
+        match hops.write(Compat::Better, omits_quoted_host, out) {
             true => out.extend_from_slice(b"\r\n"),
             false => out.truncate(before),
         }

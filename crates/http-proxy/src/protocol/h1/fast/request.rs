@@ -14,6 +14,7 @@ use super::line::{Line, Lines};
 use super::origin::Origin;
 use crate::body::deadline::Deadlines;
 use crate::body::replay::PREFIX_BYTES_MAX;
+use crate::message::forwarded::RepeatedHost;
 use crate::message::headers;
 use crate::message::host::{self, table};
 use crate::message::secret::Secret;
@@ -48,6 +49,7 @@ pub struct Rules {
     pub(crate) secret: Option<Secret>,
     /// Every request must have the secret.
     demands_secret: bool,
+    repeated_host: RepeatedHost,
     to: To,
 }
 
@@ -69,6 +71,12 @@ impl Rules {
     #[doc(hidden)]
     pub fn without_peer(mut self) -> Rules {
         self.peer = None;
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn with_repeated_host(mut self, repeated_host: RepeatedHost) -> Rules {
+        self.repeated_host = repeated_host;
         self
     }
 
@@ -100,6 +108,7 @@ impl Rules {
             trusted_proxy: trust.proxies.contains(peer),
             secret: None,
             demands_secret: false,
+            repeated_host: RepeatedHost::Kept,
         }
     }
 }
@@ -436,7 +445,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     }
     head.origin.write_for(rules.peer.as_ref().map(HeaderValue::as_bytes), &mut out);
     if !to_pod {
-        head.origin.write_forwarded(&mut out);
+        head.origin.write_forwarded(head.original_host.unwrap_or(named), rules.repeated_host, &mut out);
     }
     if head.length.is_some() || has_usually_a_body(&method) {
         out.extend_from_slice(b"Content-Length: ");
