@@ -36,7 +36,7 @@ struct Json<'a> {
     request_time: Option<&'a RawValue>,
     #[serde(rename = "Duration")]
     nanoseconds: Option<&'a RawValue>,
-    /// In the unit that the user gives.
+    /// In the unit that the user gives. Caddy writes seconds, or a text such as `1.5ms`.
     duration: Option<&'a RawValue>,
     route: Option<&'a RawValue>,
     backend: Option<&'a RawValue>,
@@ -57,7 +57,9 @@ struct Request<'a> {
     time: &'a str,
     /// In seconds.
     duration: Option<f64>,
-    /// nginx logs the time at which a request ended.
+    /// The line has a duration that cannot be read without its unit.
+    lacks_unit: bool,
+    /// nginx and Caddy log the time at which a request ended.
     time_is_end: bool,
     /// The route and the backend.
     names: [&'a str; 2],
@@ -71,6 +73,7 @@ pub(super) fn is_log(head: &str) -> bool {
 pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Services) -> Result<Profile, Error> {
     let mut arrivals = Arrivals::default();
     let mut skipped = None;
+    let mut lacks_unit = false;
     // Many lines in a row have the same time.
     let mut last = (String::new(), None);
     stream.lines(|line, text| {
@@ -83,6 +86,7 @@ pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Service
             skipped.get_or_insert((0_u64, line)).0 += 1;
             return Ok(());
         };
+        lacks_unit |= request.lacks_unit;
         let before = if request.time_is_end { millis(request.duration) } else { 0 };
         // One site is logged with and without a port, and in the case that each client chose.
         let host = request.host.to_ascii_lowercase();
@@ -101,6 +105,9 @@ pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Service
     let note =
         |(count, first)| format!("Skipped the lines that are not requests; found {count}, the first at line {first}.");
     profile.notes.extend(skipped.map(note));
+    if lacks_unit {
+        profile.notes.push("Ignored each `duration` whose unit is unknown; give it with --duration-unit.".to_owned());
+    }
     Ok(profile)
 }
 
@@ -116,7 +123,14 @@ fn combined(line: &str) -> Option<Request<'_>> {
     // The request, the referrer and the user agent are in quotes, which nginx escapes in them.
     let unquoted = rest.split('"').skip(1).step_by(2).skip(2).flat_map(|part| part.split(' '));
     let duration = unquoted.filter_map(request_time).next();
-    time.contains(':').then_some(Request { time, duration, time_is_end: true, names: [""; 2], host: "" })
+    time.contains(':').then_some(Request {
+        time,
+        duration,
+        lacks_unit: false,
+        time_is_end: true,
+        names: [""; 2],
+        host: "",
+    })
 }
 
 /// nginx's `$request_time` is the first field after the user agent that has three decimals.
@@ -131,21 +145,32 @@ fn seconds(number: &str, unit: f64) -> Option<f64> {
     number.parse().ok().map(|count: f64| count * unit).filter(|seconds| SECONDS.contains(seconds))
 }
 
+/// The seconds of a text such as `1m3.5s`.
+fn with_unit(text: &str) -> Option<f64> {
+    let seconds = model::duration::parse(text).ok()?.as_secs_f64();
+    (text.ends_with('s') && SECONDS.contains(&seconds)).then_some(seconds)
+}
+
 fn json<'a>(line: &'a str, options: &Options) -> Option<Request<'a>> {
     let line: Json<'a> = serde_json::from_str(line).ok()?;
     if line.status.or(line.method).is_none() && line.request.is_none() {
         return None;
     }
+    let is_caddy = line.ts.is_some() && line.request.is_some_and(|request| request.get().starts_with('{'));
     let of_caddy = || serde_json::from_str::<CaddyRequest<'a>>(line.request?.get()).ok()?.host;
     let host = line.host.or(line.http_host).or(line.vhost).or(line.server_name).or_else(of_caddy);
     let text = |value: &'a RawValue| value.get().trim_matches('"');
     let time = line.start.or(line.time).or(line.timestamp).or(line.time_iso8601).or(line.time_local).or(line.ts)?;
     let known = [(line.duration_ms, 1e-3), (line.request_time, 1.0), (line.nanoseconds, 1e-9)];
-    let mut durations = known.into_iter().chain(options.duration_unit.map(|unit| (line.duration, unit)));
+    let unit = options.duration_unit.or(is_caddy.then_some(1.0));
+    let mut durations = known.into_iter().chain(unit.map(|unit| (line.duration, unit)));
+    let duration = durations.find_map(|(value, unit)| seconds(text(value?), unit));
+    let duration = duration.or_else(|| with_unit(text(line.duration?)));
     Some(Request {
         time: text(time),
-        duration: durations.find_map(|(value, unit)| seconds(text(value?), unit)),
-        time_is_end: line.request_time.is_some(),
+        duration,
+        lacks_unit: duration.is_none() && line.duration.is_some() && options.duration_unit.is_none(),
+        time_is_end: is_caddy || line.request_time.is_some(),
         names: [line.route, line.backend].map(|name| name.map_or("", text)),
         host: host.map_or("", text),
     })

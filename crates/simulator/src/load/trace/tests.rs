@@ -105,7 +105,15 @@ fn every_log_gives_its_requests_in_every_encoding() {
             }),
             Some(250),
         ),
-        (log("", |second| format!(r#"{{"ts":{}.25,"request":{{}},"duration":3}}"#, 1_770_000_000 + second)), None),
+        (
+            log("", |second| format!(r#"{{"ts":{}.25,"request":{{}},"duration":0.25}}"#, 1_770_000_000 + second)),
+            Some(250),
+        ),
+        (
+            log("", |second| format!(r#"{{"ts":{}.5,"request":{{}},"duration":"250ms"}}"#, 1_770_000_000 + second)),
+            Some(250),
+        ),
+        (log("", |second| format!(r#"{{"ts":{}.25,"status":200,"duration":3}}"#, 1_770_000_000 + second)), None),
         (log("time,path,status\n", |second| format!("{},/a,200", iso(second))), None),
         (log("path;time\n", |second| format!("/a;{}", iso(second))), None),
         (log("timestamp\n", iso), None),
