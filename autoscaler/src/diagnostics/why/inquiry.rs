@@ -18,7 +18,7 @@ use crate::scaler::schedule::Schedule;
 use crate::scaler::wakes::Wake;
 use model::compat::Compat;
 use model::moment::Moment;
-use model::revision::RevisionId;
+use model::revision::{Metric, RevisionId};
 use model::service::ServiceView;
 use model::settings::{DOZE, LEARN_CAPACITY};
 use model::world::Path;
@@ -110,6 +110,7 @@ impl Inquiry {
             doze: DozeReport::of(&self.view, now),
             needs: self.needs.clone(),
             woken: self.woken(now, now),
+            has_only_open_requests: self.has_only_open_requests(now),
             ..self.with_decisions(why, [before, newest, None])
         }
     }
@@ -124,6 +125,16 @@ impl Inquiry {
         };
         let why = Why { undecided: at.since(current.last) > down_after(beat), ..self.head(at, now) };
         Ok(Explanation { woken: self.woken(at, now), ..self.with_decisions(why, [before, Some(current), after]) })
+    }
+
+    fn has_only_open_requests(&self, now: Moment) -> bool {
+        // The newest seconds may still lack reports.
+        const SECONDS: usize = 3;
+        let has_recent = |metric| {
+            let (stable, _) = self.collection.windows_of(metric);
+            stable.seconds(now).into_iter().rev().take(SECONDS).flatten().any(|load| load >= 0.5)
+        };
+        has_recent(Metric::Concurrency) && !has_recent(Metric::Rps)
     }
 
     /// Only the last wake-up is known.

@@ -30,6 +30,7 @@ pub(super) fn sentence(whole: &Explanation) -> String {
         _ if let Some(trigger) = whole.signals.as_deref().and_then(active_trigger) => {
             format!("has {wanted}, because its trigger {trigger} is active")
         }
+        _ if whole.has_only_open_requests => format!("has {wanted}, because a request or stream is still open"),
         _ if has_load => format!("has {wanted}, because it has had requests lately"),
         _ => "is awake and unused, and sleeps once its time is up".to_owned(),
     };

@@ -73,6 +73,9 @@ pub struct Explanation {
     /// The last wake-up, if that was before the requested time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) woken: Option<WakeReport>,
+    /// All of its present load is from requests that arrived earlier; false for a past time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_only_open_requests: bool,
 }
 
 impl From<Why> for Explanation {
@@ -88,6 +91,7 @@ impl From<Why> for Explanation {
             doze: None,
             needs: None,
             woken: None,
+            has_only_open_requests: false,
         }
     }
 }
