@@ -70,6 +70,8 @@ pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
         && !session.is_http10
         && !session.activator.shared.trust().is_listed_proxy(peer)
         && is_local_name(&bare_host(host))
+        // With CORS, a page of another origin can read the response in the owner's browser.
+        && head.header("origin").is_none_or(|origin| is_origin_of(origin, host))
         // An ingress sets this header itself, and has noted a client's as `forwarded`.
         && (session.activator.shared.is_ingress() || head.header("x-real-ip").is_none())
         && PROXY_HEADERS.iter().all(|name| head.header(name).is_none());
@@ -85,6 +87,11 @@ pub(super) fn is_owner(session: &Session) -> bool {
     }
     let Some(socket) = session.downstream.socket_of_own_user() else { return false };
     !session.activator.shared.config.may_be_app.as_ref().is_some_and(|may_be_app| may_be_app(socket))
+}
+
+fn is_origin_of(origin: &[u8], host: &str) -> bool {
+    let authority = origin.strip_prefix(b"http://").or(origin.strip_prefix(b"https://"));
+    authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host.as_bytes()))
 }
 
 fn is_local_name(host: &str) -> bool {
