@@ -6,8 +6,12 @@ use http_proxy::client::AppProtocol;
 use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use model::compat::Compat;
+use model::revision::Metric;
 use model::service::ServiceSpec;
-use model::settings::{BUSY_CPU, Platform, QUIET_AFTER, Setting};
+use model::settings::{
+    ACTIVATION_SCALE, BUSY_CPU, INITIAL_SCALE, MAX_SCALE, MIN_SCALE, Platform, QUIET_AFTER, Setting, TARGET,
+    UTILIZATION,
+};
 use model::world::Routes;
 use std::time::Duration;
 use supervisor::config::App;
@@ -22,6 +26,18 @@ pub(crate) const ONLY_TRIGGERS: &str = "only its triggers keep a worker awake";
 /// The settings of `spec` that would have no effect on a worker.
 pub(crate) fn not_for_workers(spec: &ServiceSpec) -> impl Iterator<Item = &'static Setting> {
     [&QUIET_AFTER, &BUSY_CPU].into_iter().filter(|setting| setting.of(spec).0 > 0.0)
+}
+
+/// The default start timeout of a container, in seconds. Large apps come as images, and requests wait this long anyway.
+pub(crate) const CONTAINER_START_SECONDS: u32 = 300;
+
+/// Whether its settings show that a service is meant to run in several pods. Any other may have data that only one
+/// process can use. `is_given` tells a setting that the user has written from its default.
+pub(crate) fn asks_for_scale(spec: &ServiceSpec, is_given: impl Fn(&Setting) -> bool) -> bool {
+    let has_limit = spec.container_concurrency > 0 || spec.learns_capacity;
+    let has_target = is_given(&TARGET) || is_given(&UTILIZATION) || spec.scale.metric == Metric::Rps;
+    let least_pods = [&MIN_SCALE, &ACTIVATION_SCALE, &INITIAL_SCALE];
+    has_limit || has_target || is_given(&MAX_SCALE) || least_pods.iter().any(|setting| setting.of(spec).0 > 1.0)
 }
 
 #[derive(Clone, Debug)]

@@ -95,19 +95,17 @@ impl Sidecars {
         Ok(Seat { address, shutdown: drain, ended })
     }
 
-    fn config(&self, SidecarRequest { pod, app, upstream, .. }: &SidecarRequest) -> Config {
+    fn config(&self, SidecarRequest { pod, app, upstream, readiness, .. }: &SidecarRequest) -> Config {
         let mut config = Config::new(pod.clone(), app.revision.clone(), *upstream, Trust::loopback());
         config.limit_to(app.spec.container_concurrency);
         config.timeouts = app.spec.timeouts;
-        config.readiness = match &app.readiness {
+        config.readiness = match readiness {
             supervisor::config::Check::Http { path, .. } => Readiness::http(*upstream, path),
             _ => Readiness::tcp(*upstream),
         };
         for probe in &mut config.readiness.probes {
             probe.manner = Manner::Once { limit: app.probing.attempt };
-            if let (Check::Http(get), supervisor::config::Check::Http { headers, .. }) =
-                (&mut probe.check, &app.readiness)
-            {
+            if let (Check::Http(get), supervisor::config::Check::Http { headers, .. }) = (&mut probe.check, readiness) {
                 get.headers.clone_from(headers);
             }
         }

@@ -96,6 +96,7 @@ fn named(running: Vec<Instance>, name: &str) -> Vec<Instance> {
     let keep = |instance: Instance| {
         let mut instance = instance;
         instance.revisions.retain(|revision| is_named(&revision.status, name));
+        instance.overview.left_alone.clear();
         let shown = &instance.revisions;
         instance.overview.services.retain(|name, _| shown.iter().any(|revision| revision.status.service == *name));
         instance

@@ -5,7 +5,7 @@
 //! | reading the files and containers | [`watch`], [`yaml`], [`manifest`], [`named_files`] |
 //! | a Knative Service | [`knative_service`], [`template`], [`probe`], [`traffic`], [`ignored`] |
 //! | the short form, and a container's labels | [`apps`], [`script`], [`salvage`], [`env_file`], [`containers`](mod@containers), [`flat`] |
-//! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`mistakes`] |
+//! | what all forms share | [`service`], [`name`], [`annotations`], [`triggers`], [`needs`], [`urls`], [`mistakes`] |
 //! | who may reach a service | [`guards`], [`stray_guards`], [`access`] |
 //! | naming revisions and resolving their settings | [`ledger`], [`defaults`], [`revision`] |
 //! | applying an edit | [`rollout`], [`isolation`], [`running`], [`ports`] |
@@ -41,6 +41,7 @@ mod stray_guards;
 mod template;
 mod traffic;
 mod triggers;
+mod urls;
 mod watch;
 mod yaml;
 
@@ -117,7 +118,7 @@ impl UpFlags {
             .0
             .valid()
             .unwrap_or_else(|errors| panic!("{errors:?}"));
-        (*revision::resolve(service, "", &manifest.services[service].templates[0].1, &defaults).spec).clone()
+        (*revision::resolve(service, "", &manifest.services[service].templates[0].1, false, &defaults).spec).clone()
     }
 
     /// An instance is known by its files and projects, in any order.

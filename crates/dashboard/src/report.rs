@@ -52,7 +52,7 @@ impl Report {
 
     /// Whether one of its errors belongs to no service, as when a file is invalid.
     pub(crate) fn has_own_error(&self) -> bool {
-        let Overview { errors, services } = &self.overview;
+        let Overview { errors, services, .. } = &self.overview;
         errors.len() > services.values().filter(|route| route.failed_edit.is_some()).count()
     }
 

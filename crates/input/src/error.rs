@@ -95,9 +95,14 @@ impl Errors {
         self.firsts.borrow().contains_key(&Some(subject.to_owned()))
     }
 
+    /// True if a further error would be in the list. Beyond that, only the first of each subject is kept.
+    pub fn has_room(&self) -> bool {
+        self.all.borrow().len() < ERRORS_MAX
+    }
+
     /// True if a further error would not be shown, so that its text need not be worked out.
     pub fn is_full(&self) -> bool {
-        self.all.borrow().len() >= ERRORS_MAX && self.firsts.borrow().contains_key(&*self.subject.borrow())
+        !self.has_room() && self.firsts.borrow().contains_key(&*self.subject.borrow())
     }
 
     /// True if an error starts with this place.

@@ -13,6 +13,9 @@ pub struct Overview {
     /// By name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<String, ServiceRoute>,
+    /// The containers that get no pod, by name, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_alone: BTreeMap<String, String>,
 }
 
 /// Where a service's requests go.

@@ -30,6 +30,9 @@ pub struct Revision {
     /// What its container waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// Where other machines can reach a pod past the proxy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<String>,
     /// How often a process has crashed or has failed to start.
     #[serde(default)]
     pub restarts: u32,
@@ -71,6 +74,7 @@ impl Revision {
             memory_bytes: None,
             not_measured: None,
             obstacle: None,
+            exposure: None,
             restarts: 0,
             last_exit: None,
             awake_for_seconds: None,

@@ -2,6 +2,7 @@
 //! follows its pauses.
 
 use crate::container::existing::{ContainerState, Endpoint};
+use crate::describe;
 use crate::drain::{self, Desired};
 use crate::launch::Launched;
 use crate::pod::{Failure, PodEvent, PodTask, RunEnd};
@@ -58,7 +59,8 @@ pub(super) async fn endpoint(pod: &PodTask, launched: &mut Launched) -> Result<O
 
 fn timed_out(pod: &PodTask, launched: &Launched, step: &str) -> RunEnd {
     let limit = pod.app.start_timeout;
-    let text = format!("after {limit:?}, `{}` has yet to {step}{}", launched.command, launched.output_suffix());
+    let hint = describe::timeout_hint(&pod.app);
+    let text = format!("after {limit:?}, `{}` has yet to {step}{hint}{}", launched.command, launched.output_suffix());
     RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
 }
 

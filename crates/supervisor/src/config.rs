@@ -5,6 +5,7 @@ use crate::backoff::Backoff;
 use crate::container::existing::Container;
 use crate::container::is_run_command;
 use crate::output::Output;
+use http::header::HOST;
 use http::{HeaderName, HeaderValue};
 use http_proxy::message::secret::Secret;
 use model::moment::Moment;
@@ -94,6 +95,10 @@ pub struct App {
     pub container_port: Option<u16>,
     /// Another revision of its service starts in its place, once its pods have drained. None start meanwhile.
     pub standby: bool,
+    /// Its settings ask for no scale, so the app may be unable to run twice. A pod is gone before its replacement starts.
+    pub stops_first: bool,
+    /// Its service's names, for an HTTP probe's `Host`.
+    pub hosts: Vec<HeaderValue>,
     pub startup: Option<Startup>,
     pub readiness: Check,
     pub probing: Probing,
@@ -128,6 +133,7 @@ impl Form {
             (Form::Knative, "stop-timeout") => "terminationGracePeriodSeconds".to_owned(),
             (Form::Knative, "app-port") => "containerPort".to_owned(),
             (Form::Knative, "start-timeout") => model::settings::START_TIMEOUT.annotation.to_owned(),
+            (Form::Knative, "max-scale") => model::settings::MAX_SCALE.annotation.to_owned(),
             (Form::Labels | Form::Knative, _) => format!("zeroscale.dev/{setting}"),
         }
     }
@@ -149,6 +155,8 @@ impl App {
             fixed_port: None,
             container_port: None,
             standby: false,
+            stops_first: false,
+            hosts: Vec::new(),
             startup: None,
             readiness: Check::Tcp,
             probing: Probing::default(),
@@ -167,7 +175,7 @@ impl App {
 
     /// Whether its settings say that no other revision of its service may run beside it.
     pub fn is_exclusive(&self) -> bool {
-        self.worker || self.spec.bounds.max_scale == 1
+        self.worker || self.stops_first || self.spec.bounds.max_scale == 1
     }
 }
 
@@ -184,13 +192,46 @@ pub enum Check {
     Exec(Vec<OsString>),
 }
 
+impl Check {
+    /// The `Host` that it sends in place of the app's address.
+    pub(crate) fn host(&self) -> Option<&HeaderValue> {
+        let Check::Http { headers, .. } = self else { return None };
+        headers.iter().find(|(name, _)| name == HOST).map(|(_, value)| value)
+    }
+
+    /// The forms in which to try it: with each of `hosts`, and then as it is. An app may know only its names, as
+    /// Django does, or only its address.
+    pub(crate) fn for_hosts(&self, hosts: &[HeaderValue]) -> Vec<Check> {
+        let mut forms = Vec::new();
+        if let Check::Http { path, headers } = self
+            && self.host().is_none()
+        {
+            for host in hosts {
+                let headers = headers.iter().cloned().chain([(HOST, host.clone())]).collect();
+                forms.push(Check::Http { path: path.clone(), headers });
+            }
+        }
+        forms.push(self.clone());
+        forms
+    }
+}
+
 /// A worker's readiness probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerProbe {
-    /// This command exits with 0.
-    Exec(Vec<OsString>),
+    /// The command exits with 0. `port` is the one that the worker opens, if that is known.
+    Exec { command: Vec<OsString>, port: Option<u16> },
     /// The check passes on a port that the worker has chosen.
     Port(u16, Check),
+}
+
+impl WorkerProbe {
+    pub(crate) fn port(&self) -> Option<u16> {
+        match self {
+            WorkerProbe::Exec { port, .. } => *port,
+            WorkerProbe::Port(port, _) => Some(*port),
+        }
+    }
 }
 
 /// A probe that must pass once, before the readiness probe begins.
@@ -252,6 +293,8 @@ pub struct SidecarRequest {
     pub app: Arc<App>,
     /// Where the process is going to listen.
     pub upstream: SocketAddr,
+    /// The app's readiness probe, in the form that the process accepts.
+    pub readiness: Check,
     /// The port for the process's busy lease. A process may get a second sidecar, with the same port.
     pub lease: Option<Arc<std::net::TcpListener>>,
     /// Cancelled when the container has exited. A process needs none, because its port then refuses connections.

@@ -34,6 +34,8 @@ pub enum Limit {
     ContainerPort(u16),
     /// A revision that cannot run beside it still has a pod.
     Predecessor,
+    /// The app may be unable to run twice, and its last pod has not stopped yet.
+    PreviousPod,
     /// The app has exited with 0, and no request has asked for it since.
     Exited,
     /// A service that it waits for is not ready.
@@ -47,6 +49,7 @@ impl fmt::Display for Limit {
             Limit::MaxScale => f.write_str("max-scale"),
             Limit::ContainerPort(port) => write!(f, "containerPort {port}"),
             Limit::Predecessor => f.write_str("the previous revision"),
+            Limit::PreviousPod => f.write_str("the previous pod"),
             Limit::Exited => f.write_str("the app's own exit"),
             Limit::Needs => f.write_str("its needs"),
         }
@@ -155,6 +158,11 @@ impl Control {
         requests
     }
 
+    /// Whether its app has listened on its container's port, which limits it to one pod.
+    pub fn is_pinned(&self, revision: &RevisionId) -> bool {
+        self.registry.lock().pinned.contains(revision)
+    }
+
     /// Whether two revisions of its service could not run together, as far as is known.
     pub fn is_exclusive(&self, revision: &RevisionId) -> bool {
         let registry = self.registry.lock();
@@ -196,7 +204,7 @@ impl Control {
     }
 
     /// Replaces a revision's pods. An old pod drains once a new one is ready, or first if the pod
-    /// limits do not allow both.
+    /// limits or [`App::stops_first`] do not allow both.
     ///
     /// # Errors
     /// Why a new pod did not start. The remaining old pods then stay.

@@ -89,13 +89,24 @@ pub(super) fn exec_probe(command: &[OsString]) -> String {
     format!("pass the probe `{}`", command_line(command))
 }
 
+/// What to do about an app that may only be slow.
+pub(super) fn timeout_hint(app: &App) -> String {
+    format!("; if it is only slow, raise {}", app.form.name("start-timeout"))
+}
+
+/// What to do about a pod that fails beside another of its service.
+pub(super) fn second_copy(app: &App) -> String {
+    format!("; if it cannot run beside its other pod, set {} to 1", app.form.name("max-scale"))
+}
+
 /// What to do about an app that opened `listeners` instead of `port` on loopback.
 pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) -> String {
     const SHOWN_MAX: usize = 8;
-    if app.container.is_some() {
-        return "; make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port".to_owned();
-    }
     let start_timeout = app.form.name("start-timeout");
+    if app.container.is_some() {
+        let advice = "make it listen on 0.0.0.0, or name its port in the label zeroscale.dev/container-port";
+        return format!("; raise {start_timeout}, {advice}");
+    }
     if app.is_in_container() {
         return format!("; raise {start_timeout}, or publish the container's port, as in -p 127.0.0.1:{{port}}:8000");
     }

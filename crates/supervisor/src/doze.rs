@@ -37,12 +37,13 @@ fn no_cgroup(cause: &str) -> String {
     format!("no memory is given back, although {STILL_SAVED}: {cause}")
 }
 
-/// Follows the pod's orders. `addresses` are those of its app and its sidecar.
+/// Follows the pod's orders. The warm-up's requests go to `sidecar`, and name `host`.
 pub(super) async fn follow(
     pod: &PodTask,
     cgroup: Option<&Result<PodCgroup, String>>,
     container: &Located,
-    addresses: (SocketAddr, SocketAddr),
+    host: &str,
+    sidecar: SocketAddr,
 ) -> Infallible {
     let mut ordered = pod.doze.clone();
     let ready_since = Instant::now();
@@ -58,7 +59,7 @@ pub(super) async fn follow(
     while ordered.wait_for(|dozes| *dozes).await.is_ok() {
         let dozing = async {
             sleep(doze::wait(&pod.spec(), ready_since.elapsed())).await;
-            doze(pod, cgroup(), addresses).await;
+            doze(pod, cgroup(), host, sidecar).await;
             pending::<Infallible>().await
         };
         tokio::select! {
@@ -70,7 +71,7 @@ pub(super) async fn follow(
 }
 
 /// Returns when nothing is left to do but wait.
-async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, (app, sidecar): (SocketAddr, SocketAddr)) {
+async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, host: &str, sidecar: SocketAddr) {
     let mut state = Doze { since: (pod.shared.links.now)(), ..Doze::default() };
     let report = async |state: &Doze| {
         let memory = state.memory.map(|(before, after)| (doze::mebibytes(before), doze::mebibytes(after)));
@@ -91,7 +92,7 @@ async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, (app, sidecar): (Soc
         _ => spec.doze_warm.clone(),
     };
     let secret = pod.shared.config.sidecar_secret.clone();
-    let warm_up = WarmUp { address: sidecar, host: app.to_string(), secret, paths };
+    let warm_up = WarmUp { address: sidecar, host: host.to_owned(), secret, paths };
     let mut repeated = None::<Instant>;
     loop {
         let Reclaimed { before, is_paged_out, problems } = cgroup.reclaim(false).await;

@@ -17,6 +17,8 @@ pub struct History {
     crashes: [Option<Instant>; 2],
     /// What its container waits for, as a sentence.
     pub obstacle: Option<String>,
+    /// Where other machines can reach its last pod, as a sentence.
+    pub exposure: Option<String>,
 }
 
 impl History {

@@ -7,6 +7,7 @@ use crate::container::existing::Handle;
 use crate::container::run::Run;
 use crate::exec::Exec;
 use crate::expand::{CommandLine, expand};
+use crate::exposure::Exposure;
 use crate::output::{LastLine, Pump, Stream};
 use crate::port::Port;
 use crate::reaper::{Launch, Spawn};
@@ -82,7 +83,7 @@ impl Launched {
 
     /// Starts a process of `app` through the reaper.
     async fn start_command(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
-        if let Some(WorkerProbe::Port(number, _)) = app.worker_probe {
+        if let Some(number) = app.worker_probe.as_ref().and_then(WorkerProbe::port) {
             // The owner of a socket is not always visible later, as for a database of the system.
             Port::until_unused(number, &app.form.name("app-port")).await?;
         }
@@ -119,7 +120,7 @@ impl Launched {
         yield_now().await;
         let exec = Arc::new(exec);
         let container = Located::default();
-        let search = run.search(&process, number, exec.clone(), container.clone());
+        let search = run.search(&process, number, exec.clone(), container.clone(), Exposure::new(shared, pod, app));
         let process = Workload::Command { process, run, search };
         let deadline = since + app.start_timeout;
         Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, output })

@@ -19,6 +19,7 @@ pub(crate) mod doze;
 pub mod drain;
 mod exec;
 mod expand;
+mod exposure;
 mod health;
 pub mod history;
 mod inspect;

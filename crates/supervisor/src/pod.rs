@@ -15,7 +15,7 @@ use crate::owner::{ContainerPort, Owner};
 use crate::probe::{Miss, Probe};
 use crate::readiness::{Forwarder, Passed, until_passed};
 use crate::reaper::{End, Exit};
-use crate::{Shared, await_container, describe, doze, health, worker};
+use crate::{Shared, await_container, describe, doze, exposure, health, worker};
 use model::doze::Doze;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
@@ -135,6 +135,7 @@ impl PodTask {
             let app = Arc::make_mut(&mut self.app);
             app.spec = current.spec.clone();
             app.start_timeout = current.start_timeout;
+            app.hosts.clone_from(&current.hosts);
         }
     }
 
@@ -223,7 +224,7 @@ impl PodTask {
         let sidecar = sidecar.insert(given);
         let exec = launched.exec.clone();
         let watched = Watched { app: passed.app, sidecar: sidecar.address, start_took: took, owner, exec };
-        let run_end = self.while_ready(launched, sidecar, watched).await;
+        let run_end = self.while_ready(launched, sidecar, watched, &passed.check).await;
         (run_end, (!passed.was_never_accepted()).then(|| ready_since.elapsed()))
     }
 
@@ -262,14 +263,17 @@ impl PodTask {
         };
         let lease = launched.lease.clone();
         let exited = launched.process.exit_token();
-        let sidecar = async |app| {
-            self.request_sidecar(app, lease.clone(), exited.clone()).await.map_err(|error| self.sidecar_failure(&error))
+        let sidecar = async |app, readiness| {
+            let seat = self.request_sidecar(app, readiness, lease.clone(), exited.clone()).await;
+            seat.map_err(|error| self.sidecar_failure(&error))
         };
+        let readiness = self.app.readiness.for_hosts(&self.app.hosts).swap_remove(0);
         let mut desired = self.desired.clone();
         let both = async {
-            let ((took, passed, owner), first) = tokio::try_join!(probed, sidecar(app))?;
-            // An app on ::1 or on its container's port needs a sidecar that connects there.
-            let sidecar = if passed.app == app { first } else { sidecar(passed.app).await? };
+            let ((took, passed, owner), first) = tokio::try_join!(probed, sidecar(app, readiness.clone()))?;
+            // An app on ::1 or on its container's port needs another sidecar, and so does one that wants another host.
+            let is_as_expected = passed.app == app && passed.check == readiness;
+            let sidecar = if is_as_expected { first } else { sidecar(passed.app, passed.check.clone()).await? };
             Ok(Started { took, passed, owner, sidecar })
         };
         tokio::select! {
@@ -286,6 +290,7 @@ impl PodTask {
     async fn probe(&self, endpoint: Endpoint, pid: Option<u32>, exec: &Exec, progress: &Mutex<Progress>) -> Passed {
         let app = endpoint.address;
         let crowd = &self.shared.crowd;
+        let hosts = &self.app.hosts;
         let forwarder = match pid {
             _ if !self.shared.config.wait_for_forwarders => Forwarder::None,
             _ if endpoint.is_published => Forwarder::Engine,
@@ -297,32 +302,40 @@ impl PodTask {
         let mut readiness = Probe { app, check: &self.app.readiness, attempt: self.probing().attempt, exec };
         if let Some(Startup { check, attempt }) = &self.app.startup {
             let startup = Probe { check, attempt: *attempt, ..readiness };
-            let passed = until_passed(startup, crowd, forwarder, container_port.take(), missed).await;
+            let mut passed = until_passed(startup, hosts, crowd, forwarder, container_port.take(), missed).await;
             if *readiness.check == Check::Tcp {
+                passed.check = Check::Tcp;
                 return passed;
             }
             readiness.app = passed.app;
             progress.lock().has_started = true;
         }
-        until_passed(readiness, crowd, forwarder, container_port, missed).await
+        until_passed(readiness, hosts, crowd, forwarder, container_port, missed).await
     }
 
     async fn request_sidecar(
         &self,
-        app: SocketAddr,
+        upstream: SocketAddr,
+        readiness: Check,
         lease: Option<Arc<TcpListener>>,
         exited: Option<CancellationToken>,
     ) -> io::Result<Seat> {
         let (reply, sidecar) = oneshot::channel();
         let request =
-            SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream: app, lease, exited, reply };
+            SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream, readiness, lease, exited, reply };
         let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
         self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
         sidecar.await.unwrap_or_else(|_| Err(gone()))
     }
 
     /// Reports the pod as ready, and watches its health until the run ends.
-    async fn while_ready(&self, launched: &mut Launched, sidecar: &mut Seat, watched: Watched) -> RunEnd {
+    async fn while_ready(
+        &self,
+        launched: &mut Launched,
+        sidecar: &mut Seat,
+        watched: Watched,
+        readiness: &Check,
+    ) -> RunEnd {
         let Watched { app, start_took, .. } = watched;
         self.previous_sidecar.iter().for_each(CancellationToken::cancel);
         let mark_ready = launched.process.on_ready();
@@ -337,7 +350,9 @@ impl PodTask {
             self.report(PodEvent::Replace).await;
             std::future::pending::<std::convert::Infallible>().await
         };
-        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, (app, sidecar.address));
+        let host = readiness.host().and_then(|host| host.to_str().ok()).map_or_else(|| app.to_string(), str::to_owned);
+        let dozing = doze::follow(self, launched.cgroup.as_ref(), &launched.container, &host, sidecar.address);
+        let exposed = exposure::watch(self, launched.process.pid(), Some(app.port()));
         let pausing = await_container::follow_pauses(self, launched.process.pauses(), sidecar.address, start_took);
         tokio::select! {
             biased;
@@ -350,6 +365,7 @@ impl PodTask {
             never = watching => match never {},
             never = dozing => match never {},
             never = pausing => match never {},
+            never = exposed => match never {},
         }
     }
 
@@ -378,6 +394,7 @@ impl PodTask {
             .filter(|port| !was_ready && listener((Ipv4Addr::LOCALHOST, *port).into()).is_some());
         let hint = busy.map(|port| format!("; in case it ignores $PORT: its containerPort {port} is in use"));
         let hint = hint.or(may_be_detached.then(|| "; if it has -d or --detach, leave that out".to_owned()));
+        let hint = hint.or_else(|| (!was_ready && self.has_other_copy()).then(|| describe::second_copy(&self.app)));
         let hint = if is_daemon { Some(describe::BACKGROUND.to_owned()) } else { hint };
         let text = format!("`{command}` {exit} after {ran:.1?}{}{output_suffix}", hint.unwrap_or_default());
         if is_daemon {
@@ -387,6 +404,14 @@ impl PodTask {
             return self.failed(Failure { kind, text }).await;
         }
         self.count_failure(text, was_ready).await;
+    }
+
+    /// Whether another pod of its service has become ready, and still runs.
+    fn has_other_copy(&self) -> bool {
+        let registry = self.shared.registry.lock();
+        let others = registry.started.iter().filter(|(name, _)| **name != self.name);
+        let mut apps = others.filter_map(|(_, started)| registry.apps.get(&started.revision));
+        apps.any(|app| app.spec.service == self.app.spec.service)
     }
 
     /// Logs a failure that the next process may not have, and reports it once it has repeated.
@@ -442,8 +467,11 @@ impl PodTask {
             _ => false,
         };
         let refused = !progress.passed && is_unopened;
-        let hint = refused.then(|| describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()));
-        let text = text + &hint.unwrap_or_default() + &launched.output_suffix();
+        let hint = match refused {
+            true => describe::port_hint(&self.app, port, &Tree::of(launched.process.pid()).listeners()),
+            false => describe::timeout_hint(&self.app),
+        };
+        let text = text + &hint + &launched.output_suffix();
         Failure { kind: TroubleKind::StartTimeout, text }
     }
 

@@ -6,6 +6,7 @@ use crate::inspect::Tree;
 use crate::owner::ContainerPort;
 use crate::pause::Pause;
 use crate::probe::{Miss, Probe};
+use http::HeaderValue;
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
 use std::net::SocketAddr;
@@ -22,6 +23,8 @@ pub(super) const EXEC_INTERVAL: Duration = Duration::from_millis(100);
 /// The first successful probe of a starting app.
 pub(super) struct Passed {
     pub(super) app: SocketAddr,
+    /// The form of the check that has passed.
+    pub(super) check: Check,
     /// The connection of a TCP probe, closed for writing.
     connection: Option<TcpStream>,
 }
@@ -44,9 +47,11 @@ pub(super) enum Forwarder {
     Engine,
 }
 
-/// Probes the address, `::1` and the container's port until an attempt passes; `missed` gets each failure.
+/// Probes the address, `::1` and the container's port until an attempt passes; `missed` gets each failure. See
+/// [`Check::for_hosts`] for `hosts`.
 pub(super) async fn until_passed(
     probe: Probe<'_>,
+    hosts: &[HeaderValue],
     crowd: &Crowd,
     forwarder: Forwarder,
     mut container_port: Option<ContainerPort>,
@@ -56,6 +61,8 @@ pub(super) async fn until_passed(
     let _member = crowd.join();
     let pause = Pause::new();
     let mut open_since = None;
+    let forms = probe.check.for_hosts(hosts);
+    let probe = Probe { check: &forms[0], ..probe };
     loop {
         let (mut app, mut outcome) = probe.on_either_loopback().await;
         if matches!(outcome, Err(Miss::Refused))
@@ -72,9 +79,17 @@ pub(super) async fn until_passed(
             }
         }
         let miss = match outcome {
-            Ok(connection) => return Passed { app, connection },
+            Ok(connection) => return Passed { app, check: probe.check.clone(), connection },
             Err(miss) => miss,
         };
+        // An app refuses a host that it does not know with a status such as 400, 403 or 421.
+        if let Miss::Status(400..500) = miss {
+            for check in &forms[1..] {
+                if let Ok(connection) = (Probe { app, check, ..probe }).once().await {
+                    return Passed { app, check: check.clone(), connection };
+                }
+            }
+        }
         let mut wait = step(began.elapsed(), crowd.size());
         if miss != Miss::Refused {
             let least = if matches!(probe.check, Check::Exec(_)) { EXEC_INTERVAL } else { Duration::ZERO };

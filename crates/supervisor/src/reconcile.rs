@@ -305,7 +305,7 @@ impl Reconciler {
         }
         let blockers: Vec<&Revision> = match revision.limit() {
             None | Some(Limit::Exited | Limit::Needs) => return,
-            Some(Limit::MaxScale | Limit::ContainerPort(_)) => vec![revision],
+            Some(Limit::MaxScale | Limit::ContainerPort(_) | Limit::PreviousPod) => vec![revision],
             Some(Limit::Predecessor) => self.revisions.values().filter(|old| old.blocks(revision)).collect(),
             Some(Limit::MaxPods) => {
                 let leaving = self.revisions.values().filter_map(|it| Some((it.leaving_since()?, it)));

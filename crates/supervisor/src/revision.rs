@@ -179,7 +179,12 @@ impl Revision {
             && !self.is_blocked
             && !self.is_resting
             && !self.is_waiting
+            && !self.awaits_previous_pod()
             && (max_scale == 0 || self.len() < max_scale.max(self.wanted) as usize)
+    }
+
+    fn awaits_previous_pod(&self) -> bool {
+        self.app.stops_first && self.staying() == 0 && self.leaving() > 0
     }
 
     /// What keeps an ordered pod from starting. Call it after starting pods.
@@ -190,6 +195,7 @@ impl Revision {
             _ if self.is_blocked => Limit::Predecessor,
             _ if self.is_waiting => Limit::Needs,
             Some(port) => Limit::ContainerPort(port),
+            None if self.awaits_previous_pod() => Limit::PreviousPod,
             None => Limit::MaxScale,
         })
     }
@@ -269,7 +275,7 @@ impl Revision {
         self.restarts.push(reply);
         self.is_resting = false;
         for entry in &mut self.pods {
-            entry.stale = entry.pod.takes_requests();
+            entry.stale = entry.pod.takes_requests() && !self.app.stops_first;
             if !entry.stale {
                 entry.enter(PodState::Terminating, now);
             }

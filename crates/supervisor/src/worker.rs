@@ -10,7 +10,7 @@ use crate::pod::{Failure, PodEvent, PodTask, READY_MIN, RunEnd};
 use crate::probe::{Miss, Probe};
 use crate::readiness::EXEC_INTERVAL;
 use crate::revision::NO_ADDRESS;
-use crate::{await_container, describe, drain};
+use crate::{await_container, describe, drain, exposure};
 use model::world::TroubleKind;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -49,9 +49,15 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         let start_took = since.elapsed();
         on_ready();
         pod.ready(pid, container, None, NO_ADDRESS, start_took).await;
-        match probe {
-            Some(probe) => match watch(pod, probe, &exec, start_took).await {},
-            None => match await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await {},
+        let watching = async {
+            match probe {
+                Some(probe) => watch(pod, probe, &exec, start_took).await,
+                None => await_container::follow_pauses(pod, pauses, NO_ADDRESS, start_took).await,
+            }
+        };
+        tokio::select! {
+            never = watching => match never {},
+            never = exposure::watch(pod, pid, probe.and_then(WorkerProbe::port)) => match never {},
         }
     };
     let run_end = tokio::select! {
@@ -70,21 +76,21 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
     let began = Instant::now();
     let limit = pod.app.start_timeout;
     let (least, expected) = match probe {
-        WorkerProbe::Exec(command) => (EXEC_INTERVAL, describe::exec_probe(command)),
+        WorkerProbe::Exec { command, .. } => (EXEC_INTERVAL, describe::exec_probe(command)),
         WorkerProbe::Port(port, check) => (PORT_INTERVAL, describe::check(check, *port)),
     };
     let mut has_missed = false;
     while let Err(miss) = once(pod, probe, exec).await {
         has_missed = true;
         if began.elapsed() >= limit {
-            let text = format!("did not {expected} within {limit:?}: {miss}");
+            let text = format!("did not {expected} within {limit:?}: {miss}{}", describe::timeout_hint(&pod.app));
             return Err(Failure { kind: TroubleKind::StartTimeout, text });
         }
         sleep((began.elapsed() / 50).clamp(least, Duration::from_secs(1))).await;
     }
-    match (probe, pid) {
-        (WorkerProbe::Port(port, _), Some(pid)) => check_owner(pod, *port, pid).await,
-        (WorkerProbe::Exec(_), Some(pid)) if !has_missed => {
+    match (probe.port(), pid) {
+        (Some(port), Some(pid)) => check_owner(pod, port, pid).await,
+        (None, Some(pid)) if !has_missed => {
             until_it_listens(pid).await;
             Ok(())
         }
@@ -102,8 +108,8 @@ async fn check_owner(pod: &PodTask, port: u16, pid: u32) -> Result<(), Failure> 
     Ok(())
 }
 
-/// A command that passes at once may have reached another program. The worker then fails to open its own socket, and
-/// exits. One that listens on no TCP port gets time for that.
+/// A command that passes at once may have reached another program. A worker whose port is unknown then fails to open
+/// its own socket, and exits. One that listens on no TCP port gets time for that.
 async fn until_it_listens(pid: u32) {
     let began = Instant::now();
     while began.elapsed() < BIND_TIME && Tree::of(Some(pid)).listeners().is_empty() {
@@ -141,7 +147,7 @@ async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Dura
 async fn once(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), Miss> {
     let attempt = pod.probing().attempt;
     match probe {
-        WorkerProbe::Exec(command) => {
+        WorkerProbe::Exec { command, .. } => {
             timeout(attempt, exec.run(command)).await.map_err(|_| Miss::Silent)?.map_err(Miss::Failed)
         }
         WorkerProbe::Port(port, check) => {

@@ -109,6 +109,7 @@ impl Source {
                 restarts: history.restarts,
                 last_exit: last_exit(&history),
                 obstacle: history.obstacle,
+                exposure: history.exposure.filter(|_| !report.status.pods.is_empty()),
                 awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
             }

@@ -1,5 +1,6 @@
 //! Gives each service's container to one pod at a time, and keeps what the pods must know of each other.
 
+use super::container::Container;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -17,8 +18,10 @@ type Key = (String, String);
 pub(super) struct Claims {
     slots: Mutex<BTreeMap<Key, Slot>>,
     endings: Mutex<BTreeMap<Key, Ending>>,
-    /// When a dependant last found that it cannot start before a job has run.
+    /// When a dependant last found that it cannot start before a job, or a worker that has completed, has run.
     awaited_jobs: Mutex<BTreeMap<Key, Instant>>,
+    /// The ID of a container that has not opened an exposed port, so that no later start waits for that.
+    portless: Mutex<BTreeMap<Key, String>>,
 }
 
 fn key(project: &str, service: &str) -> Key {
@@ -31,8 +34,6 @@ pub(super) struct Previous {
     released_at: Option<Instant>,
     /// The start time of the container's last run that we began.
     pub(super) own_run: Option<Timestamp>,
-    /// The ID of a container that has not opened its exposed port, so that no later start waits for that.
-    pub(super) opens_no_port: Option<String>,
 }
 
 /// A container's end that we did not ask for.
@@ -89,6 +90,14 @@ impl Claims {
         let endings = self.endings.lock();
         let mut own = endings.iter().filter(|((own, _), _)| own == project).map(|(_, ending)| ending);
         own.any(|ending| ending.cause == Cause::Stopped && ending.at.elapsed() < within)
+    }
+
+    pub(super) fn note_portless(&self, container: &Container) {
+        self.portless.lock().insert(key(&container.project, &container.service), container.id.clone());
+    }
+
+    pub(super) fn is_portless(&self, container: &Container) -> bool {
+        self.portless.lock().get(&key(&container.project, &container.service)) == Some(&container.id)
     }
 
     pub(super) fn await_job(&self, project: &str, service: &str) {

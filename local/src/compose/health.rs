@@ -1,10 +1,11 @@
-//! Finds out when a starting container can be used: by its exposed port, and by its health check, which runs
+//! Finds out when a starting container can be used: by its port, and by its health check, which runs
 //! without waiting for its interval.
 
 use super::container::{Container, HealthCheck};
 use super::engine::Engine;
 use procfs::net::TcpState;
 use procfs::process::Process;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -63,20 +64,20 @@ pub(super) enum Sight {
     Process(u32),
 }
 
-/// Waits until the container accepts other containers' connections on one of its exposed ports.
-pub(super) async fn until_a_port_opens(container: &Container, sight: Sight) {
+/// Waits until the container accepts other containers' connections on one of these ports.
+pub(super) async fn until_a_port_opens(ports: &BTreeSet<u16>, sight: Sight) {
     loop {
         match sight {
-            Sight::Address(ip) if accepts(container, ip).await => return,
+            Sight::Address(ip) if accepts(ports, ip).await => return,
             Sight::Address(_) => sleep(PORT_PAUSE).await,
-            Sight::Process(pid) if listens(container, pid) => return,
+            Sight::Process(pid) if listens(ports, pid) => return,
             Sight::Process(_) => sleep(TABLE_PAUSE).await,
         }
     }
 }
 
-async fn accepts(container: &Container, ip: IpAddr) -> bool {
-    for port in &container.exposed {
+async fn accepts(ports: &BTreeSet<u16>, ip: IpAddr) -> bool {
+    for port in ports {
         if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(SocketAddr::new(ip, *port))).await {
             return true;
         }
@@ -84,9 +85,9 @@ async fn accepts(container: &Container, ip: IpAddr) -> bool {
     false
 }
 
-fn listens(container: &Container, pid: u32) -> bool {
+fn listens(ports: &BTreeSet<u16>, pid: u32) -> bool {
     let Ok(process) = Process::new(pid.cast_signed()) else { return false };
     let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
     let mut listeners = sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.local_address);
-    listeners.any(|address| container.exposed.contains(&address.port()) && !address.ip().is_loopback())
+    listeners.any(|address| ports.contains(&address.port()) && !address.ip().is_loopback())
 }

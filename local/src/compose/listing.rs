@@ -8,8 +8,15 @@ use super::inspect::{self, State};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
-use tokio::time::Instant;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use tracing::warn;
+
+/// The pause after an inspection has timed out, and the timeout of the next.
+const STUCK_PAUSE: Duration = Duration::from_secs(10);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lists containers, and remembers what it has learned of them.
 #[derive(Default)]
@@ -19,6 +26,8 @@ pub(super) struct Lister {
     known: Mutex<BTreeMap<String, BTreeMap<String, Known>>>,
     /// The last container of each project and service whose label had dependencies.
     dependants: Mutex<BTreeMap<(String, String), Arc<Container>>>,
+    /// When a container's inspection last timed out, by ID.
+    stuck: Mutex<BTreeMap<String, Instant>>,
 }
 
 #[derive(Clone)]
@@ -55,8 +64,10 @@ impl Lister {
                     now.insert(id.to_owned(), known);
                 }
                 Ok(_) | Err(Error::NotFound(_)) => {}
-                // The engine may fail to describe one container, as while it removes that one.
-                Err(Error::Refused(_)) => now.extend(before.get(id).map(|known| (id.to_owned(), known.clone()))),
+                // The engine may fail to describe one container, as while it removes that one, or hang on it.
+                Err(Error::Refused(_) | Error::TimedOut(_)) => {
+                    now.extend(before.get(id).map(|known| (id.to_owned(), known.clone())))
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -82,12 +93,32 @@ impl Lister {
         if let Some(known) = known.filter(|known| known.summary == summary && !known.state.may_change_unseen()) {
             return Ok(known.clone());
         }
-        let inspected = engine.inspect(id).await?;
+        let inspected = self.inspect(engine, id).await?;
         let container = match known {
             Some(known) => known.container.clone(),
             None => Arc::new(self.describe(&inspected).await),
         };
         Ok(Known { container, state: inspect::state(&inspected), summary })
+    }
+
+    /// A container on which the engine hangs must not delay every listing.
+    async fn inspect(&self, engine: &Engine, id: &str) -> Result<Value, Error> {
+        let timed_out = || Err(engine.api.explain(&io::ErrorKind::TimedOut.into()));
+        let stuck_at = self.stuck.lock().get(id).copied();
+        let inspected = match stuck_at {
+            None => engine.inspect(id).await,
+            Some(at) if at.elapsed() < STUCK_PAUSE => return timed_out(),
+            Some(_) => timeout(STUCK_TIMEOUT, engine.inspect(id)).await.unwrap_or_else(|_| timed_out()),
+        };
+        let mut stuck = self.stuck.lock();
+        stuck.retain(|other, at| other != id && at.elapsed() < 10 * STUCK_PAUSE);
+        if matches!(inspected, Err(Error::TimedOut(_))) {
+            stuck.insert(id.to_owned(), Instant::now());
+            if stuck_at.is_none() {
+                warn!(container = id, "the engine does not describe this container; its last known state counts");
+            }
+        }
+        inspected
     }
 
     /// A container does not become an orphan later, because its file may be edited long before Compose applies that.
@@ -152,6 +183,12 @@ impl Listing {
 impl Listed {
     pub(super) fn is_up(&self) -> bool {
         self.state.phase.is_up()
+    }
+
+    /// Whether it depends on that container, and has ended a run since that was last started.
+    pub(super) fn has_stopped_since_start_of(&self, dependency: &Listed) -> bool {
+        let is_dependant = !self.container.is_one_off && self.container.condition_on(&dependency.container).is_some();
+        is_dependant && self.state.finished_at > dependency.state.started_at
     }
 
     /// The services that must run while it does.

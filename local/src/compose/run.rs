@@ -7,9 +7,10 @@ use super::endpoint::Network;
 use super::engine::RETRY_PAUSE;
 use super::health::{self, Health, Sight};
 use super::lifecycle::{Lifecycle, Origin, Run, UPGRADE_TIME};
-use super::listing::Listing;
+use super::listing::{Listed, Listing};
 use super::start::PAUSED;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -21,27 +22,25 @@ use tracing::{info, warn};
 
 /// The exit codes after SIGINT, SIGKILL and SIGTERM.
 const SIGNALLED: [i32; 3] = [130, 137, 143];
-/// How long a dependency without a health check gets to open an exposed port, which it need not ever open.
+/// The longest wait for a worker to open an exposed port, which it need not ever open.
 const PORT_WAIT: Duration = Duration::from_secs(30);
 
 impl Lifecycle {
     /// Returns how the run has ended, or why the container cannot serve.
-    pub(super) async fn supervise(&mut self, run: &Run) -> Result<ContainerState, String> {
+    pub(super) async fn supervise(&self, run: &Run) -> Result<ContainerState, String> {
         if run.origin == Origin::Skipped {
             return Ok(self.stay_completed(run).await);
         }
-        let mut opens_no_port = self.claim.0.opens_no_port.as_ref() == Some(&run.container.id);
         let cgroup = ContainerCgroup::find(&run.container.id, run.state.pid);
         let pid = cgroup.as_ref().ok().map(|cgroup| cgroup.pid);
         let code = tokio::select! {
             biased;
             code = self.until_exit(run, pid) => code,
-            changed = self.serve(run, cgroup, &mut opens_no_port), if !self.named.is_job && run.state.pid > 0 => {
+            changed = self.serve(run, cgroup), if !self.named.is_job && run.state.pid > 0 => {
                 changed?;
                 None
             }
         };
-        self.claim.0.opens_no_port = opens_no_port.then(|| run.container.id.clone());
         Ok(match code {
             Some(code) => self.conclude(run, code).await,
             None => ContainerState::Lost,
@@ -97,12 +96,7 @@ impl Lifecycle {
     }
 
     /// Reports the container as started once it can be used. Returns when its address no longer holds.
-    async fn serve(
-        &self,
-        run: &Run,
-        cgroup: Result<ContainerCgroup, String>,
-        opens_no_port: &mut bool,
-    ) -> Result<(), String> {
+    async fn serve(&self, run: &Run, cgroup: Result<ContainerCgroup, String>) -> Result<(), String> {
         let container = &*run.container;
         let pid = cgroup.as_ref().ok().map(|cgroup| cgroup.pid);
         let Ok(network) = Network::of(self.engine(), &container.id, &run.state, pid.is_some()).await else {
@@ -119,7 +113,7 @@ impl Lifecycle {
         }
         let starting = async {
             let sight = network.ip.map(Sight::Address).or(pid.map(Sight::Process));
-            self.until_usable(run, sight, deadline, opens_no_port).await;
+            self.until_usable(run, sight, deadline).await;
             self.report(ContainerState::Started { endpoint, cgroup, deadline });
             pending().await
         };
@@ -130,38 +124,49 @@ impl Lifecycle {
         }
     }
 
-    async fn until_usable(&self, run: &Run, sight: Option<Sight>, deadline: Instant, opens_no_port: &mut bool) {
+    /// Postgres and MySQL pass the usual health checks while a temporary server without a port initialises their data.
+    async fn until_port_opens(&self, run: &Run, sight: Option<Sight>) {
+        let container = &*run.container;
+        let wait = self.port_wait(run).saturating_sub(run.state.age());
+        if wait.is_zero() {
+            return;
+        }
+        let Some(sight) = sight else {
+            // Only the first start initialises the data.
+            if run.origin == Origin::FirstStart && container.health.is_some() && self.named.port.is_none() {
+                sleep(wait.min(PORT_WAIT)).await;
+            }
+            return;
+        };
+        let ports = self.named.port.map_or_else(|| container.exposed.clone(), |port| BTreeSet::from([port]));
+        let has_opened = timeout(wait, health::until_a_port_opens(&ports, sight)).await.is_ok();
+        if !has_opened && self.named.port.is_none() {
+            warn!(service = container.service, "it has opened no exposed port; its dependants no longer wait for one");
+            self.shared.claims.note_portless(container);
+        }
+    }
+
+    /// With a health check, the wait ends when the engine's own first check would be due.
+    fn port_wait(&self, run: &Run) -> Duration {
+        let container = &*run.container;
+        let is_worker = self.named.port.is_none();
+        if is_worker && (container.exposed.is_empty() || self.shared.claims.is_portless(container)) {
+            return Duration::ZERO;
+        }
+        let may_initialise = run.origin == Origin::FirstStart && run.conditions.contains(&Condition::Healthy);
+        match &container.health {
+            Some(check) if may_initialise => check.interval,
+            Some(check) => check.interval.min(PORT_WAIT),
+            None if is_worker && !run.conditions.is_empty() => PORT_WAIT.min(self.start_timeout / 2),
+            None => Duration::ZERO,
+        }
+    }
+
+    async fn until_usable(&self, run: &Run, sight: Option<Sight>, deadline: Instant) {
         let container = &*run.container;
         let began = Instant::now();
         self.report(ContainerState::Starting { step: "open its port".to_owned(), deadline });
-        // Postgres and MySQL pass the usual checks while a temporary server without a port initialises their data.
-        // The wait ends when the engine's own first check would be due.
-        let is_awaited = self.named.port.is_none() && !run.conditions.is_empty();
-        let port_wait = match &container.health {
-            Some(check) => check.interval,
-            None if is_awaited && !*opens_no_port => PORT_WAIT.min(self.start_timeout / 2),
-            None => Duration::ZERO,
-        };
-        let port_wait =
-            if container.exposed.is_empty() { Duration::ZERO } else { port_wait.saturating_sub(run.state.age()) };
-        match sight {
-            _ if port_wait.is_zero() => {}
-            Some(sight) => {
-                let has_opened = timeout(port_wait, health::until_a_port_opens(container, sight)).await.is_ok();
-                if !has_opened && container.health.is_none() {
-                    warn!(
-                        service = container.service,
-                        "it has opened no exposed port; its dependants no longer wait for one"
-                    );
-                    *opens_no_port = true;
-                }
-            }
-            // Only the first start initialises the data.
-            None if run.origin == Origin::FirstStart && container.health.is_some() => {
-                sleep(port_wait.min(PORT_WAIT)).await
-            }
-            None => {}
-        }
+        self.until_port_opens(run, sight).await;
         let Some(check) = &container.health else { return };
         // Compose has put the values of variables into the check's command, so it may hold a password.
         let report = |cause: &str| {
@@ -228,7 +233,13 @@ impl Lifecycle {
             info!(service, "its container has completed");
             return self.stay_completed(run).await;
         }
-        let state = self.engine().state(id).await.ok();
+        let state = self.engine().state(id).await;
+        // An engine that shuts down closes its socket first, and then stops its containers.
+        if is_worker && matches!(state, Err(Error::Unavailable(_) | Error::TimedOut(_))) {
+            info!(service, code, "its container has stopped with the engine");
+            return ContainerState::Lost;
+        }
+        let state = state.ok();
         let is_signalled = SIGNALLED.contains(&code) && !state.as_ref().is_some_and(|state| state.was_out_of_memory);
         let is_running_again = state.is_some_and(|state| state.phase.is_up());
         // A worker's exit with 0 is the end of its work, or an orderly stop.
@@ -261,9 +272,12 @@ impl Lifecycle {
                 continue;
             }
             let Some(current) = listing.current(project, service) else { continue };
+            let is_awaited = self.shared.claims.is_job_awaited(project, service);
+            let starts_anew =
+                |other: &Listed| other.has_stopped_since_start_of(current) && (is_awaited || other.is_up());
             let is_due = match self.named.is_job {
-                true => !current.state.has_succeeded() && self.shared.claims.is_job_awaited(project, service),
-                false => current.container.id != *id,
+                true => !current.state.has_succeeded() && is_awaited,
+                false => current.container.id != *id || listing.all.iter().any(starts_anew),
             };
             if is_due || current.is_up() {
                 return ContainerState::Lost;

@@ -89,7 +89,7 @@ impl Lifecycle {
         let is_started_by_us = matches!(origin, Origin::FirstStart | Origin::Woken);
         if is_started_by_us {
             self.respect_stop(&container).await?;
-            self.await_dependencies(&listing, &container)?;
+            self.await_dependencies(&listing, current)?;
             self.check_host_port(&container).await?;
             self.report(ContainerState::Starting {
                 step: "start".into(),
@@ -141,14 +141,20 @@ impl Lifecycle {
     }
 
     /// The platform orders only a revision's first pod, and knows nothing of a job that has been replaced since.
-    fn await_dependencies(&self, listing: &Listing, container: &Container) -> Result<(), Obstacle> {
-        let needs = self.actions.pods.app(&self.revision).map(|own| own.needs.clone()).unwrap_or_default();
+    fn await_dependencies(&self, listing: &Listing, own: &Listed) -> Result<(), Obstacle> {
+        let container = &*own.container;
+        let needs = self.actions.pods.app(&self.revision).map(|app| app.needs.clone()).unwrap_or_default();
         for (service, condition) in &container.depends_on {
             let app = self.actions.container_app(&container.project, service);
             let Some(app) = app.filter(|app| needs.iter().any(|need| need.revision == app.revision)) else { continue };
             let Ok(view) = self.actions.view(&app.revision) else { continue };
-            let is_due = *condition == Condition::Completed
-                && listing.current(&container.project, service).is_some_and(|job| !job.state.has_succeeded());
+            let is_due = listing.current(&container.project, service).is_some_and(|dependency| {
+                if app.container.as_ref().is_some_and(|container| container.is_job) {
+                    return *condition == Condition::Completed && !dependency.state.has_succeeded();
+                }
+                // Compose starts such a worker again too. It may be a database that has only seemed to complete.
+                app.worker && dependency.state.has_succeeded() && own.has_stopped_since_start_of(dependency)
+            });
             if is_due {
                 self.shared.claims.await_job(&container.project, service);
             }

@@ -47,7 +47,7 @@ impl Lifecycle {
         match self.engine().state(id).await {
             Err(error @ (Error::Unavailable(_) | Error::TimedOut(_))) => return Err(error),
             Ok(state) if !self.actions.is_told_to_stop(&self.revision) => {
-                if let Some(reason) = self.reason_to_stay(run, &state).await {
+                if let Some(reason) = self.reason_to_stay(run, &state).await? {
                     info!(service, "its container keeps running, because {reason}");
                     return Ok(false);
                 }
@@ -62,7 +62,7 @@ impl Lifecycle {
         Ok(true)
     }
 
-    async fn reason_to_stay(&self, run: &Run, state: &State) -> Option<String> {
+    async fn reason_to_stay(&self, run: &Run, state: &State) -> Result<Option<String>, Error> {
         let container = &*run.container;
         let check = container.health.as_ref().map(|check| &check.command[..]).unwrap_or_default();
         let has_failed = matches!(*self.state.borrow(), ContainerState::Failed(_));
@@ -75,27 +75,27 @@ impl Lifecycle {
             Phase::Running if may_be_upgrading && !has_failed => "it has not been ready yet, and may be upgrading",
             Phase::Running if self.engine().runs_command(&state.execs, check).await => "a command runs in it",
             // Only a broken container is restarted under its dependants. An idle one may become needed while it stops.
-            Phase::Running if is_broken && self.is_needed() => return None,
+            Phase::Running if is_broken && self.is_needed() => return Ok(None),
             Phase::Running => return self.dependant_in_use(run).await,
-            _ => return None,
+            _ => return Ok(None),
         };
-        Some(reason.to_owned())
+        Ok(Some(reason.to_owned()))
     }
 
     fn is_needed(&self) -> bool {
         self.actions.autoscaler.needed_by(&self.revision).is_some() && !self.actions.shutdown.is_cancelled()
     }
 
-    async fn dependant_in_use(&self, run: &Run) -> Option<String> {
+    async fn dependant_in_use(&self, run: &Run) -> Result<Option<String>, Error> {
         let container = &*run.container;
-        let listing = self.shared.lister.list(self.engine(), &container.project).await.ok()?;
+        let listing = self.shared.lister.list(self.engine(), &container.project).await?;
         let dependants = listing.dependants(container, &self.shared.bystanders.borrow());
         // On a busy machine, `docker compose up` takes seconds from one start to the next.
         let is_coming_up =
             run.origin == Origin::Adopted && run.state.age() < PATIENCE && !self.actions.shutdown.is_cancelled();
         let is_next = |dependant: &Listed| is_coming_up && dependant.state.started_at < run.state.started_at;
-        let user = dependants.into_iter().find(|it| it.is_up() || is_next(it) || self.is_being_replaced(it))?;
-        Some(format!("{} depends on it", user.container.service))
+        let user = dependants.into_iter().find(|it| it.is_up() || is_next(it) || self.is_being_replaced(it));
+        Ok(user.map(|user| format!("{} depends on it", user.container.service)))
     }
 
     fn is_being_replaced(&self, Listed { container, .. }: &Listed) -> bool {

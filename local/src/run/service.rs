@@ -4,11 +4,13 @@
 use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
-use crate::settings::{NAME_MAX, ONLY_TRIGGERS, Settings, not_for_workers};
+use crate::settings::{CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, asks_for_scale, not_for_workers};
 use crate::signals::Signals;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
-use model::settings::{ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, TARGET};
+use model::settings::{
+    ACTIVATION_SCALE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, START_TIMEOUT, Setting, TARGET,
+};
 use policy::scaling::doze;
 use std::path::Path;
 use supervisor::config::{App, Check, Probing};
@@ -37,7 +39,12 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     for (setting, pods) in [(&MIN_SCALE, implied.min), (&MAX_SCALE, max), (&ACTIVATION_SCALE, implied.activation)] {
         pods.into_iter().for_each(|pods| given.set(setting, pods));
     }
+    if is_run_command(&flags.command) {
+        given.set(&START_TIMEOUT, CONTAINER_START_SECONDS);
+    }
     let spec = spec(flags, &name, given, &mut errors);
+    let has_flag = |setting: &Setting| flags.instance.given().get(setting).is_some();
+    let scales = signals.is_some() || flags.target.is_some() || asks_for_scale(&spec, has_flag);
     check(flags, &spec, &mut errors);
     let mut settings = Settings::new(&flags.instance, &mut errors);
     let signals = signals.map(|signals| Signals { window: spec.windows.stable, ..signals });
@@ -45,6 +52,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     settings.routes.fallback = if flags.worker { None } else { Some(revision.clone()) };
     settings.services.push(App {
         worker: flags.worker,
+        stops_first: !scales,
         fixed_port: flags.app_port,
         stop_signal: flags.stop_signal.unwrap_or_default(),
         readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),

@@ -42,6 +42,15 @@ fn instance(of: &Instance) -> String {
         let route = of.overview.services.get(&revision.status.service);
         let _ = write!(text, "\n{}", block(revision, Place::Local, route));
     }
+    text + &left_alone(of)
+}
+
+/// A line for each container that Zeroscale neither wakes nor stops.
+pub(super) fn left_alone(of: &Instance) -> String {
+    let mut text = String::new();
+    for (name, summary) in &of.overview.left_alone {
+        let _ = writeln!(text, "{}", input::printable(&format!("note: {name}: left alone: {summary}")));
+    }
     text
 }
 
@@ -56,6 +65,7 @@ fn block(revision: &Revision, place: Place, route: Option<&ServiceRoute>) -> Str
     rows.add("pods", &revision.pod_counts());
     status.pods.iter().for_each(|of| rows.add("", &pod(of)));
     revision.obstacle.iter().for_each(|obstacle| rows.add("waiting", obstacle));
+    revision.exposure.iter().for_each(|exposure| rows.add("warning", exposure));
     if revision.restarts > 0 {
         rows.add("restarts", &revision.restarts.to_string());
     }

@@ -40,7 +40,7 @@ fn notes(instance: &Instance) -> String {
             );
         }
     }
-    text
+    text + &layout::left_alone(instance)
 }
 
 pub(super) fn clusters(all: &[Cluster]) -> String {

@@ -32,6 +32,8 @@ pub(super) struct Reading {
     pub(super) access: Access,
     /// A source that is missing here is empty, or could not be read.
     pub(super) texts: BTreeMap<Source, String>,
+    /// The services that could be read, but perhaps not with all of their addresses.
+    pub(super) doubted: BTreeSet<String>,
 }
 
 /// The words of each source that still looks like a version of what it was.
@@ -40,14 +42,18 @@ type Words<'a> = BTreeMap<&'a Source, BTreeSet<String>>;
 impl Access {
     /// What an edit publishes of these services.
     ///
-    /// A mistake may hide a service from the reader, even all services of a file. Such a service keeps the addresses
-    /// that its file still mentions. It keeps all of them if the file is gone, or has nothing to do with it any more.
+    /// A mistake may hide an address or a service from the reader, even all services of a file. Such a service keeps
+    /// the addresses that its file still mentions. It keeps all of them if the file is gone, or has nothing to do with
+    /// it any more.
     pub(super) fn after(&self, edit: &Reading) -> Access {
         let words = self.words(edit);
         let taken = BTreeSet::from_iter(edit.access.services.values().flat_map(|service| &service.hosts));
         let mut next = Access { services: BTreeMap::new(), listeners: edit.access.listeners.clone() };
         for (name, before) in &self.services {
             let published = match (edit.access.services.get(name), words.get(&before.source)) {
+                (Some(read), Some(words)) if edit.doubted.contains(name) => {
+                    read.with_addresses_of(before.as_mentioned(name, words, &taken))
+                }
                 (Some(read), _) => read.clone(),
                 (None, Some(words)) => before.as_mentioned(name, words, &taken),
                 (None, None) => before.clone(),
@@ -132,6 +138,10 @@ impl Published {
         kept
     }
 
+    fn with_addresses_of(&self, other: Published) -> Published {
+        Published { hosts: [&self.hosts[..], &other.hosts].concat(), port: self.port.or(other.port), ..self.clone() }
+    }
+
     /// Its hosts and its port, in words.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.addresses_without(&Published { hosts: Vec::new(), port: None, ..self.clone() })
@@ -148,7 +158,23 @@ impl Published {
 
 /// The names, hosts and numbers outside the comments, in lower case.
 fn words(text: &str) -> BTreeSet<String> {
-    let lines = text.lines().map(|line| line.split_once('#').map_or(line, |(before, _)| before));
+    let lines = text.lines().map(without_comment);
     let words = lines.flat_map(|line| line.split(|letter: char| !letter.is_alphanumeric() && !".-_*".contains(letter)));
     words.map(|word| word.trim_end_matches('.').to_lowercase()).collect()
+}
+
+/// As in YAML, a comment starts at a `#` after a space, outside quotes. A quote counts only at the start of a value.
+fn without_comment(line: &str) -> &str {
+    let mut open_quote = None;
+    let mut previous = ' ';
+    for (index, letter) in line.char_indices() {
+        match (open_quote, letter) {
+            (None, '#') if previous.is_whitespace() => return &line[..index],
+            (None, '"' | '\'') if previous.is_whitespace() || "[{,:".contains(previous) => open_quote = Some(letter),
+            (Some(quote), _) if letter == quote && previous != '\\' => open_quote = None,
+            _ => {}
+        }
+        previous = letter;
+    }
+    line
 }

@@ -125,7 +125,7 @@ impl Defaults {
 }
 
 /// A setting's annotation, in either of Knative's spellings.
-fn annotation<'a>(annotations: &'a Annotations, setting: &Setting) -> Option<&'a str> {
+pub(super) fn annotation<'a>(annotations: &'a Annotations, setting: &Setting) -> Option<&'a str> {
     match keys::ALL.iter().find(|key| key.name == setting.annotation) {
         Some(key) => key.find(annotations).map(|(_, text)| text),
         None => annotations.get(setting.annotation).map(String::as_str),

@@ -13,7 +13,7 @@ use super::stray_guards::{self, Strays};
 use super::template::Template;
 use super::triggers::{self, Sources};
 use super::yaml::{self, Blame, Errors, Field};
-use super::{apps, guards, knative_service, needs};
+use super::{apps, guards, knative_service, needs, urls};
 use crate::compose::Described;
 use input::yaml::Node;
 use routes::guards::Guards;
@@ -130,14 +130,20 @@ pub(super) fn read(files: &[PathBuf], described: &Described, defaults: &Defaults
     manifest.check_conflicts(&errors);
     manifest.check_foreign_guards(&errors);
     manifest.check_needs(defaults, &errors);
+    manifest.notes.extend(urls::clashes(&manifest));
+    let blame = errors.blame();
     let texts = files.iter().cloned().map(Source::File).zip(texts).filter(|(_, text)| !text.is_empty());
     let of_containers = [(Source::Containers, containers.text())];
-    let reading = Reading { access: manifest.access(), texts: texts.chain(of_containers).collect() };
+    let reading = Reading {
+        access: manifest.access(),
+        texts: texts.chain(of_containers).collect(),
+        doubted: manifest.doubted(blame.as_ref()),
+    };
     let depends = Depends {
         passwords: named.password_paths().cloned().collect(),
         others: named.environment_paths().cloned().chain(tls_files).collect(),
     };
-    (Edit { manifest, blame: errors.blame(), reading, outages: described.outages.clone() }, depends)
+    (Edit { manifest, blame, reading, outages: described.outages.clone() }, depends)
 }
 
 /// The names that the files' services need. A worker is read differently if it is among them, so they are found first.
@@ -358,6 +364,13 @@ impl Manifest {
         access
     }
 
+    /// The services that may have lost an address to a mistake. A line that is wrongly indented is blamed on another.
+    fn doubted(&self, blame: Option<&Blame>) -> BTreeSet<String> {
+        let Some(blame) = blame else { return BTreeSet::new() };
+        let is_confined = !blame.is_general && blame.by_subject.keys().all(|name| self.services.contains_key(name));
+        self.services.keys().filter(|name| !is_confined || blame.by_subject.contains_key(*name)).cloned().collect()
+    }
+
     /// A service that is not published is closed to other machines, which is what any such check is for.
     fn check_foreign_guards(&mut self, errors: &Errors) {
         for (name, service) in &mut self.services {
@@ -392,7 +405,7 @@ impl Manifest {
         needs::check(&all.collect(), defaults, errors);
         for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
             let Some(dependency) = self.services.get(&entry.service) else { continue };
-            let is_unprobed = |it: &Template| it.worker && it.container.is_none() && it.probe.of_worker().is_none();
+            let is_unprobed = |it: &Template| it.worker && it.container.is_none() && it.worker_probe().is_none();
             if dependency.templates.last().is_some_and(|(_, template)| is_unprobed(template)) {
                 let key = if dependency.form == Form::Knative { "readinessProbe" } else { "readiness-command" };
                 let effect = "so it counts as ready as soon as its process has started";

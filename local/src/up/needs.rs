@@ -48,13 +48,14 @@ pub(super) fn check(all: &BTreeMap<&str, &[Entry]>, defaults: &Defaults, errors:
     let deadlocks = graph.deadlocks();
     for (from, (name, entries)) in all.iter().enumerate() {
         errors.about(name, || {
-            // The hint for an unknown name compares it with all services.
             for (index, entry) in entries.iter().enumerate().take_while(|_| !errors.is_full()) {
                 let other = &entry.service;
                 let problem = match edge(entry) {
                     // It exists, and could not be read.
                     None if errors.blames(other) => continue,
-                    None => unknown(other, all.keys().copied()),
+                    // The hint compares the name with all services, so only the errors in the list get one.
+                    None if errors.has_room() => unknown(other, all.keys().copied()),
+                    None => unknown(other, std::iter::empty()),
                     Some(edge) if edge.to == from => "a service cannot need itself".to_owned(),
                     Some(_) if entries[..index].iter().any(|earlier| earlier.service == *other) => {
                         format!("{other} is listed twice")

@@ -6,8 +6,8 @@
 use super::access::{Access, Published};
 use super::ledger::Traffic;
 use super::manifest::{Manifest, local_host};
-use super::revision;
 use super::yaml::{Blame, Errors};
+use super::{revision, urls};
 use crate::instance::sockets::Sockets;
 use activator::Activator;
 use routes::config::{Listener, Port, RouteConfig};
@@ -104,10 +104,8 @@ impl Ports {
 
     /// `NAME_URL` for each service.
     pub(super) fn variables(&self, manifest: &Manifest) -> Vec<(OsString, OsString)> {
-        let variable = |(name, port): (&String, &u16)| {
-            let name = name.to_ascii_uppercase().replace('-', "_");
-            (format!("{name}_URL").into(), format!("http://127.0.0.1:{port}").into())
-        };
+        let variable =
+            |(name, port): (&String, &u16)| (urls::variable(name).into(), format!("http://127.0.0.1:{port}").into());
         manifest.servers().filter_map(|(name, _)| self.internal.get_key_value(name)).map(variable).collect()
     }
 

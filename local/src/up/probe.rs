@@ -1,10 +1,12 @@
 //! Reads a container's readiness and startup probes.
 
+use super::manifest::local_host;
 use super::yaml::{self, Field};
 use http::{HeaderName, HeaderValue};
+use routes::Host;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
-use supervisor::config::{Check, WorkerProbe};
+use supervisor::config::Check;
 
 const KEYS: &str = "httpGet tcpSocket exec grpc periodSeconds timeoutSeconds failureThreshold initialDelaySeconds
     successThreshold terminationGracePeriodSeconds";
@@ -45,14 +47,13 @@ impl Probe {
             _ => Check::Exec(self.command.iter().map(Into::into).collect()),
         }
     }
+}
 
-    /// `None` if it has neither a command nor a port.
-    pub(super) fn of_worker(&self) -> Option<WorkerProbe> {
-        match self.check() {
-            Check::Exec(command) => Some(WorkerProbe::Exec(command)),
-            check => Some(WorkerProbe::Port(self.port?, check)),
-        }
-    }
+/// The names that a service's HTTP probes try: the first that it is published under, and its name on this machine.
+pub(super) fn hosts(service: &str, published: &[Host]) -> Vec<HeaderValue> {
+    let first = published.iter().find(|host| matches!(host, Host::Exact(_))).cloned();
+    let names = first.into_iter().chain([local_host(service, None)]);
+    names.filter_map(|name| name.to_string().parse().ok()).collect()
 }
 
 /// The field that keeps a probe from running locally, and why. `ports` are the names of the container's own.

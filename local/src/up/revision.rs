@@ -6,14 +6,14 @@ use super::probe::Probe;
 use super::template::Template;
 use super::triggers::Triggers;
 use crate::instance::flags::idle_time;
-use crate::settings::{ONLY_TRIGGERS, not_for_workers};
+use crate::settings::{CONTAINER_START_SECONDS, ONLY_TRIGGERS, asks_for_scale, not_for_workers};
 use crate::signals::{self, Signals};
 use knative::annotations::{self, Reachability, Wish, class, keys, metric};
 use knative::config::AutoscalerConfig;
 use model::compat::Compat;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
-use model::settings::{self, Given, Platform, sleep_after};
+use model::settings::{self, Given, Platform, Setting, sleep_after};
 use model::world::Protocol;
 use policy::hpa::{Quantities, Resource, ResourceTarget};
 use policy::scaling::{capacity, doze};
@@ -130,7 +130,8 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     for problem in problems.iter().filter(|problem| annotations.contains_key(problem.setting.annotation)) {
         error(problem.setting.annotation, problem.message(|bound| bound.annotation.to_owned()));
     }
-    let budget = Duration::from_secs(template.start.as_ref().map_or(0, |start| start.budget).into());
+    let least = if template.is_in_container() { CONTAINER_START_SECONDS } else { 0 };
+    let budget = Duration::from_secs(template.start.as_ref().map_or(0, |start| start.budget).max(least).into());
     let resolved =
         annotations::resolve(&wish, &defaults.config(), spec.bounds.progress_deadline.max(budget), defaults.compat);
     spec.scale = resolved.scale;
@@ -209,8 +210,19 @@ fn paths(text: &str) -> Vec<String> {
 }
 
 /// For a template that has passed [`check`].
-pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaults: &Defaults) -> App {
+pub(super) fn resolve(
+    service: &str,
+    revision: &str,
+    template: &Template,
+    has_triggers: bool,
+    defaults: &Defaults,
+) -> App {
     let spec = spec(service, template, defaults, &mut |_, _| {});
+    let given = given(template, defaults);
+    let is_given = |setting: &Setting| {
+        given.get(setting).is_some() || defaults::annotation(&template.annotations, setting).is_some()
+    };
+    let scales = has_triggers || resource(template).is_some() || asks_for_scale(&spec, is_given);
     let probe = &template.probe;
     let usual = Probing::default();
     let attempt = |probe: &Probe| seconds(probe.timeout).unwrap_or(defaults.readiness_timeout);
@@ -226,6 +238,7 @@ pub(super) fn resolve(service: &str, revision: &str, template: &Template, defaul
         }),
         fixed_port: template.fixed_port,
         stop_signal: template.stop_signal.as_ref().and_then(|signal| signal.parse().ok()).unwrap_or_default(),
+        stops_first: !scales,
         expand: true,
         worker: template.worker,
         container_port: if template.worker { None } else { start.container_port },

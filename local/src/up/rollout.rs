@@ -13,7 +13,7 @@ use super::named_files::NamedFiles;
 use super::ports::Ports;
 use super::running::{Desired, Running};
 use super::yaml::Blame;
-use super::{isolation, revision};
+use super::{isolation, probe, revision};
 use crate::assemble::Components;
 use crate::compose::container::Bystander;
 use crate::instance::actions::{Action, Actions};
@@ -289,6 +289,8 @@ impl Rollout {
             let is_dependency = described.is_some_and(|service| service.is_dependency);
             let form = described.map(|service| service.form).unwrap_or_default();
             let needs = self.needs_of(service);
+            let has_triggers = triggers.is_some();
+            let hosts = described.map(|described| probe::hosts(service, &described.hosts)).unwrap_or_default();
             for Share { revision, .. } in serving.iter().chain(next) {
                 let Some(template) = self.ledger.template(service, revision).cloned() else { continue };
                 let standby = pending.is_some_and(|pending| pending.stops_first) && !names(next, revision);
@@ -298,9 +300,10 @@ impl Rollout {
                 let triggers = if served.contains(revision) { triggers.clone() } else { None };
                 let service = service.clone();
                 let needs = needs.clone();
+                let hosts = hosts.clone();
                 desired.insert(
                     revision.clone(),
-                    Desired { service, template, triggers, needs, is_dependency, standby, form },
+                    Desired { service, template, triggers, has_triggers, hosts, needs, is_dependency, standby, form },
                 );
             }
         }
@@ -338,10 +341,14 @@ impl Rollout {
     }
 
     fn any_is_exclusive<'a>(&self, service: &str, revisions: impl IntoIterator<Item = &'a String>) -> bool {
-        let is_exclusive = |name: &String| {
-            self.ledger.template(service, name).is_some_and(|template| self.running.is_exclusive(name, template))
-        };
-        revisions.into_iter().any(is_exclusive)
+        let has_triggers = self.manifest.services.get(service).is_some_and(|service| service.triggers.is_some());
+        let mut templates = revisions.into_iter().filter_map(|name| Some((name, self.ledger.template(service, name)?)));
+        templates.any(|(name, template)| self.running.is_exclusive(name, template, has_triggers))
+    }
+
+    fn is_limited_to_one_pod(&self, service: &str, revision: &str) -> bool {
+        let template = self.ledger.template(service, revision);
+        template.is_some_and(|template| self.running.is_limited_to_one_pod(revision, template))
     }
 
     fn is_worker(&self, service: &str) -> bool {
@@ -363,7 +370,7 @@ impl Rollout {
     /// without the old ones even if both could run.
     fn shift(&mut self, service: String, shares: Vec<Share>, alone: bool) {
         let is_split = shares.iter().any(|share| share.revision != shares[0].revision);
-        if is_split && self.any_is_exclusive(&service, shares.iter().map(|share| &share.revision)) {
+        if is_split && shares.iter().any(|share| self.is_limited_to_one_pod(&service, &share.revision)) {
             warn!(service, "its traffic names several revisions, so each runs a copy despite the limit of one pod");
         }
         // A new service has nothing to lose, and starts with its first request.
@@ -475,7 +482,8 @@ impl Rollout {
         let mut errors =
             Vec::from_iter(self.outages.iter().chain(&self.rejected).chain(failed).chain(unsaved).cloned());
         errors.extend(self.manifest.broken.iter().map(|(name, broken)| broken.describe(name)));
-        self.overview.send_replace(Overview { errors, services: services.collect() });
+        let left_alone = self.manifest.left_alone.iter().map(|(name, left)| (name.clone(), left.summary.clone()));
+        self.overview.send_replace(Overview { errors, services: services.collect(), left_alone: left_alone.collect() });
     }
 
     /// Removes the revisions that have no route, no held request and no dependant that must stop first. The platform

@@ -6,6 +6,7 @@ use super::template::Template;
 use super::triggers::Triggers;
 use crate::instance::actions::Actions;
 use crate::signals;
+use http::HeaderValue;
 use model::service::Dependency;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,12 @@ use supervisor::config::{App, Form};
 pub(super) struct Desired {
     pub(super) service: String,
     pub(super) template: Arc<Template>,
+    /// `None` for a revision without traffic.
     pub(super) triggers: Option<Arc<Triggers>>,
+    /// Its service has triggers.
+    pub(super) has_triggers: bool,
+    /// See [`App::hosts`].
+    pub(super) hosts: Vec<HeaderValue>,
     pub(super) needs: Arc<[Dependency]>,
     /// Another service needs its service.
     pub(super) is_dependency: bool,
@@ -49,9 +55,14 @@ impl Running {
     }
 
     /// Whether no other revision of its service may run beside it. `template` is its newest.
-    pub(super) fn is_exclusive(&self, name: &str, template: &Template) -> bool {
-        let app = revision::resolve("", name, template, &self.defaults);
+    pub(super) fn is_exclusive(&self, name: &str, template: &Template, has_triggers: bool) -> bool {
+        let app = revision::resolve("", name, template, has_triggers, &self.defaults);
         app.is_exclusive() || self.actions.pods.is_exclusive(&app.revision)
+    }
+
+    pub(super) fn is_limited_to_one_pod(&self, name: &str, template: &Template) -> bool {
+        let app = revision::resolve("", name, template, false, &self.defaults);
+        app.spec.bounds.max_scale == 1 || self.actions.pods.is_pinned(&app.revision)
     }
 
     /// Adds or changes these revisions, all in one step. Their pods keep running, unless they are put on standby.
@@ -63,14 +74,16 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired { service, template, triggers, needs, is_dependency, standby, form } = &desired;
+            let Desired { service, template, triggers, has_triggers, hosts, needs, is_dependency, standby, form } =
+                &desired;
             let app = App {
                 standby: *standby,
                 form: *form,
+                hosts: hosts.clone(),
                 needs: needs.clone(),
                 is_dependency: *is_dependency,
-                worker_probe: if template.worker && *is_dependency { template.probe.of_worker() } else { None },
-                ..revision::resolve(service, &name, template, &self.defaults)
+                worker_probe: if template.worker && *is_dependency { template.worker_probe() } else { None },
+                ..revision::resolve(service, &name, template, *has_triggers, &self.defaults)
             };
             if known.is_none_or(|known| known.template != *template || known.triggers != *triggers) {
                 // Dropping the old signals removes the revision's, so it must come first.

@@ -20,7 +20,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use supervisor::StopSignal;
 use supervisor::config::Form;
-use supervisor::container::is_run_command;
 
 /// Where a service or a listener is described.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,7 +152,7 @@ fn stop_signal(own: &Own<'_>, template: &Template) -> Option<StopSignal> {
     if template.container.is_some() {
         return field.invalid("the engine stops a container; set stop_signal in the Compose file");
     }
-    if is_run_command(&Vec::from_iter(template.command.iter().map(Into::into))) {
+    if template.is_in_container() {
         return field.invalid("the engine stops a container; pass --stop-signal to its `run`");
     }
     (signal != StopSignal::default()).then_some(signal)

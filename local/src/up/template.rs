@@ -9,6 +9,8 @@ use model::settings::{ALL, Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use supervisor::config::{Check, WorkerProbe};
+use supervisor::container::is_run_command;
 
 /// Of the command and the variables together. The reaper takes them in one message.
 const BYTES_MAX: usize = 32 << 10;
@@ -82,6 +84,22 @@ impl Template {
     /// Each of [`Template::settings`] with its value.
     pub(super) fn named_settings(&self) -> impl Iterator<Item = (&'static Setting, &String)> {
         ALL.iter().filter_map(|setting| Some((*setting, self.settings.get(setting.name)?)))
+    }
+
+    /// Whether it is a Compose service, or its command is `docker run` or the like.
+    pub(super) fn is_in_container(&self) -> bool {
+        self.container.is_some() || is_run_command(&Vec::from_iter(self.command.iter().map(Into::into)))
+    }
+
+    /// How to tell that it is ready, if it is a worker that others need.
+    pub(super) fn worker_probe(&self) -> Option<WorkerProbe> {
+        match self.probe.check() {
+            Check::Exec(command) => {
+                let declared = self.start.as_ref().and_then(|start| start.container_port);
+                Some(WorkerProbe::Exec { command, port: self.probe.port.or(declared) })
+            }
+            check => Some(WorkerProbe::Port(self.probe.port?, check)),
+        }
     }
 
     /// What it runs, in words.

@@ -114,7 +114,7 @@ def respond(path):
     if path == '/hang': wait_for('go')
     return 200, os.getpid()
 serve(listen(), respond)";
-    let instance = run("--readiness-path / --readiness-timeout 1s --start-timeout 5s", script).await;
+    let instance = run("--readiness-path / --readiness-timeout 1s --start-timeout 5s --max-scale 2", script).await;
     let (first, second) = tokio::join!(body(&instance, "/hang"), async {
         until_logged(&instance, "replacing the pod").await;
         let second = body(&instance, "/").await;

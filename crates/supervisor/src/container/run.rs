@@ -7,6 +7,7 @@ use super::cleanup::Cleanup;
 use super::command::{RunCommand, delegates_its_port};
 use super::{ContainerCgroup, Located};
 use crate::exec::Exec;
+use crate::exposure::{self, Exposure};
 use crate::inspect::{self, Tree};
 use crate::reaper::{Process, Spawn};
 use parking_lot::Mutex;
@@ -99,6 +100,7 @@ impl Run {
         port: Option<u16>,
         exec: Arc<Exec>,
         located: Located,
+        exposure: Exposure,
     ) -> AbortOnDropHandle<()> {
         let run = self.clone();
         let started = process.started();
@@ -108,7 +110,7 @@ impl Run {
                 None => run.by_port(started.await, port, &exec).await,
             };
             let cgroup = match found {
-                Some(Ok((client, listed))) => run.take_over(client, listed).await,
+                Some(Ok((client, listed))) => run.take_over(client, listed, &exposure).await,
                 Some(Err(cause)) => Err(cause),
                 None => return,
             };
@@ -169,14 +171,10 @@ impl Run {
         }
     }
 
-    async fn take_over(&self, client: Client, listed: Listed) -> Result<ContainerCgroup, String> {
-        if let Some(open) = listed.published().find(|address| !address.ip().is_loopback()) {
-            let advice = "publish it on 127.0.0.1, as in -p 127.0.0.1:{port}:8000";
-            warn!(
-                pod = self.pod,
-                "other machines can reach the container at {open}, past zeroscale and its guards; {advice}"
-            );
-        }
+    async fn take_over(&self, client: Client, listed: Listed, exposure: &Exposure) -> Result<ContainerCgroup, String> {
+        let open = listed.published().find(|address| !address.ip().is_loopback());
+        let advice = "publish it on 127.0.0.1, as in -p 127.0.0.1:{port}:8000";
+        exposure.set(open.map(|address| exposure::warning("the container", address, advice)));
         *self.running.lock() = Some((client.clone(), listed.id.clone()));
         let pid = client.run(&["inspect", "--format", "{{.State.Pid}}", &listed.id], Duration::ZERO).await?;
         ContainerCgroup::find(&listed.id, pid.trim().parse().unwrap_or(0))

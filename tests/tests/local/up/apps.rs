@@ -123,3 +123,32 @@ fn every_trigger_in_the_manual_is_valid() {
         assert_eq!(code, Some(0), "{triggers}{output}");
     }
 }
+
+#[test]
+fn check_names_each_url_that_hides_an_apps_own_and_quotes_no_value() {
+    let file = File::with("apps:\n  app: {command: 'true'}\n  back-end: {command: 'true', directory: back}\n");
+    let folder = file.folder.path();
+    std::fs::create_dir(folder.join("back")).unwrap();
+    for (name, line, is_named) in [
+        (".env", "APP_URL=hush", true),
+        (".env.local", "export BACK_END_URL = \"hush\"", true),
+        (".env.production", "\u{feff}APP_URL: hush\r", true),
+        ("back/.env", "A=\"unclosed\nAPP_URL=hush", true),
+        (".env", "# APP_URL=hush\nDATABASE_URL=hush", false),
+        (".env.example", "APP_URL=hush", false),
+    ] {
+        std::fs::write(folder.join(name), line).unwrap();
+        let (code, text) = check(&file);
+        assert_eq!(
+            (code, text.contains("_URL in its .env"), text.contains("hush")),
+            (Some(0), is_named, false),
+            "{text}"
+        );
+        std::fs::remove_file(folder.join(name)).unwrap();
+    }
+
+    // A service's own variables win.
+    std::fs::write(folder.join(".env"), "APP_URL=hush").unwrap();
+    file.save("apps:\n  app: {command: 'true', environment-file: .env}\n");
+    assert!(!check(&file).1.contains("APP_URL"));
+}

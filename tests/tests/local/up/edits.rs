@@ -146,3 +146,36 @@ async fn an_earlier_revision_can_be_named_after_a_restart_but_not_changed() {
     assert!(post(instance.address, "next-web", "/").await.is_good());
     assert_eq!([served(&old), served(&new)], [1, 1]);
 }
+
+#[tokio::test]
+async fn a_mistake_takes_no_address_away_that_the_file_still_names() {
+    let app = TestApp::new("").unwrap();
+    let port = crate::support::free_port();
+    let command = entry(&app.command, json!({}))["command"].clone();
+    let valid = format!("apps:\n  shop:\n    command: {command}\n    hosts: shop.example\n    port: {port}\n");
+    let file = File::with(&valid);
+    let instance = file.up("").await;
+    let is_served = async |host, address| Request::get("").send_to(host, address).await.is_ok_and(|it| it.is_good());
+    let refuse = async |edit: &str| {
+        let refusals = || instance.output().matches("the running services are unchanged").count();
+        let before = refusals();
+        file.save(edit);
+        wait_for(edit, async || refusals() > before).await.unwrap();
+        let own_port = SocketAddr::new(instance.address.ip(), port);
+        (is_served("shop.example", instance.address).await, is_served("other.example", own_port).await)
+    };
+    for (right, wrong) in [
+        ("hosts:", "host:"),
+        ("shop.example", "shop.example; www.shop.example"),
+        ("shop.example", "https://shop.example/"),
+        ("hosts: shop.example", "host: ['#', shop.example]"),
+        ("    hosts:", "  hosts:"),
+        ("    port:", "port:"),
+        ("port:", "ports:"),
+        ("command:", "comand:"),
+    ] {
+        assert_eq!(refuse(&valid.replace(right, wrong)).await, (true, true), "{wrong}");
+    }
+    refuse(&valid.replace("hosts: shop.example", "sleep-after: soon # shop.example")).await;
+    wait_for("the host is withdrawn", async || !is_served("shop.example", instance.address).await).await.unwrap();
+}

@@ -285,3 +285,17 @@ async fn an_app_that_exits_without_its_postgres_wakes_and_sleeps_cleanly() {
         assert_eq!(count(part), 0, "{part} is in {log}");
     }
 }
+
+#[tokio::test]
+async fn a_database_whose_port_is_taken_does_not_start_although_its_readiness_command_passes() {
+    let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = other.local_addr().unwrap().port();
+    let app = TestApp::new("").unwrap();
+    let apps = json!({
+        "db": {"command": "sleep 1000", "worker": true, "app-port": port, "readiness-command": "true"},
+        "web": entry(&app.command, json!({"needs": [{"name": "db", "ready": true}]})),
+    });
+    let (_file, instance) = up_with(apps).await;
+    let refusal = error(&instance, "wake web").await;
+    assert!(refusal.contains(&format!("port {port} (app-port) is already in use")), "{refusal}");
+}

@@ -93,15 +93,15 @@ async fn random_edits_restarts_kills_sleeps_and_bursts_never_contend_the_lock() 
 
 #[tokio::test]
 async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_it_has_slept() {
-    let file = File::with(locking("VERSION=1", "max-scale=1"));
+    let file = File::with(locking("VERSION=1", ""));
     let instance = file.up("").await;
     let load = Load::on(instance.address, "web");
     let tab = websocket(&instance).await;
-    file.save(locking("VERSION=2", "max-scale=1"));
+    file.save(locking("VERSION=2", ""));
     until_version(&instance, "2").await;
     assert_eq!(rest(tab).await, GOING_AWAY);
 
-    file.save(locking("VERSION=3 NEEDS=cure", "max-scale=1"));
+    file.save(locking("VERSION=3 NEEDS=cure", ""));
     until_logged(&instance, "the old revision comes back").await;
     until_version(&instance, "2").await;
     load.finish().await;
@@ -114,13 +114,58 @@ async fn an_edit_stops_the_old_copy_first_and_a_failed_one_brings_it_back_until_
 
 #[tokio::test]
 async fn an_edit_that_failed_beside_the_old_copy_succeeds_once_that_sleeps() {
-    let file = File::with(locking("VERSION=1", ""));
+    let file = File::with(locking("VERSION=1", "max-scale=5"));
     let instance = file.up("").await;
     until_version(&instance, "1").await;
-    file.save(locking("VERSION=2", ""));
+    file.save(locking("VERSION=2", "max-scale=5"));
     until_logged(&instance, "the traffic stays where it is").await;
+    assert!(instance.output().contains("set autoscaling.knative.dev/max-scale to 1"));
     output(&instance, "sleep web").await;
     until_version(&instance, "2").await;
+}
+
+#[tokio::test]
+async fn a_restart_stops_the_old_copy_first_unless_the_service_asks_for_scale() {
+    let cases = [
+        ("plain", json!({"sleep-after": "10m"}), true),
+        ("kept", json!({"min-scale": 1}), true),
+        ("limit", json!({"container-concurrency": 5}), false),
+        ("target", json!({"target": 5}), false),
+        ("rate", json!({"metric": "rps"}), false),
+        ("scale", json!({"max-scale": 3}), false),
+        (
+            "trigger",
+            json!({"triggers": [{"type": "cpu", "metricType": "Utilization", "metadata": {"value": "90"}}]}),
+            false,
+        ),
+    ];
+    let locked = |name: &str, keys: &Value| {
+        let mut app = entry(&app_command(), keys.clone());
+        app["environment"] = json!({"LOCK": name});
+        (name.to_owned(), app)
+    };
+    let (_file, instance) = up_with(cases.iter().map(|(name, keys, _)| locked(name, keys)).collect()).await;
+    for (name, _, stops_first) in cases {
+        let before = pid(&instance, name).await;
+        let restart = command(&instance, &format!("restart {name}")).await;
+        let has_clashed = noted(&instance, "clashes").iter().any(|line| line.starts_with(name));
+        assert_eq!((restart.status.success(), has_clashed), (stops_first, !stops_first), "{name}: {restart:?}");
+        assert_eq!(pid(&instance, name).await != before, stops_first, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_waits_for_the_copy_that_is_going_to_sleep() {
+    let file = File::with(locking("SAVED=saved", "sleep-after=1s"));
+    let instance = file.up("--stop-timeout 1h").await;
+    pid(&instance, "web").await;
+    wait_for("it saves", async || !noted(&instance, "terms").is_empty()).await.unwrap();
+    let finish = async {
+        until_status_has(&instance, "blocked by the previous pod").await;
+        create(&instance, "saved");
+    };
+    tokio::join!(pid(&instance, "web"), finish);
+    assert_eq!(noted(&instance, "clashes"), [""; 0]);
 }
 
 #[tokio::test]

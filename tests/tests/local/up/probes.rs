@@ -79,3 +79,58 @@ server.wait_for_termination()";
     until_logged(&instance, "check 4 first").await;
     until_logged(&instance, "check 6 then").await;
 }
+
+/// It responds with 400 to any `Host` but `KNOWN`, and notes each that it gets.
+const KNOWS_ONE_HOST: &str = "
+import http.server
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        host = self.headers['Host'].split(':')[0]
+        with open(os.environ['K_SERVICE'], 'a') as hosts:
+            print(host, file=hosts)
+        self.send_response(200 if self.headers.get_all('Host')[1:] == [] and host == os.environ['KNOWN'] else 400)
+        self.end_headers()
+http.server.HTTPServer(('127.0.0.1', PORT), Handler).serve_forever()";
+
+#[tokio::test]
+async fn a_readiness_probe_keeps_to_the_first_of_the_services_names_that_the_app_accepts() {
+    let cases = [
+        ("a", "*.wild.example, a.example", &["a.example"][..]),
+        ("b", "b.example", &["b.example", "b.localhost"]),
+        ("c", "", &["c.localhost"]),
+        ("d", "", &["d.localhost", "127.0.0.1"]),
+    ];
+    let app = |hosts: &str, tried: &[&str]| {
+        let keys =
+            json!({"hosts": hosts, "readiness-path": "/", "environment": {"KNOWN": tried.last()}, "min-scale": 1});
+        entry(&python(KNOWS_ONE_HOST), keys)
+    };
+    let (_file, instance) =
+        up_with(cases.iter().map(|(name, hosts, tried)| (*name, app(hosts, tried))).collect()).await;
+    for (name, _, tried) in cases {
+        // The later probes are the sidecar's.
+        let seen =
+            poll(TIMEOUT, async || stateful::noted(&instance, name), |seen| seen.len() > tried.len()).await.unwrap();
+        assert_eq!(seen[..=tried.len()], [tried, &tried[tried.len() - 1..]].concat());
+    }
+}
+
+#[tokio::test]
+async fn each_start_timeout_names_its_setting() {
+    let slow = |keys: Value| {
+        let mut app = entry(&python("serve(listen(), lambda _: (503, ''))"), keys);
+        app["start-timeout"] = json!("1s");
+        app
+    };
+    let apps = json!({
+        "closed": {"command": "sleep 1000", "start-timeout": "1s"},
+        "unready": slow(json!({"readiness-path": "/"})),
+        "waiting": {"command": "sleep 1000", "needs": [{"name": "db", "ready": true}]},
+        "db": {"command": "sleep 1000", "worker": true, "readiness-command": "false", "start-timeout": "1s"},
+    });
+    let (_file, instance) = up_with(apps).await;
+    for name in ["closed", "unready", "waiting"] {
+        let refusal = error(&instance, &format!("wake {name}")).await;
+        assert!(refusal.contains("raise start-timeout"), "{refusal}");
+    }
+}

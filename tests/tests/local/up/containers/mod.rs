@@ -12,6 +12,7 @@ use tests::support::local::instance::kill;
 
 mod commands;
 mod compose;
+mod dependencies;
 mod labels;
 mod owner;
 mod proxies;
@@ -60,6 +61,12 @@ fn beside_an_owner_on_podman() {
 #[ignore = "needs a container engine"]
 fn under_a_running_dependant() {
     beside(Engine("docker"), "dependant", owner::only_a_broken_dependency_is_restarted_under_its_dependant);
+}
+
+#[test]
+#[ignore = "needs a container engine"]
+fn with_dependencies_in_trouble() {
+    beside(Engine("docker"), "dependencies", dependencies::a_dependency_is_there_whenever_its_dependant_runs);
 }
 
 #[test]

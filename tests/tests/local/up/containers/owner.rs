@@ -7,19 +7,19 @@ use tests::support::local::instance::run_to_end;
 /// Longer than Zeroscale leaves a project alone after a stop, with two listings. Nothing signals that a container
 /// is not started, so the tests watch for this long.
 pub(super) const UNDISTURBED: Duration = Duration::from_secs(4);
-const IDLE: &str = "exec sleep 1000";
+pub(super) const IDLE: &str = "exec sleep 1000";
 
-fn app(name: &str, before: &str, more: Value) -> Value {
+pub(super) fn app(name: &str, before: &str, more: Value) -> Value {
     let mut app = noting(name, &format!("{before} {SERVER}"), more);
     app["labels"]["zeroscale.dev/container-port"] = json!("8000");
     app
 }
 
-fn is_running(engine: Engine, container: &str) -> bool {
+pub(super) fn is_running(engine: Engine, container: &str) -> bool {
     engine.inspect(container)["State"]["Running"] == true
 }
 
-async fn until_stopped(engine: Engine, container: &str) {
+pub(super) async fn until_stopped(engine: Engine, container: &str) {
     let look = async || {
         tokio::time::sleep(Duration::from_millis(300)).await;
         is_running(engine, container)
@@ -54,6 +54,7 @@ async fn others_are_left_as_they_were_found(engine: Engine) {
         let instance = project.up("--sleep-after 1s").await;
         assert_eq!(page(&instance, "web").await, "web");
         until_stopped(engine, "guest-web-1").await;
+        assert_eq!(output(&instance, "status").await.matches(": left alone: ").count(), 4);
         wait_for("the one-shot has run", async || project.count("seed start") > 0).await.unwrap();
         instance.signal(Signal::TERM).unwrap();
         assert_eq!(instance.ended().await.unwrap().code, Some(0));

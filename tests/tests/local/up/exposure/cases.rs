@@ -106,6 +106,10 @@ async fn only_the_owner_sees_why_a_start_fails_and_which_services_there_are() {
     let front = format!("host: front.localhost\r\nx-main: {LOOPBACK}:{MAIN_PORT}");
     for (port, path, headers, word, is_shown) in [
         (MAIN_PORT, "/", "host: api.localhost", "hush", true),
+        (MAIN_PORT, "/", "host: api.localhost\r\norigin: http://api.localhost", "hush", true),
+        (MAIN_PORT, "/", "host: api.localhost\r\norigin: https://foreign.example", "hush", false),
+        (MAIN_PORT, "/", "host: api.localhost\r\norigin: null", "hush", false),
+        (MAIN_PORT, "/", "host: none.localhost\r\norigin: http://localhost:3000", "api.localhost", false),
         (MAIN_PORT, "/", "host: none.localhost", "api.localhost", true),
         (9001, "/", "host: 127.0.0.1:9001", "hush", false),
         (MAIN_PORT, "/url/api", &front, "hush", false),

@@ -11,7 +11,7 @@ use tests::support::sockets;
 use tests::support::wire::h1::{Conn, Response};
 
 /// Moves this thread into a new namespace. `None` if the test must be skipped.
-pub(super) fn enter() -> Option<SlowNetwork> {
+pub(in crate::up) fn enter() -> Option<SlowNetwork> {
     let network = SlowNetwork::enter(Duration::ZERO)?;
     add_addresses();
     Some(network)
