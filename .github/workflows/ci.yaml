@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, tests, containers, browser, packages, counts, api-server, cluster, nodes, upgrade]
+        part: [lint, tests, containers, apps, browser, packages, counts, api-server, cluster, nodes, upgrade]
         exclude:
           - part: ${{ inputs.release && 'none' || 'nodes' }}
           - part: ${{ inputs.release && 'none' || 'upgrade' }}

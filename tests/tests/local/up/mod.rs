@@ -15,6 +15,7 @@ mod needs;
 mod one_copy;
 mod ports;
 mod probes;
+mod real_apps;
 mod room;
 mod server;
 mod serving;
