@@ -129,7 +129,7 @@ async fn keep_sockets() -> std::io::Result<()> {
 }
 
 fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+    match runtime::executor::for_main() {
         Ok(runtime) => {
             let code = runtime.block_on(program);
             // A pending DNS lookup would otherwise delay the exit.

@@ -68,7 +68,7 @@ fn main() -> ExitCode {
         }
     };
     telemetry::install(settings.log.0, settings.log.1);
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+    let runtime = match runtime::executor::for_main() {
         Ok(runtime) => runtime,
         Err(error) => return startup_failed(&error.to_string()),
     };

@@ -53,13 +53,13 @@ impl Options {
 
 /// Runs `--await-release`.
 pub(crate) fn await_release() -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime::executor::for_main();
     runtime.map_err(|error| error.to_string())?.block_on(kube_controller::controller::uninstall::await_release())
 }
 
 /// Runs `--doze-agent` until a signal arrives.
 pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime::executor::for_main();
     runtime.map_err(|error| error.to_string())?.block_on(async {
         let mut signals = runtime::signals::Signals::new().map_err(|error| error.to_string())?;
         tokio::select! {

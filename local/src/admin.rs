@@ -46,13 +46,14 @@ const CONNECTION_LIFE: Duration = Duration::from_secs(10);
 /// For the head of the request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// How often the socket's file is looked for.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// Time to flush recordings at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A socket that is bound but not yet served.
 pub(crate) struct Listener {
-    listener: UnixListener,
-    file: SocketFile,
+    socket: Socket,
     actions: Option<Actions>,
 }
 
@@ -60,15 +61,17 @@ pub(crate) struct Listener {
 pub(crate) struct Admin {
     shutdown: Shutdown,
     autoscaler: Autoscaler,
-    _file: SocketFile,
 }
 
 /// Removes its file when it is dropped.
-struct SocketFile(PathBuf);
+struct Socket {
+    listener: UnixListener,
+    path: PathBuf,
+}
 
-impl Drop for SocketFile {
+impl Drop for Socket {
     fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
+        let _ = std::fs::remove_file(&self.path);
     }
 }
 
@@ -77,14 +80,18 @@ impl Drop for SocketFile {
 /// # Errors
 /// When the folder is not safe, or the socket cannot be made.
 pub(crate) fn open() -> anyhow::Result<Listener> {
+    Ok(Listener { socket: bind()?, actions: None })
+}
+
+fn bind() -> anyhow::Result<Socket> {
     let path = folder::own()?.join(folder::file_name(std::process::id()));
     clear(&path)?;
     let listener =
         UnixListener::bind(&path).with_context(|| format!("cannot create the admin socket {}", path.display()))?;
-    let file = SocketFile(path);
+    let socket = Socket { listener, path };
     // The directory is already private; this protects the socket if it is moved.
-    std::fs::set_permissions(&file.0, std::fs::Permissions::from_mode(0o600))?;
-    Ok(Listener { listener, file, actions: None })
+    std::fs::set_permissions(&socket.path, std::fs::Permissions::from_mode(0o600))?;
+    Ok(socket)
 }
 
 /// Removes a stale socket left by an earlier process with the same ID.
@@ -108,9 +115,8 @@ impl Listener {
     pub(crate) fn serve(self, source: Source) -> Admin {
         let shutdown = Shutdown::new();
         let autoscaler = source.autoscaler().clone();
-        let accepting = serve(self.listener, Arc::new(source), self.actions, shutdown.clone());
-        tokio::spawn(accepting);
-        Admin { shutdown, autoscaler, _file: self.file }
+        shutdown.spawn(serve(self.socket, Arc::new(source), self.actions, shutdown.clone()));
+        Admin { shutdown, autoscaler }
     }
 }
 
@@ -129,10 +135,37 @@ impl Drop for Admin {
     }
 }
 
-async fn serve(listener: UnixListener, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
+/// Opens the socket again when the commands would no longer find it. A logout removes the runtime directory, and the
+/// next login brings another.
+async fn serve(socket: Socket, source: Arc<Source>, actions: Option<Actions>, shutdown: Shutdown) {
+    let mut socket = Some(socket);
+    loop {
+        let lost = async {
+            tokio::time::sleep(CHECK_EVERY).await;
+            while folder::has_socket_of(std::process::id()) {
+                tokio::time::sleep(CHECK_EVERY).await;
+            }
+        };
+        let accepting = async {
+            if let Some(socket) = &socket {
+                accept(&socket.listener, &source, &actions, &shutdown).await;
+            }
+            shutdown.draining().await;
+        };
+        tokio::select! {
+            () = accepting => return,
+            () = lost => {}
+        }
+        // The new socket may get the old one's path.
+        drop(socket);
+        socket = bind().ok();
+    }
+}
+
+async fn accept(listener: &UnixListener, source: &Arc<Source>, actions: &Option<Actions>, shutdown: &Shutdown) {
     let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(permit) = free.clone().acquire_owned().await
-        && let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await
+        && let Some((stream, _)) = accept::next(shutdown, || listener.accept()).await
     {
         let source = source.clone();
         let actions = actions.clone();
@@ -191,7 +224,6 @@ impl Reports for Source {
     }
 
     async fn metrics(&self) -> Page {
-        gauges::set(&self.instance());
         admin::prometheus(self.exposition())
     }
 

@@ -55,6 +55,7 @@ pub(crate) struct Components {
     /// What `up` has made of its files.
     pub(crate) overview: watch::Sender<Overview>,
     pub(crate) actions: Actions,
+    pub(crate) fds: Budget,
     front: Shutdown,
     served: tokio::task::JoinHandle<()>,
     platform_ended: tokio::task::JoinHandle<()>,
@@ -106,6 +107,7 @@ pub(crate) fn start(
     let links = supervisor::config::Links { sidecars, holding: held, now: clock::now };
     let mut config = supervisor::config::Config::new(settings.services.clone(), settings.routes.clone(), reaper);
     config.max_pods = settings.max_pods;
+    config.fds = fds.clone();
     config.lease_ports = settings.compat == Compat::Better;
     config.rest_after_exit = settings.compat == Compat::Better;
     let secret = Secret::random().context("the system has no random numbers")?;
@@ -117,12 +119,14 @@ pub(crate) fn start(
         supervisor::setup::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
     let activities = Activities::default();
+    let stopping = CancellationToken::new();
     let sidecars = Sidecars {
         workers: workers.clone(),
         stats: sink.clone(),
         settings: settings.clone(),
         activities: activities.clone(),
         secret,
+        stopping: stopping.clone(),
     };
     let sidecar_task = critical::spawn("sidecar", sidecars.run(requests)).abort_handle();
 
@@ -136,7 +140,7 @@ pub(crate) fn start(
         critical::spawn("autoscaler", autoscaler::scaler::task::run(autoscaler.clone(), links, control.clone()))
             .abort_handle();
 
-    let front = Shutdown::new();
+    let front = Shutdown::with_drain(stopping);
     let mut config = activator_config(&settings, ingress);
     config.on_first_request = Some(naming_wakers(autoscaler.clone()));
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
@@ -174,6 +178,7 @@ pub(crate) fn start(
         pods,
         overview,
         actions,
+        fds,
         front,
         served,
         platform_ended: critical::spawn("platform", async { drop(ended.await) }),
@@ -224,9 +229,10 @@ fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
     config.wakes_per_caller_max = settings.wakes_per_caller;
     config.wait_max = settings.wait_limit.unwrap_or(config.wait_max);
     config.compat = settings.compat;
-    // At the shutdown timeout, held requests are rejected and upgraded connections are closed.
+    // At the shutdown timeout, held requests are rejected.
     config.drain_wait = Some(settings.shutdown_timeout);
-    config.tunnel_timeout = settings.shutdown_timeout;
+    // No service takes a request until the next start, and an upgraded connection would not end by itself.
+    config.tunnel_timeout = Duration::ZERO;
     config
 }
 

@@ -58,7 +58,7 @@ pub(crate) fn main(
 
 /// Runs a future on the control thread's runtime.
 pub(crate) fn on_runtime<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future)
+    runtime::executor::for_main()?.block_on(future)
 }
 
 /// Started components, with their admin socket and saved state.
@@ -93,8 +93,8 @@ impl Instance {
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
         let Instance { components, socket, state, revisions } = self;
         components.actions.begin_asleep(&revisions);
-        let admin =
-            socket.map(|socket| socket.with_actions(components.actions.clone()).serve(admin::Source::new(&components)));
+        let source = admin::Source::new(&components, state.clone());
+        let admin = socket.map(|socket| socket.with_actions(components.actions.clone()).serve(source));
         if components.address.port() != 0 {
             log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());
         }
@@ -110,12 +110,12 @@ impl Instance {
                 tracing::error!(error, "zeroscale cannot continue");
                 None
             }
-            never = state.keep_history(&autoscaler) => match never {},
+            never = state.keep(&autoscaler) => match never {},
         };
         let _ = sd_notify::notify(&[NotifyState::Stopping]);
         // After a failure the apps still get TERM and time to save their state.
         let code = end(components, signals, ending.unwrap_or(Ending::Terminated)).await;
-        state.save_history(&autoscaler).await;
+        state.save_all(&autoscaler, true).await;
         if let Some(admin) = admin {
             admin.close().await;
         }

@@ -34,6 +34,8 @@ pub(crate) struct Sidecars {
     pub(crate) activities: Activities,
     /// Only requests with it are served.
     pub(crate) secret: Secret,
+    /// Cancelled when the instance begins to shut down.
+    pub(crate) stopping: CancellationToken,
 }
 
 impl Sidecars {
@@ -59,6 +61,7 @@ impl Sidecars {
         options.progress_timeout = request.app.spec.progress_timeout;
         options.activity = Some(self.activities.open(&request.pod, lease_port));
         options.app_exited.clone_from(&request.exited);
+        options.owner_stops = Some(self.stopping.clone());
         // The activator applies the limits on clients.
         options.client_timeouts = ClientTimeouts::OFF;
         options.hold_slot = self.settings.hold_slot;

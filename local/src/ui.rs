@@ -78,7 +78,8 @@ pub(crate) async fn serve(address: SocketAddr, sources: Sources, open: bool) -> 
     let url = dashboard.url(listener.local_addr()?);
     log_writer::stdout().push(format!("zeroscale: dashboard at {url}\n").as_bytes());
     if open {
-        std::thread::spawn(move || open_browser(&url));
+        // Without a thread, the user still has the address.
+        let _ = std::thread::Builder::new().spawn(move || open_browser(&url));
     }
     tokio::select! {
         never = sources.follow(found, &dashboard) => Ok(never),

@@ -249,7 +249,8 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     }
     let mut instance = Instance::start(settings, Vec::new(), Some(ingress), state.clone())?;
     instance.components.address = address;
-    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, Ports::new(address, sockets), routes);
+    let ports = Ports::new(address, sockets, instance.components.fds.clone());
+    let mut rollout = Rollout::new(&instance.components, defaults, state, ledger, ports, routes);
     if let Some(projects) = projects {
         projects.serve(&instance.components.actions, rollout.bystanders());
     }

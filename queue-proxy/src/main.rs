@@ -48,7 +48,7 @@ fn main() -> ExitCode {
     if let Some(fault) = fault {
         log.warn_of_fallback(&fault, &settings.identity, COMMIT);
     }
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+    match runtime::executor::for_main() {
         Ok(runtime) => {
             let code = runtime.block_on(serve(settings, options));
             // Do not wait for a blocked DNS lookup.

@@ -44,6 +44,9 @@ pub struct Options {
     /// An embedded sidecar's owner cancels it when the app has exited. Requests without a connection then fail at once.
     #[doc(hidden)]
     pub app_exited: Option<CancellationToken>,
+    /// An embedded sidecar's owner cancels it when it stops. Event streams then end, because they would never finish.
+    #[doc(hidden)]
+    pub owner_stops: Option<CancellationToken>,
     /// Where the app may listen if not at its own address (`ZEROSCALE_APP_FALLBACK_ADDRS`).
     pub(crate) app_fallbacks: Vec<IpAddr>,
     /// What a caller of the drain hook must send (`ZEROSCALE_DRAIN_SECRET`).
@@ -76,6 +79,7 @@ impl Options {
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
             activity: None,
             app_exited: None,
+            owner_stops: None,
             app_fallbacks: env.own("ZEROSCALE_APP_FALLBACK_ADDRS", addresses).unwrap_or_default(),
             drain_secret: env.own("ZEROSCALE_DRAIN_SECRET", str::parse),
             peer_secret: env.own("ZEROSCALE_PEER_SECRET", str::parse),

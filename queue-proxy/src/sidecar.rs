@@ -12,6 +12,7 @@ use http_proxy::admission::limiter::Limiter;
 use http_proxy::client::AppProtocol;
 use http_proxy::client::abandoned::Abandoned;
 use http_proxy::message::trust::{Ranges, Trust};
+use http_proxy::server::graceful_close::Leave;
 use http_proxy::server::worker::Worker;
 use model::compat::Compat;
 use model::moment::Moment;
@@ -157,15 +158,13 @@ impl InFlightGuard {
         }
     }
 
-    /// Counts a GET as endless once its response shows that.
+    /// Counts a GET as endless once its response shows that, and then returns what ends it.
     #[inline]
-    pub(crate) fn responded(&mut self, is_event_stream: impl FnOnce() -> bool) {
-        if let Some(entry) = self.entry.as_mut().filter(|entry| entry.span == Span::ByResponse)
-            && let Some(activity) = &self.sidecar.options.activity
-            && is_event_stream()
-        {
-            activity.leave(std::mem::replace(entry, activity.enter(clock::now(), Span::Endless)));
-        }
+    pub(crate) fn responded(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
+        let entry = self.entry.as_mut().filter(|entry| entry.span != Span::Finite && is_event_stream())?;
+        let activity = self.sidecar.options.activity.as_ref()?;
+        activity.leave(std::mem::replace(entry, activity.enter(clock::now(), Span::Endless)));
+        Some(Box::pin(self.sidecar.options.owner_stops.clone()?.cancelled_owned()))
     }
 
     /// Like dropping the guard, but without reading the clock.

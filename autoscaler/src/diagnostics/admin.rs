@@ -31,6 +31,9 @@ pub struct Status {
     /// It describes one replica, so `zeroscale status --kube` leaves it out.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotStatus>,
+    /// Why the state file is not saved at present.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_error: Option<String>,
     pub revisions: Vec<RevisionReport>,
 }
 

@@ -84,13 +84,18 @@ impl Deciders {
         let mut next = self.round.at.unwrap_or(now) + every;
         if next <= now {
             let rounds = now.since(next).as_nanos() / every.as_nanos() + 1;
-            next = next + every * u32::try_from(rounds).unwrap_or(u32::MAX);
+            next = next + Duration::from_nanos_u128(every.as_nanos() * rounds);
         }
         Beat { next, every }
     }
 
     pub(crate) fn get(&self, id: &RevisionId) -> Option<&Decider> {
         self.all.get(*self.indexes.get(id)?)?.as_ref()
+    }
+
+    /// Also that of a revision which no snapshot has listed yet.
+    pub(crate) fn history(&self, id: &RevisionId) -> Option<&History> {
+        self.get(id).map(|decider| &decider.history).or_else(|| self.earlier.get(id))
     }
 
     /// Accounts for the history's growth, and returns the evaluation's order, if any.

@@ -3,6 +3,8 @@
 //! [`run`] feeds snapshots, stats and ticks to one decider per revision and sends the resulting
 //! orders to the platform. The arithmetic is in `policy`; this module adds the clock and channels.
 
+#[doc(hidden)]
+pub mod archive;
 mod config;
 pub(crate) mod decider;
 pub(crate) mod deciders;
@@ -10,6 +12,8 @@ pub(crate) mod demand;
 pub(crate) mod durations;
 pub(crate) mod early;
 pub(crate) mod history;
+#[doc(hidden)]
+pub mod journal;
 pub(crate) mod kept;
 mod needs;
 mod pace;
@@ -45,7 +49,7 @@ use policy::active::{Active, Activity, Idle};
 use policy::reconciler::{Reconciler, Takeover};
 use policy::released::convert::Converter;
 use policy::saved::{self, Saved};
-use policy::scaling::capacity::Responses;
+use policy::scaling::capacity::{self, Responses};
 use policy::scrape::Outcome;
 use recording::tap::Tap;
 use runtime::clock;
@@ -72,6 +76,8 @@ pub struct Autoscaler {
     reconciler: Option<Arc<dyn Reconciler>>,
     /// Restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
+    /// Why the state file is not saved.
+    pub(crate) state_trouble: Arc<Mutex<Option<String>>>,
     /// Locked after `deciders`.
     pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
     pub(crate) tap: Arc<Tap>,
@@ -93,6 +99,7 @@ impl Autoscaler {
             owners: None,
             reconciler: None,
             saved: Arc::default(),
+            state_trouble: Arc::default(),
             profiles: Arc::default(),
             tap: Arc::default(),
             why_lock: Arc::default(),
@@ -140,20 +147,7 @@ impl Autoscaler {
     /// # Errors
     /// If writing fails.
     pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
-        history::file::write_head(to)?;
-        let ids: Vec<RevisionId> = {
-            let deciders = self.deciders.lock();
-            deciders.iter().map(Decider::id).chain(deciders.earlier.keys().cloned()).collect()
-        };
-        for few in ids.chunks(COPY_BATCH) {
-            let few: Vec<_> = {
-                let deciders = self.deciders.lock();
-                let of = |id| deciders.get(id).map(|decider| &decider.history).or_else(|| deciders.earlier.get(id));
-                few.iter().filter_map(|id| Some((id, of(id)?.clone()))).collect()
-            };
-            few.iter().try_for_each(|(id, history)| history::file::write_line(to, id, history))?;
-        }
-        Ok(())
+        archive::write_history(self, journal::Extent::Whole, &mut archive::Written::new(), to)
     }
 
     /// Loads saved histories, which do not affect decisions, and returns their number.
@@ -177,13 +171,14 @@ impl Autoscaler {
 
     #[doc(hidden)]
     pub fn write_profiles(&self, to: &mut impl Write) -> io::Result<()> {
-        let profiles = {
-            let deciders = self.deciders.lock();
-            let mut profiles = self.profiles.lock();
-            profiles.update(&deciders);
-            profiles.clone()
-        };
-        profiles.write(to)
+        self.current_profiles().write(to)
+    }
+
+    fn current_profiles(&self) -> profiles::Profiles {
+        let deciders = self.deciders.lock();
+        let mut profiles = self.profiles.lock();
+        profiles.update(&deciders);
+        profiles.clone()
     }
 
     /// Reads what [`Autoscaler::write_profiles`] wrote. Call it before the first snapshot.
@@ -191,6 +186,12 @@ impl Autoscaler {
     pub fn read_profiles(&self, from: impl Read) -> io::Result<()> {
         *self.profiles.lock() = profiles::Profiles::read(from)?;
         Ok(())
+    }
+
+    /// Why [`state::keep`] cannot save at present.
+    #[doc(hidden)]
+    pub fn state_trouble(&self) -> Option<String> {
+        self.state_trouble.lock().clone()
     }
 
     /// Ends all recordings after their buffered lines, and rejects new ones.
@@ -275,6 +276,9 @@ impl Autoscaler {
                 continue;
             }
             let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
+            if let Some(conflict) = capacity::conflict(&view.spec, false, self.config.compat) {
+                tracing::warn!(revision = %id, "learn-capacity has no effect: {conflict}");
+            }
             holds_differ |= view.held_by.is_some();
             decider.signals = deciders.unclaimed.remove(id);
             let profile = profiles.get(&decider).or(view.profile);

@@ -2,6 +2,7 @@
 
 use super::decider::Decider;
 use super::deciders::Deciders;
+use super::journal;
 use model::profile::Profile;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -36,13 +37,25 @@ impl Profiles {
         }
     }
 
-    pub(crate) fn write(self, to: &mut impl Write) -> io::Result<()> {
-        let texts: BTreeMap<_, _> = self.0.into_iter().map(|(key, profile)| (key, profile.to_string())).collect();
-        Ok(serde_json::to_writer(to, &texts)?)
+    /// `None` if none has changed.
+    pub(crate) fn changed_since(&self, earlier: &Profiles) -> Option<Profiles> {
+        let changed = self.0.iter().filter(|(key, profile)| earlier.0.get(*key) != Some(profile));
+        let changed = BTreeMap::from_iter(changed.map(|(key, profile)| (key.clone(), *profile)));
+        (!changed.is_empty()).then_some(Profiles(changed))
+    }
+
+    pub(crate) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
+        let texts = BTreeMap::from_iter(self.0.iter().map(|(key, profile)| (key, profile.to_string())));
+        serde_json::to_writer(&mut *to, &texts)?;
+        to.write_all(b"\n")
     }
 
     pub(crate) fn read(from: impl Read) -> io::Result<Profiles> {
-        let texts: BTreeMap<String, String> = serde_json::from_reader(io::BufReader::new(from.take(FILE_BYTES_MAX)))?;
-        Ok(Profiles(texts.into_iter().map(|(key, text)| (key, Profile::parse(&text))).collect()))
+        let mut bytes = Vec::new();
+        from.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+        let texts = journal::values::<BTreeMap<String, String>>(&bytes)?.into_iter().flatten();
+        let mut profiles = Profiles::default();
+        profiles.0.extend(texts.map(|(key, text)| (key, Profile::parse(&text))));
+        Ok(profiles)
     }
 }

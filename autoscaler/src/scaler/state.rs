@@ -1,13 +1,15 @@
 //! Persists the scaler's state (`policy::saved`) across restarts.
 //!
-//! The file is bounded, and is replaced atomically every few seconds and at shutdown. An invalid
-//! file is logged and ignored. The much larger history goes to `FILE.history`, at intervals that
-//! limit writing it to 5% of the time.
+//! The file is a bounded [`Journal`], to which the changes are added every few seconds. An invalid file is logged and
+//! ignored. The history goes to `FILE.history`, and the profiles to `FILE.profiles`.
 
 use super::Autoscaler;
+use super::archive::Archive;
+use super::journal::{self, Extent, Journal, with_end};
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::world;
+use parking_lot::Mutex;
 use policy::active::{Active, Activity};
 use policy::decider::Status;
 use policy::saved::{Saved, SavedLoad};
@@ -18,14 +20,16 @@ use runtime::shutdown::Shutdown;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Interval between writes of the state file.
 pub const EVERY: Duration = Duration::from_secs(5);
-/// The pause between history writes, as a multiple of the last write's duration.
-const HISTORY_PAUSE: u32 = 20;
+/// The least pause after a failed save, as a multiple of its duration. A full disk fails only at the end of a write.
+#[doc(hidden)]
+pub const RETRY_PAUSE: u32 = 20;
 const BYTES_MAX: u64 = 256 << 20;
 const SECONDS_MAX: usize = 3600;
 /// Maximum candidates in a delay window: an hour of ticks.
@@ -39,6 +43,9 @@ const PROFILES: &str = ".profiles";
 struct Whole {
     version: u32,
     revisions: BTreeMap<String, Revision>,
+    /// Revisions of earlier values that no longer exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    removed: Vec<String>,
 }
 
 /// Times are nanoseconds since 1970.
@@ -119,12 +126,31 @@ impl Revision {
 /// # Errors
 /// If the result exceeds the file's size limit.
 pub fn text(saved: &BTreeMap<RevisionId, Saved>) -> io::Result<String> {
+    text_of(saved.iter().collect(), Vec::new())
+}
+
+fn text_of(saved: Vec<(&RevisionId, &Saved)>, removed: Vec<String>) -> io::Result<String> {
     let revisions = saved.iter().map(|(id, saved)| (id.to_string(), Revision::of(saved))).collect();
-    let text = serde_json::to_string(&Whole { version: VERSION, revisions })?;
+    let text = serde_json::to_string(&Whole { version: VERSION, revisions, removed })?;
     if text.len() as u64 > BYTES_MAX {
         return Err(io::Error::other(format!("{} revisions need more than {BYTES_MAX} bytes", saved.len())));
     }
     Ok(text)
+}
+
+/// Writes the revisions whose state does not follow from `written`, if there are any.
+fn write_changes(
+    saved: &BTreeMap<RevisionId, Saved>,
+    written: &BTreeMap<RevisionId, Saved>,
+    to: &mut dyn Write,
+) -> io::Result<()> {
+    let changed =
+        Vec::from_iter(saved.iter().filter(|(id, now)| !written.get(id).is_some_and(|it| it.stands_for(now))));
+    let removed = Vec::from_iter(written.keys().filter(|id| !saved.contains_key(id)).map(RevisionId::to_string));
+    if changed.is_empty() && removed.is_empty() {
+        return Ok(());
+    }
+    writeln!(to, "{}", text_of(changed, removed)?)
 }
 
 /// Reads a state file, skipping invalid revisions.
@@ -132,58 +158,80 @@ pub fn text(saved: &BTreeMap<RevisionId, Saved>) -> io::Result<String> {
 /// # Errors
 /// If the file is unreadable, too large, malformed or of another version.
 pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
-    let mut text = String::new();
-    let read = File::open(path)?.take(BYTES_MAX + 1).read_to_string(&mut text)?;
-    if read as u64 > BYTES_MAX {
-        return Err(io::Error::other(format!("the file is longer than {BYTES_MAX} bytes")));
+    // The changes may be as long as the first value.
+    const FILE_BYTES_MAX: u64 = 3 * BYTES_MAX;
+    let mut bytes = Vec::new();
+    if File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("the file is longer than {FILE_BYTES_MAX} bytes")));
     }
-    let Whole { version, revisions } = serde_json::from_str(&text)?;
-    if version != VERSION {
-        return Err(io::Error::other(format!("unsupported format {version}; expected {VERSION}")));
+    let mut all = BTreeMap::new();
+    for Whole { version, revisions, removed } in journal::values(&bytes)? {
+        if version != VERSION {
+            return Err(io::Error::other(format!("unsupported format {version}; expected {VERSION}")));
+        }
+        all.extend(revisions);
+        removed.iter().for_each(|id| drop(all.remove(id)));
     }
-    let known = revisions.into_iter().filter_map(|(id, revision)| {
+    let known = all.into_iter().filter_map(|(id, revision)| {
         let (namespace, name) = id.split_once('/')?;
         Some((RevisionId::new(namespace, name), revision.saved()?))
     });
     Ok(known.collect())
 }
 
-/// Writes the state and history files periodically, and a last time when `shutdown` stops.
+struct Files {
+    state: Journal,
+    /// The state at the last save.
+    written: BTreeMap<RevisionId, Saved>,
+    archive: Archive,
+}
+
+impl Files {
+    fn new(path: &Path) -> Files {
+        let archive = Archive::new(history_of(path), with_end(path, PROFILES));
+        Files { state: Journal::new(path.to_owned()), written: BTreeMap::new(), archive }
+    }
+
+    fn save(&mut self, autoscaler: &Autoscaler, is_last: bool) -> io::Result<()> {
+        let folder = journal::folder_of(self.state.path());
+        if !folder.is_dir() {
+            std::fs::create_dir_all(folder)?;
+        }
+        let saved = autoscaler.save(clock::now());
+        self.state.save(if is_last { Extent::Whole } else { Extent::Changes }, |extent, to| match extent {
+            Extent::Whole => writeln!(to, "{}", text(&saved)?),
+            Extent::Changes => write_changes(&saved, &self.written, to),
+        })?;
+        self.written = saved;
+        self.archive.save(autoscaler, is_last)
+    }
+}
+
+/// Saves what has changed periodically, and everything when `shutdown` stops.
 pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
-    let mut failing = false;
-    let mut last = false;
-    let mut history_due = Instant::now();
-    while !last {
+    let files = Arc::new(Mutex::new(Files::new(&path)));
+    let mut pause = EVERY;
+    let mut is_last = false;
+    while !is_last {
         tokio::select! {
-            () = tokio::time::sleep(EVERY) => {}
-            () = shutdown.stopping() => last = true,
+            () = tokio::time::sleep(pause) => {}
+            () = shutdown.stopping() => is_last = true,
         }
-        let autoscaler = autoscaler.clone();
-        let target = path.clone();
-        let with_history = last || Instant::now() >= history_due;
-        let written = tokio::task::spawn_blocking(move || {
-            write(&target, |to| to.write_all(text(&autoscaler.save(clock::now()))?.as_bytes()))?;
-            let began = Instant::now();
-            if with_history {
-                write(&history_of(&target), |to| autoscaler.write_history(to))?;
-                write(&with_end(&target, PROFILES), |to| autoscaler.write_profiles(to))?;
-            }
-            Ok::<_, io::Error>(began.elapsed())
-        });
-        let error = match written.await {
-            Ok(Ok(took)) => {
-                if with_history {
-                    history_due = Instant::now() + took * HISTORY_PAUSE;
-                }
-                None
-            }
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(error) => Some(error.to_string()),
+        let began = Instant::now();
+        let save = {
+            let (files, autoscaler) = (files.clone(), autoscaler.clone());
+            move || files.lock().save(&autoscaler, is_last)
         };
-        if !failing && let Some(error) = &error {
-            tracing::error!(file = %path.display(), error, "the state cannot be written; retrying");
+        let error = tokio::task::spawn_blocking(save).await.unwrap_or_else(|error| Err(error.into())).err();
+        pause = if error.is_some() { EVERY.max(began.elapsed() * RETRY_PAUSE) } else { EVERY };
+        let trouble = error.as_ref().map(|error| format!("cannot save {} (--state): {error}", path.display()));
+        match (std::mem::replace(&mut *autoscaler.state_trouble.lock(), trouble), error) {
+            (None, Some(error)) => {
+                tracing::error!(file = %path.display(), %error, "the state cannot be written; retrying")
+            }
+            (Some(_), None) => tracing::info!(file = %path.display(), "the state is saved again"),
+            _ => {}
         }
-        failing = error.is_some();
     }
 }
 
@@ -197,38 +245,14 @@ pub fn restore(autoscaler: &Autoscaler, path: &Path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => tracing::warn!(file = %path.display(), %error, "invalid state file; starting without it"),
     }
-    let profiles = with_end(path, PROFILES);
-    let read = File::open(&profiles).and_then(|file| autoscaler.read_profiles(file));
-    if let Some(error) = read.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
-        tracing::warn!(file = %profiles.display(), %error, "invalid profiles file; starting without it");
-    }
-    let path = history_of(path);
-    let read = File::open(&path).and_then(|file| autoscaler.read_history(BufReader::new(file), clock::now()));
-    match read {
-        Ok(revisions) => tracing::info!(file = %path.display(), revisions, "restored the decision history"),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => tracing::warn!(file = %path.display(), %error, "invalid history file; starting without it"),
+    if let Some(revisions) = Files::new(path).archive.restore(autoscaler) {
+        tracing::info!(file = %history_of(path).display(), revisions, "restored the decision history");
     }
 }
 
 /// The path of the history file that accompanies a state file.
 pub fn history_of(path: &Path) -> PathBuf {
     with_end(path, ".history")
-}
-
-fn with_end(path: &Path, end: &str) -> PathBuf {
-    let mut longer = path.as_os_str().to_owned();
-    longer.push(end);
-    PathBuf::from(longer)
-}
-
-fn write(path: &Path, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> io::Result<()> {
-    let beside = with_end(path, ".new");
-    let mut to = BufWriter::new(File::create(&beside)?);
-    fill(&mut to)?;
-    to.flush()?;
-    to.get_ref().sync_all()?;
-    std::fs::rename(&beside, path)
 }
 
 #[cfg(test)]
@@ -260,7 +284,7 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("zeroscale-state-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         let path = folder.join("state.json");
-        write(&path, |to| to.write_all(text(&saved()).unwrap().as_bytes())).unwrap();
+        std::fs::write(&path, text(&saved()).unwrap()).unwrap();
         assert_eq!(read(&path).unwrap(), saved());
         for bad in ["", "{", "[]", "{\"version\":2,\"revisions\":{}}", "\u{0}"] {
             std::fs::write(&path, bad).unwrap();
@@ -270,5 +294,40 @@ mod tests {
         std::fs::write(&path, odd).unwrap();
         assert!(read(&path).unwrap().is_empty());
         std::fs::remove_dir_all(folder).unwrap();
+    }
+
+    #[test]
+    fn only_changes_are_added_and_a_crash_leaves_one_of_the_saves() {
+        let busy = saved().into_values().next().unwrap();
+        let quiet = |seconds| Saved {
+            at: busy.at + Duration::from_secs(seconds),
+            load: SavedLoad::default(),
+            memory: SavedMemory::default(),
+            status: Status { desired: 0, excess_burst_capacity: 0 },
+            ..busy.clone()
+        };
+        let state = |all: &[(&str, &Saved)]| {
+            BTreeMap::from_iter(all.iter().map(|(name, saved)| (RevisionId::new("default", *name), (*saved).clone())))
+        };
+        let saves = [
+            state(&[("a", &busy), ("b", &busy), ("c", &busy)]),
+            state(&[("a", &quiet(5)), ("b", &busy)]),
+            state(&[("a", &quiet(5)), ("b", &quiet(10))]),
+        ];
+        let mut bytes = text(&saves[0]).unwrap().into_bytes();
+        let first = bytes.len();
+        saves.windows(2).for_each(|pair| write_changes(&pair[1], &pair[0], &mut bytes).unwrap());
+        let length = bytes.len();
+        write_changes(&state(&[("a", &quiet(99)), ("b", &quiet(99))]), &saves[2], &mut bytes).unwrap();
+        assert_eq!(bytes.len(), length);
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read_after = |length: usize| {
+            std::fs::write(&file, &bytes[..length]).unwrap();
+            read(file.path()).unwrap()
+        };
+        let mut seen = Vec::from_iter((first..=length).map(read_after));
+        seen.dedup();
+        assert_eq!(seen, saves);
     }
 }

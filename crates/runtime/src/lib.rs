@@ -8,6 +8,8 @@ pub mod cgroup;
 pub mod clock;
 pub mod config;
 pub mod critical;
+pub mod executor;
+pub mod host_limit;
 pub mod net;
 pub mod platform;
 pub mod quota;

@@ -12,6 +12,7 @@ use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::{Dependency, ServiceSpec};
 use model::world::{Holding, PodName, Routes};
+use runtime::net::fds::Budget;
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
@@ -47,6 +48,8 @@ pub struct Config {
     pub rest_after_exit: bool,
     /// What the sidecars demand of every request. The snapshots give it to the activator.
     pub sidecar_secret: Option<Secret>,
+    /// The process's descriptors, which the pods draw on too.
+    pub fds: Budget,
 }
 
 impl Config {
@@ -64,6 +67,7 @@ impl Config {
             lease_ports: false,
             rest_after_exit: false,
             sidecar_secret: None,
+            fds: Budget::unlimited(),
         }
     }
 }

@@ -2,7 +2,9 @@
 
 use crate::describe;
 use crate::expand::CommandLine;
+use crate::probe::Miss;
 use crate::reaper::{End, Exit, Launch, Reaper, Spawn};
+use runtime::host_limit::HostLimit;
 use rustix::pipe::{PipeFlags, pipe_with};
 use std::ffi::OsString;
 use std::fs::File;
@@ -45,9 +47,9 @@ impl Exec {
     }
 
     /// Passes if the command exits with 0. Dropping the future kills the command.
-    pub(super) async fn run(&self, command: &[OsString]) -> Result<(), String> {
+    pub(super) async fn run(&self, command: &[OsString]) -> Result<(), Miss> {
         let (program, args) = self.line.fill(command, &self.spawn.env);
-        self.launch(program, args, null().map_err(|error| error.to_string())?).await
+        self.launch(program, args, null()?).await
     }
 
     /// Like [`Exec::run`] for words in which nothing is replaced. Returns the standard output.
@@ -60,20 +62,23 @@ impl Exec {
             io::Result::Ok(text)
         };
         let (ended, text) = tokio::join!(self.launch(program.clone(), args.to_vec(), to), read);
-        ended.and(text.map_err(|error| error.to_string()))
+        ended.map_err(|miss| miss.to_string()).and(text.map_err(|error| error.to_string()))
     }
 
-    async fn launch(&self, program: OsString, args: Vec<OsString>, stdout: OwnedFd) -> Result<(), String> {
-        let stderr = null().map_err(|error| error.to_string())?;
+    async fn launch(&self, program: OsString, args: Vec<OsString>, stdout: OwnedFd) -> Result<(), Miss> {
+        let stderr = null()?;
         let launch = Launch { spawn: Spawn { program, args, ..self.spawn.clone() }, stdout, stderr };
         match self.reaper.spawn(launch).await.ended().await {
             End::Exited(Exit::Code(0)) => Ok(()),
-            End::Exited(exit) => Err(format!("it {}", describe::exit(exit))),
-            End::Failed(cause) => Err(format!("it cannot run: {cause}")),
+            End::Exited(exit) => Err(Miss::Failed(format!("it {}", describe::exit(exit)))),
+            End::Failed(cause) if let Some(limit) = HostLimit::named_by(&cause) => Err(Miss::AtLimit(limit)),
+            End::Failed(cause) => Err(Miss::Failed(format!("it cannot run: {cause}"))),
         }
     }
 }
 
-fn null() -> io::Result<OwnedFd> {
-    File::options().write(true).open("/dev/null").map(OwnedFd::from)
+fn null() -> Result<OwnedFd, Miss> {
+    let file = File::options().write(true).open("/dev/null");
+    file.map(OwnedFd::from)
+        .map_err(|error| HostLimit::of(&error).map_or(Miss::Failed(error.to_string()), Miss::AtLimit))
 }

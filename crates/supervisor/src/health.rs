@@ -7,6 +7,8 @@ use crate::pod::{PodEvent, PodTask};
 use crate::probe::{Miss, Probe};
 use http::header::{HeaderName, HeaderValue, USER_AGENT};
 use http_proxy::message::secret::{SECRET, Secret};
+use runtime::host_limit::HostLimit;
+use runtime::net::fds::Room;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,7 +47,12 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
             return warn!(pod = %pod.name, cause, "replacing the pod");
         }
         let probe = Probe { app, check: &pod.app.readiness, attempt: probing.attempt, exec: &exec };
-        let Err(miss) = check(probe, sidecar, pod.shared.config.sidecar_secret.as_ref()).await else {
+        let outcome = match pod.shared.config.fds.room() {
+            Room::Free => check(probe, sidecar, pod.shared.config.sidecar_secret.as_ref()).await,
+            // The sidecar may not take the probe's connection.
+            _ => Err(Miss::AtLimit(HostLimit::Descriptors)),
+        };
+        let Err(miss) = outcome else {
             last_passed = Instant::now();
             if unready_since.take().is_some() {
                 info!(pod = %pod.name, "pod ready again");
@@ -53,6 +60,11 @@ pub(super) async fn watch(pod: &PodTask, watched: Watched) {
             }
             continue;
         };
+        if let Miss::AtLimit(limit) = miss {
+            limit.report();
+            last_passed = Instant::now();
+            continue;
+        }
         let closed = miss == Miss::Refused;
         let limit = if closed { start_timeout.min(REOPEN_TIMEOUT + start_took * 2) } else { start_timeout };
         let cause = if closed { "its port is closed" } else { "its readiness probe fails" };

@@ -14,6 +14,8 @@ use crate::reaper::{Launch, Spawn};
 use crate::workload::Workload;
 use crate::{Shared, describe};
 use model::world::PodName;
+use runtime::net::fds::{Room, Taken};
+use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, pipe_with};
 use std::ffi::OsString;
 use std::io;
@@ -42,6 +44,7 @@ pub(super) struct Launched {
     pub(super) container: Located,
     pub(super) exec: Arc<Exec>,
     output: Readers,
+    _fds: Taken,
 }
 
 /// The readers of an app's output.
@@ -52,12 +55,18 @@ struct Readers {
     last_stderr: Arc<LastLine>,
 }
 
+/// A pod's port, its output, its lease port, its sidecar's copy of that, and a probe.
+const POD_FDS: u64 = 7;
+
 /// How long to wait for remaining output after a process exits.
 const OUTPUT_LIMIT: Duration = Duration::from_millis(100);
 
 impl Launched {
     pub(super) async fn start(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
-        let Some(container) = app.container.clone() else { return Launched::start_command(shared, pod, app).await };
+        let _fds = take_fds(shared)?;
+        let Some(container) = app.container.clone() else {
+            return Launched::start_command(shared, pod, app, _fds).await;
+        };
         let (output, pipes) = Readers::open(shared, pod, app)?;
         let command = container.service.clone();
         let engine = shared.registry.lock().engine.clone();
@@ -78,11 +87,12 @@ impl Launched {
             container,
             exec,
             output,
+            _fds,
         })
     }
 
     /// Starts a process of `app` through the reaper.
-    async fn start_command(shared: &Shared, pod: &PodName, app: &App) -> io::Result<Launched> {
+    async fn start_command(shared: &Shared, pod: &PodName, app: &App, _fds: Taken) -> io::Result<Launched> {
         if let Some(number) = app.worker_probe.as_ref().and_then(WorkerProbe::port) {
             // The owner of a socket is not always visible later, as for a database of the system.
             Port::until_unused(number, &app.form.name("app-port")).await?;
@@ -123,7 +133,7 @@ impl Launched {
         let search = run.search(&process, number, exec.clone(), container.clone(), Exposure::new(shared, pod, app));
         let process = Workload::Command { process, run, search };
         let deadline = since + app.start_timeout;
-        Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, output })
+        Ok(Launched { process, port, lease, since, deadline, command, cgroup, container, exec, output, _fds })
     }
 
     /// Waits a little for the last output of a process that is gone.
@@ -165,6 +175,16 @@ impl Readers {
         let pipes = [open(Stream::Stdout, &readers.last_stdout)?, open(Stream::Stderr, &readers.last_stderr)?];
         Ok((readers, pipes))
     }
+}
+
+/// A pod must leave the running ones able to serve, and an edit able to be read.
+fn take_fds(shared: &Shared) -> io::Result<Taken> {
+    let fds = &shared.config.fds;
+    let taken = fds.take(POD_FDS);
+    let pods = shared.registry.lock().started.len() as u64 + 1;
+    // Each sidecar counts its own listener.
+    let fits = fds.can_spare(pods * (POD_FDS + 1)) && fds.room() != Room::Full;
+    if fits { Ok(taken) } else { Err(Errno::MFILE.into()) }
 }
 
 /// It listens before the app starts, which may take a lease at once.

@@ -21,6 +21,7 @@ use model::revision::RevisionId;
 use model::service::ServiceSpec;
 use model::world::{PodName, TroubleKind};
 use parking_lot::Mutex;
+use runtime::host_limit::HostLimit;
 use runtime::net::peer::listener;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -152,7 +153,7 @@ impl PodTask {
         let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
             Ok(launched) => launched,
             Err(error) => {
-                let text = format!("cannot start pod {}: {error}", self.name);
+                let text = format!("cannot start pod {}: {}", self.name, HostLimit::explain(&error));
                 self.failed(Failure { kind: TroubleKind::StartFailed, text }).await;
                 return false;
             }
@@ -427,7 +428,10 @@ impl PodTask {
     }
 
     async fn failed(&mut self, failure: Failure) {
-        warn!(pod = %self.name, "{}", failure.text);
+        match HostLimit::named_by(&failure.text) {
+            Some(limit) => limit.report(),
+            None => warn!(pod = %self.name, "{}", failure.text),
+        }
         self.note(|history| history.crashed(&failure.text, Instant::now()));
         self.failures = self.failures.saturating_add(1);
         self.report(PodEvent::Failed(failure)).await;
@@ -447,7 +451,7 @@ impl PodTask {
     }
 
     fn sidecar_failure(&self, error: &io::Error) -> RunEnd {
-        let text = format!("cannot start the sidecar of pod {}: {error}", self.name);
+        let text = format!("cannot start the sidecar of pod {}: {}", self.name, HostLimit::explain(error));
         RunEnd::Failed(Failure { kind: TroubleKind::StartFailed, text })
     }
 

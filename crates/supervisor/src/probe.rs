@@ -7,6 +7,7 @@ use http::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue, USER_AGENT
 use http_proxy::client::simple::{escaped, read_body, send_probe};
 use http_proxy::protocol::grpc::{self, Call};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
+use runtime::host_limit::HostLimit;
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -46,6 +47,8 @@ pub(super) enum Miss {
     Status(u16),
     /// How a command or a gRPC health check failed.
     Failed(String),
+    /// The attempt could not be made, so it says nothing about the app.
+    AtLimit(HostLimit),
 }
 
 impl fmt::Display for Miss {
@@ -57,6 +60,7 @@ impl fmt::Display for Miss {
             Miss::NotHttp => f.write_str("the response was not HTTP"),
             Miss::Status(status) => write!(f, "the response had status {status}"),
             Miss::Failed(text) => f.write_str(text),
+            Miss::AtLimit(limit) => f.write_str(limit.text()),
         }
     }
 }
@@ -65,7 +69,8 @@ impl Probe<'_> {
     /// Returns the connection of a TCP probe.
     pub(super) async fn once(&self) -> Result<Option<TcpStream>, Miss> {
         let attempt = async {
-            let stream = connect(self.app).await.map_err(|_| Miss::Refused)?;
+            let miss = |error| HostLimit::of(&error).map_or(Miss::Refused, Miss::AtLimit);
+            let stream = connect(self.app).await.map_err(miss)?;
             let outcome = match self.check {
                 Check::Tcp => return Ok(Some(stream)),
                 Check::Http { path, headers } => self.get(stream, path, headers).await,
@@ -75,7 +80,7 @@ impl Probe<'_> {
                 Check::Exec(command) => {
                     // The command may call an app that serves one connection at a time.
                     drop(stream);
-                    self.exec.run(command).await.map_err(Miss::Failed)
+                    self.exec.run(command).await
                 }
             };
             outcome.map(|()| None)

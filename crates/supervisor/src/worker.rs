@@ -132,6 +132,7 @@ async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Dura
                     pod.report(PodEvent::Ready { address: NO_ADDRESS, start_took }).await;
                 }
             }
+            Err(Miss::AtLimit(limit)) => limit.report(),
             Err(miss) if is_ready => {
                 misses += 1;
                 if misses == probing.failures {
@@ -147,9 +148,7 @@ async fn watch(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, start_took: Dura
 async fn once(pod: &PodTask, probe: &WorkerProbe, exec: &Exec) -> Result<(), Miss> {
     let attempt = pod.probing().attempt;
     match probe {
-        WorkerProbe::Exec { command, .. } => {
-            timeout(attempt, exec.run(command)).await.map_err(|_| Miss::Silent)?.map_err(Miss::Failed)
-        }
+        WorkerProbe::Exec { command, .. } => timeout(attempt, exec.run(command)).await.map_err(|_| Miss::Silent)?,
         WorkerProbe::Port(port, check) => {
             let probe = Probe { app: (Ipv4Addr::LOCALHOST, *port).into(), check, attempt, exec };
             probe.on_either_loopback().await.1.map(drop)

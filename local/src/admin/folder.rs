@@ -4,6 +4,8 @@
 //! is rejected rather than repaired.
 
 use anyhow::{Context, bail};
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
 use std::ffi::OsStr;
 use std::fs::DirBuilder;
 use std::io::ErrorKind;
@@ -52,6 +54,10 @@ pub(crate) fn has(socket: &Path) -> bool {
     socket.parent() == Some(&place()) && socket.file_name().and_then(pid_of).is_some()
 }
 
+pub(crate) fn has_socket_of(pid: u32) -> bool {
+    place().join(file_name(pid)).exists()
+}
+
 /// The file of a process.
 pub(crate) fn file_name(pid: u32) -> String {
     format!("{pid}.sock")
@@ -66,10 +72,12 @@ fn place() -> PathBuf {
     place_in(runtime.as_deref(), &std::env::temp_dir(), uid())
 }
 
-/// The XDG specification requires an absolute path. The fallback includes the user ID because the temporary
-/// directory is shared.
+/// The XDG specification requires an absolute path. After `runuser` or `su`, the variable may still name another
+/// user's directory. The fallback includes the user ID because the temporary directory is shared.
 fn place_in(runtime: Option<&Path>, temporary: &Path, uid: u32) -> PathBuf {
-    match runtime.filter(|folder| folder.is_absolute() && folder.is_dir()) {
+    // A directory that is mounted read-only may still have an instance's socket.
+    let is_usable = |folder: &Path| access(folder, Access::WRITE_OK | Access::EXEC_OK) != Err(Errno::ACCESS);
+    match runtime.filter(|folder| folder.is_absolute() && folder.is_dir() && is_usable(folder)) {
         Some(folder) => folder.join("zeroscale"),
         None => temporary.join(format!("zeroscale-{uid}")),
     }

@@ -1,8 +1,10 @@
 //! Collects an instance's status, metrics and health from its components.
 
+use super::gauges;
 use super::memory::Memory;
 use crate::assemble::{Components, Part};
 use crate::instance::holds::Holds;
+use crate::instance::state::State;
 use activator::Activator;
 use activator::traffic::Traffic;
 use autoscaler::Autoscaler;
@@ -47,12 +49,13 @@ pub(crate) struct Source {
     limits: watch::Receiver<BTreeMap<RevisionId, Limit>>,
     pods: Control,
     holds: Holds,
+    state: State,
     world: watch::Receiver<Arc<Snapshot>>,
     memory: Arc<Mutex<Memory>>,
 }
 
 impl Source {
-    pub(crate) fn new(components: &Components) -> Source {
+    pub(crate) fn new(components: &Components, state: State) -> Source {
         Source {
             address: components.address,
             started: clock::now(),
@@ -64,6 +67,7 @@ impl Source {
             limits: components.pods.limits(),
             pods: components.pods.clone(),
             holds: components.actions.holds.clone(),
+            state,
             world: components.world.clone(),
             memory: Arc::default(),
         }
@@ -72,7 +76,8 @@ impl Source {
     /// All metrics, in Prometheus text format.
     pub(super) fn exposition(&self) -> String {
         let of_process = self.recorder.render() + &runtime::telemetry::log_writer::exposition();
-        of_process + &self.autoscaler.own_exposition() + &self.activator.service_exposition()
+        let of_services = gauges::exposition(&self.instance()) + &self.activator.service_exposition();
+        of_process + &self.autoscaler.own_exposition() + &of_services
     }
 
     pub(crate) fn instance(&self) -> Instance {
@@ -114,13 +119,15 @@ impl Source {
                 ..Revision::new(report, traffic)
             }
         });
+        let mut overview = self.overview.borrow().clone();
+        overview.errors.extend(self.state.trouble());
         Instance {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: std::process::id(),
             started_unix_seconds: self.started.unix_millis() as f64 / 1000.0,
             up_seconds: now.since(self.started).as_secs_f64(),
             listen: self.address,
-            overview: self.overview.borrow().clone(),
+            overview,
             revisions: revisions.collect(),
         }
     }

@@ -119,7 +119,7 @@ async fn play(flags: &DemoFlags, settings: Settings) -> anyhow::Result<ExitCode>
     // Lets `status` and `why` find the demo from another terminal. Only the dashboard needs it.
     let socket = if flags.ui { Some(admin::open()?) } else { admin::open().ok() };
     let components = assemble::start(settings, vec![listener], None, reaper, budget)?;
-    let source = admin::Source::new(&components);
+    let source = admin::Source::new(&components, Default::default());
     let admin = socket.map(|socket| socket.serve(source.clone()));
     let code = if flags.ui {
         with_ui::play(flags, components, signals).await

@@ -70,6 +70,9 @@ impl Logs {
                 self.bytes -= entry.text.len() + OVERHEAD;
             }
             largest.entries.shrink_to(largest.entries.len() * 2);
+            if largest.entries.is_empty() {
+                self.services.retain(|_, lines| !lines.entries.is_empty());
+            }
         }
     }
 

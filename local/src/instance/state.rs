@@ -1,34 +1,49 @@
-//! What an instance keeps across restarts, in a private directory of its own. The instance works
-//! without it, so a failure is only logged.
+//! What an instance keeps across restarts, in a private directory of its own. The instance works without it. A save
+//! that fails is shown in the status, and is tried again.
 
 use super::flags::InstanceFlags;
 use crate::settings::Settings;
 use autoscaler::Autoscaler;
+use autoscaler::scaler::archive::Archive;
+use autoscaler::scaler::journal;
+use autoscaler::scaler::state::RETRY_PAUSE;
 use parking_lot::Mutex;
-use runtime::clock;
 use std::convert::Infallible;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, BufReader, BufWriter};
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
 
 pub(crate) const HISTORY: &str = "history.jsonl";
+pub(crate) const REVISIONS: &str = "revisions.json";
 const PROFILES: &str = "profiles.json";
 /// A crash loses at most this much of the history.
 const SAVE_EVERY: Duration = Duration::from_secs(30);
+const SAVE_AGAIN: Duration = Duration::from_secs(1);
 
 /// An instance's directory, if it has one. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct State(Option<Arc<Folder>>);
+pub(crate) struct State {
+    folder: Option<Arc<Mutex<Folder>>>,
+    /// Why the last save has failed.
+    trouble: watch::Sender<Option<String>>,
+}
 
 #[derive(Debug)]
 struct Folder {
     path: PathBuf,
-    /// The file lock excludes other instances, and the mutex other threads.
-    lock: Mutex<File>,
+    /// Excludes other instances.
+    lock: Option<File>,
+    /// The content of [`REVISIONS`], which only `up` has.
+    revisions: Option<Vec<u8>>,
+    are_revisions_saved: bool,
+    archive: Archive,
 }
 
 /// The directory of the instance that these absolute paths identify.
@@ -51,16 +66,18 @@ impl State {
     /// Creates and locks a directory from [`place`].
     pub(crate) fn open(path: Option<PathBuf>) -> State {
         let Some(path) = path else { return State::default() };
-        let lock = || -> io::Result<File> {
-            DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-            let lock = File::create(path.join("lock"))?;
-            lock.try_lock().map_err(|_| io::Error::other("another instance uses it"))?;
-            Ok(lock)
-        };
-        let lock = lock().inspect_err(|error| {
-            tracing::warn!(directory = %path.display(), %error, "no state will survive a restart (--state-dir)");
-        });
-        State(lock.ok().map(|lock| Arc::new(Folder { path, lock: Mutex::new(lock) })))
+        let archive = Archive::new(path.join(HISTORY), path.join(PROFILES));
+        let mut folder = Folder { path, lock: None, revisions: None, are_revisions_saved: false, archive };
+        let state = State::default();
+        match folder.claim() {
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
+                warn!(directory = %folder.path.display(), %error, "no state will survive a restart (--state-dir)");
+                return state;
+            }
+            Err(error) => state.set_trouble(Some(folder.describe(&error))),
+            Ok(()) => {}
+        }
+        State { folder: Some(Arc::new(Mutex::new(folder))), ..state }
     }
 
     /// Of `run`, which is known by its working directory and its service's name. On port 0 it is
@@ -72,58 +89,104 @@ impl State {
         State::open(if is_kept { place(flags.state_dir.as_deref(), &identity) } else { None })
     }
 
-    /// Replaces a file on the blocking pool, so that a crash or a full disk leaves the old or the new content.
-    pub(crate) async fn write(
-        &self,
-        name: &'static str,
-        fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()> + Send + 'static,
-    ) -> Result<(), String> {
-        let Some(folder) = self.0.clone() else { return Ok(()) };
-        let path = folder.path.join(name);
-        let written = tokio::task::spawn_blocking(move || {
-            let _alone = folder.lock.lock();
-            let beside = folder.path.join("new");
-            let replace = || {
-                let mut to = BufWriter::new(File::create(&beside)?);
-                fill(&mut to)?;
-                to.into_inner()?.sync_all()?;
-                fs::rename(&beside, folder.path.join(name))?;
-                File::open(&folder.path)?.sync_all()
-            };
-            replace().inspect_err(|_| drop(fs::remove_file(&beside)))
+    /// Why the state is not saved at present.
+    pub(crate) fn trouble(&self) -> Option<String> {
+        self.trouble.borrow().clone()
+    }
+
+    fn set_trouble(&self, trouble: Option<String>) {
+        match (self.trouble.send_replace(trouble.clone()), trouble) {
+            (None, Some(trouble)) => error!("{trouble}; trying again"),
+            (Some(_), None) => info!("the history and the revisions are saved again"),
+            _ => {}
+        }
+    }
+
+    /// Runs a save on the blocking pool. Returns true if it has succeeded.
+    async fn save(&self, save: impl FnOnce(&mut Folder) -> io::Result<()> + Send + 'static) -> bool {
+        let Some(folder) = self.folder.clone() else { return true };
+        let saved = tokio::task::spawn_blocking(move || {
+            let mut folder = folder.lock();
+            save(&mut folder).map_err(|error| folder.describe(&error))
         });
-        let written = written.await.unwrap_or_else(|error| Err(error.into()));
-        written.map_err(|error| format!("cannot save {} (--state-dir): {error}", path.display()))
+        let saved = saved.await.unwrap_or_else(|error| Err(error.to_string()));
+        saved.map_err(|trouble| self.set_trouble(Some(trouble))).is_ok()
+    }
+
+    /// Content that has not changed is only kept, in case the file is lost.
+    pub(crate) async fn save_revisions(&self, content: Vec<u8>, is_changed: bool) {
+        self.save(move |folder| {
+            folder.revisions = Some(content);
+            folder.are_revisions_saved &= !is_changed;
+            folder.save_revisions()
+        })
+        .await;
     }
 
     /// Call it before the autoscaler sees its first snapshot.
     pub(super) fn restore_history(&self, autoscaler: &Autoscaler) {
-        self.read(HISTORY, |file| autoscaler.read_history(BufReader::new(file), clock::now()).map(drop));
-        self.read(PROFILES, |file| autoscaler.read_profiles(file));
-    }
-
-    fn read(&self, name: &str, take: impl FnOnce(File) -> io::Result<()>) {
-        let Some(path) = self.0.as_ref().map(|folder| folder.path.join(name)) else { return };
-        if let Some(error) =
-            File::open(&path).and_then(take).err().filter(|error| error.kind() != io::ErrorKind::NotFound)
-        {
-            tracing::warn!(file = %path.display(), %error, "invalid history file; starting without it");
+        if let Some(folder) = &self.folder {
+            folder.lock().archive.restore(autoscaler);
         }
     }
 
-    pub(super) async fn save_history(&self, autoscaler: &Autoscaler) {
-        let first = autoscaler.clone();
-        let second = autoscaler.clone();
-        let history = self.write(HISTORY, move |to| first.write_history(to)).await;
-        if let Err(error) = history.and(self.write(PROFILES, move |to| second.write_profiles(to)).await) {
-            tracing::warn!("{error}");
+    /// Saves whatever has changed or is missing. See [`Archive::save`] for `is_last`.
+    pub(super) async fn save_all(&self, autoscaler: &Autoscaler, is_last: bool) {
+        let autoscaler = autoscaler.clone();
+        let save = move |folder: &mut Folder| {
+            folder.save_revisions()?;
+            folder.archive.save(&autoscaler, is_last)
+        };
+        if self.save(save).await {
+            self.set_trouble(None);
         }
     }
 
-    pub(super) async fn keep_history(&self, autoscaler: &Autoscaler) -> Infallible {
+    pub(super) async fn keep(&self, autoscaler: &Autoscaler) -> Infallible {
+        let mut trouble = self.trouble.subscribe();
+        let mut pause = SAVE_AGAIN;
         loop {
-            tokio::time::sleep(SAVE_EVERY).await;
-            self.save_history(autoscaler).await;
+            let has_trouble = timeout(SAVE_EVERY, trouble.wait_for(Option::is_some)).await.is_ok();
+            if has_trouble {
+                sleep(pause).await;
+            }
+            let began = Instant::now();
+            self.save_all(autoscaler, false).await;
+            pause = (began.elapsed() * RETRY_PAUSE).clamp(SAVE_AGAIN, SAVE_EVERY);
         }
+    }
+}
+
+impl Folder {
+    /// Creates and locks the directory, unless the lock that it has is still in its place.
+    fn claim(&mut self) -> io::Result<()> {
+        let path = self.path.join("lock");
+        let held = self.lock.as_ref().and_then(|lock| lock.metadata().ok());
+        if held.zip(fs::metadata(&path).ok()).is_some_and(|(held, found)| held.ino() == found.ino()) {
+            return Ok(());
+        }
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;
+        let lock = File::create(path)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "another instance uses it"),
+            TryLockError::Error(error) => error,
+        })?;
+        self.lock = Some(lock);
+        self.are_revisions_saved = false;
+        Ok(())
+    }
+
+    fn save_revisions(&mut self) -> io::Result<()> {
+        self.claim()?;
+        let path = self.path.join(REVISIONS);
+        if let Some(content) = self.revisions.as_ref().filter(|_| !self.are_revisions_saved || !path.exists()) {
+            journal::replace(&path, &self.path.join("new"), |to| to.write_all(content))?;
+            self.are_revisions_saved = true;
+        }
+        Ok(())
+    }
+
+    fn describe(&self, error: &io::Error) -> String {
+        format!("cannot save the state in {} (--state-dir): {error}", self.path.display())
     }
 }

@@ -4,7 +4,7 @@ use super::manifest::Manifest;
 use super::service::Service;
 use super::template::Template;
 use super::yaml::{Blame, Errors};
-use crate::instance::state::{HISTORY, stable_hash};
+use crate::instance::state::{HISTORY, REVISIONS, stable_hash};
 use serde::{Deserialize, Serialize};
 use status::Share;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,8 +13,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-/// In the state directory.
-pub(super) const FILE: &str = "revisions.json";
 /// Revisions remembered per service, beside those in use.
 const KEPT: usize = 10;
 /// Removed services whose numbering is remembered.
@@ -45,7 +43,7 @@ pub(super) type Traffic = BTreeMap<String, Vec<Share>>;
 impl Ledger {
     /// Empty if nothing usable was saved.
     pub(super) fn load(state: Option<&Path>) -> Ledger {
-        let Some(path) = state.map(|folder| folder.join(FILE)) else { return Ledger::default() };
+        let Some(path) = state.map(|folder| folder.join(REVISIONS)) else { return Ledger::default() };
         let read = std::fs::File::open(&path).and_then(|file| Ok(serde_json::from_reader(BufReader::new(file))?));
         read.unwrap_or_else(|error| {
             let is_incomplete = error.kind() != io::ErrorKind::NotFound || path.with_file_name(HISTORY).exists();

@@ -14,6 +14,8 @@ use routes::config::{Listener, Port, RouteConfig};
 use routes::guards::Guards;
 use routes::rule::{Audience, Route, Rule};
 use routes::{Backend, Filters, Host, Target};
+use runtime::host_limit::HostLimit;
+use runtime::net::fds::Budget;
 use runtime::net::listen::listen;
 use status::Share;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +30,7 @@ pub(super) struct Ports {
     /// The address of `--listen`. The other public ports are on its IP address.
     main: SocketAddr,
     sockets: Sockets,
+    fds: Budget,
     /// The public ports that the activator has, and whether each speaks TLS.
     open: BTreeMap<u16, bool>,
     /// By service. A removed service keeps its port, because its siblings' pods still have the URL.
@@ -38,8 +41,8 @@ pub(super) struct Ports {
 
 impl Ports {
     /// `sockets` must have `main` already.
-    pub(super) fn new(main: SocketAddr, sockets: Sockets) -> Ports {
-        Ports { main, spare: sockets.passed_ports(), sockets, open: BTreeMap::new(), internal: BTreeMap::new() }
+    pub(super) fn new(main: SocketAddr, sockets: Sockets, fds: Budget) -> Ports {
+        Ports { main, spare: sockets.passed_ports(), sockets, fds, open: BTreeMap::new(), internal: BTreeMap::new() }
     }
 
     /// Gives the activator the sockets of all new ports, or none.
@@ -60,6 +63,11 @@ impl Ports {
             BTreeSet::from_iter(wanted.keys().copied().chain(manifest.broken.values().filter_map(|it| it.port)));
         for port in self.sockets.passed_ports() {
             wanted.entry(port).or_insert((false, "socket activation", None));
+        }
+        let needed = (wanted.len() + manifest.servers().count()) as u64;
+        if !self.fds.can_spare(needed) {
+            errors.add(format_args!("cannot open {needed} ports for the services: {}", HostLimit::Descriptors.text()));
+            return Err(errors.blame().unwrap_or_default());
         }
         let mut sockets = Vec::new();
         for (port, (_, place, service)) in wanted.iter().filter(|(port, (tls, ..))| self.open.get(port) != Some(tls)) {
@@ -97,7 +105,9 @@ impl Ports {
         sockets.into_iter().for_each(|(socket, internal)| activator.provide_socket(socket, internal));
         self.open = wanted.into_iter().map(|(port, (tls, ..))| (port, tls)).collect();
         self.internal.retain(|name, _| !internal.contains_key(name));
-        internal.extend(std::mem::take(&mut self.internal).into_iter().take(REMOVED_MAX));
+        // Removed services keep their ports only while descriptors abound.
+        let kept = (1..=REMOVED_MAX).take_while(|kept| self.fds.can_spare(4 * (needed + *kept as u64))).count();
+        internal.extend(std::mem::take(&mut self.internal).into_iter().take(kept));
         self.internal = internal;
         Ok(())
     }

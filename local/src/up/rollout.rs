@@ -7,7 +7,7 @@
 
 use super::access::{Access, Published, Reading};
 use super::defaults::Defaults;
-use super::ledger::{self, Ledger, Traffic};
+use super::ledger::{Ledger, Traffic};
 use super::manifest::{Edit, Manifest};
 use super::named_files::NamedFiles;
 use super::ports::Ports;
@@ -34,7 +34,6 @@ use tracing::{error, info, warn};
 /// How often revisions without a route are checked for requests. The first check comes this long
 /// after the routes changed, for requests that were routed but not yet counted.
 const RETIRE_EVERY: Duration = Duration::from_millis(500);
-const SAVE_AGAIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Rollout {
     actions: Actions,
@@ -60,8 +59,6 @@ pub(super) struct Rollout {
     world: watch::Receiver<Arc<Snapshot>>,
     /// When to check for revisions to remove.
     retire_at: Option<Instant>,
-    /// Why the ledger is not saved, and when to try again.
-    unsaved: Option<(String, Instant)>,
     /// Why the files were last rejected.
     rejected: Vec<String>,
     /// By service.
@@ -123,7 +120,6 @@ impl Rollout {
             running: Running::new(components.actions.clone(), defaults, signals::Links::new(components)),
             world: components.world.clone(),
             retire_at: None,
-            unsaved: None,
             rejected: Vec::new(),
             failed: BTreeMap::new(),
             routes,
@@ -153,10 +149,6 @@ impl Rollout {
                 Ok(()) = self.world.changed(), if !self.failed.is_empty() => self.retry_after_sleep().await,
                 () = sleep_until(self.retire_at.unwrap_or_else(Instant::now)), if self.retire_at.is_some() => {
                     self.retire().await;
-                }
-                () = sleep_until(self.unsaved.as_ref().map_or_else(Instant::now, |it| it.1)), if self.unsaved.is_some() => {
-                    self.save().await;
-                    self.describe();
                 }
                 else => return,
             }
@@ -193,8 +185,10 @@ impl Rollout {
             self.restrict(reading, |service| kept.contains(service)).await;
         }
         // A name is saved before anybody sees it.
-        if std::mem::replace(&mut self.ledger, ledger) != self.ledger {
-            self.save().await;
+        let is_changed = std::mem::replace(&mut self.ledger, ledger) != self.ledger;
+        match serde_json::to_vec(&self.ledger) {
+            Ok(content) => self.state.save_revisions(content, is_changed).await,
+            Err(error) => error!(%error, "cannot save the revisions"),
         }
         for removed in self.serving.extract_if(.., |service, _| !traffic.contains_key(service)) {
             info!(service = removed.0, "service removed");
@@ -244,17 +238,6 @@ impl Rollout {
         log_restrictions(&self.access, &access);
         self.access = access;
         self.latest = latest.with_services_of(&self.latest, &others);
-    }
-
-    async fn save(&mut self) {
-        let ledger = self.ledger.clone();
-        let error = self.state.write(ledger::FILE, move |to| Ok(serde_json::to_writer(to, &ledger)?)).await.err();
-        match (&error, &self.unsaved) {
-            (Some(error), None) => error!("{error}; trying again"),
-            (None, Some(_)) => info!("the revisions are saved"),
-            _ => {}
-        }
-        self.unsaved = error.map(|error| (error, Instant::now() + SAVE_AGAIN));
     }
 
     /// Makes the platform and the activator follow `serving` and `pending`.
@@ -477,10 +460,8 @@ impl Rollout {
                 ServiceRoute { url: self.url(service), hosts, traffic: shares.clone(), waiting_for, failed_edit },
             )
         });
-        let unsaved = self.unsaved.iter().map(|(error, _)| error);
         let failed = self.failed.values().map(|failed| &failed.error);
-        let mut errors =
-            Vec::from_iter(self.outages.iter().chain(&self.rejected).chain(failed).chain(unsaved).cloned());
+        let mut errors = Vec::from_iter(self.outages.iter().chain(&self.rejected).chain(failed).cloned());
         errors.extend(self.manifest.broken.iter().map(|(name, broken)| broken.describe(name)));
         let left_alone = self.manifest.left_alone.iter().map(|(name, left)| (name.clone(), left.summary.clone()));
         self.overview.send_replace(Overview { errors, services: services.collect(), left_alone: left_alone.collect() });

@@ -39,9 +39,8 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     }
     let grpc_status = || if parts.version == Version::HTTP_2 { grpc_status::code(&parts.headers) } else { None };
     ctx.responded(parts.status.as_u16(), grpc_status, clock::at(now));
-    if let Some(in_flight) = &mut ctx.slot.in_flight {
-        in_flight.responded(|| parts.headers.get(CONTENT_TYPE).is_some_and(|it| admit::is_event_stream(it.as_bytes())));
-    }
+    let is_event_stream = || parts.headers.get(CONTENT_TYPE).is_some_and(|it| admit::is_event_stream(it.as_bytes()));
+    let leave = ctx.slot.in_flight.as_mut().and_then(|in_flight| in_flight.responded(is_event_stream));
     let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
         return reject(ctx, Rejection::Refused(refusal));
@@ -73,7 +72,10 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     }
     let grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
     ctx.deadlines.answered_at(now);
-    let body = Body::carried(body, Origin::App { grpc }, ctx.deadlines, Box::new(ctx.slot));
+    let mut body = Body::carried(body, Origin::App { grpc }, ctx.deadlines, Box::new(ctx.slot));
+    if let Some(leave) = leave {
+        body.end_when(leave);
+    }
     let response = ctx.telemetry.passes_on(Response::from_parts(parts, body));
     let Some(client) = ctx.waiting_client else { return response };
     response.map(|body| body.also_metered(client))
@@ -85,16 +87,18 @@ pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -
     let status = response.status().as_u16();
     let now = response.came_at();
     ctx.responded(status, || None, clock::at(now));
-    if let Some(in_flight) = &mut ctx.slot.in_flight {
-        in_flight.responded(|| response.is_event_stream());
-    }
+    let leave = ctx.slot.in_flight.as_mut().and_then(|in_flight| in_flight.responded(|| response.is_event_stream()));
     let RequestContext { waiting_client, slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
     let meter = telemetry.meter(status, |at| slot.release(at));
-    match waiting_client {
+    let mut relay: Box<Relay> = match waiting_client {
         None => Box::new(Relay::new(response, home, deadlines, meter)),
         Some(client) => Box::new(Relay::new(response, home, deadlines, (client, Some(Box::new(meter))))),
+    };
+    if let Some(leave) = leave {
+        relay.end_when(leave);
     }
+    relay
 }
 
 /// The app may switch only to protocols that the client offered. The message is Knative's.

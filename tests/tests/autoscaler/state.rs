@@ -30,3 +30,19 @@ async fn a_new_autoscaler_goes_on_where_the_old_one_ended() {
     autoscaler.assert_stops().await;
     assert!(state::read(path.as_ref()).is_ok());
 }
+
+#[tokio::test]
+async fn a_state_folder_that_is_unusable_or_deleted_recovers() {
+    let files = PlatformFiles::with("", &three_pods());
+    let (folder, path) = (files.path("state"), files.path("state/file"));
+    std::fs::write(&folder, "no folder can be made here").unwrap();
+    let autoscaler = AutoscalerProcess::start(&files, &["--state", &path], &[]);
+    let admin = autoscaler.port("admin");
+    let status = async || get(admin, "/status", "").await;
+    poll(TIMEOUT, status, |status| status.contains("\"state_error\":\"cannot save")).await.unwrap();
+    std::fs::remove_file(&folder).unwrap();
+    poll(TIMEOUT, status, |status| !status.contains("state_error")).await.unwrap();
+    std::fs::remove_dir_all(&folder).unwrap();
+    until("the files are back", || state::read(path.as_ref()).is_ok() && state::history_of(path.as_ref()).exists())
+        .await;
+}

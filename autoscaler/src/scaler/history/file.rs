@@ -1,4 +1,5 @@
-//! The history file: one JSON line per revision. Invalid lines are skipped.
+//! The history file: a JSON line for each revision, and one for each later change. Such a line replaces the revision's
+//! records from the time of its first one, and a line without records removes them all. Invalid lines are skipped.
 
 use super::{AGE_MAX, BYTES_MAX, History, Reasons, Record, Summary};
 use crate::scaler::demand::SignalsReport;
@@ -122,15 +123,18 @@ impl SummaryRow {
     }
 }
 
-pub(crate) fn write_head(to: &mut impl Write) -> io::Result<()> {
+pub(crate) fn write_head(to: &mut dyn Write) -> io::Result<()> {
     serde_json::to_writer(&mut *to, &Head { zeroscale_history: VERSION })?;
     to.write_all(b"\n")
 }
 
-pub(crate) fn write_line(to: &mut impl Write, revision: &RevisionId, history: &History) -> io::Result<()> {
+pub(crate) fn write_line(to: &mut dyn Write, revision: &RevisionId, records: &[Record]) -> io::Result<()> {
     // JSON cannot represent NaN or infinity, which an average can be in strict mode.
     let is_valid = |record: &&Record| record.summary.as_ref().map_or(true, Summary::is_finite);
-    let valid = || history.newest_first().rev().filter(is_valid);
+    let valid = || records.iter().filter(is_valid);
+    if !records.is_empty() && valid().next().is_none() {
+        return Ok(());
+    }
     let records = valid().map(Row::of).collect();
     let signals = valid().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
     let needs = valid().enumerate().filter_map(|(index, record)| Some((index, record.kept()?.clone()))).collect();
@@ -139,7 +143,7 @@ pub(crate) fn write_line(to: &mut impl Write, revision: &RevisionId, history: &H
     to.write_all(b"\n")
 }
 
-/// Reads the records that have not expired, and stops once they exceed `bytes_max`.
+/// Reads the records that have not expired. Once they exceed `bytes_max`, it reads no further revision.
 pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io::Result<BTreeMap<RevisionId, History>> {
     let mut line = Vec::new();
     let mut next = |line: &mut Vec<u8>| -> io::Result<bool> {
@@ -158,15 +162,30 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io:
         }
         None => return Err(io::Error::other("not a history file")),
     }
-    let mut all = BTreeMap::new();
+    let mut all = BTreeMap::<RevisionId, History>::new();
     let mut used = 0;
-    while used <= bytes_max && next(&mut line)? {
-        let Ok(Line { revision, records, mut signals, mut needs, capacity }) = serde_json::from_slice(&line) else {
+    while next(&mut line)? {
+        let Ok(line) = serde_json::from_slice::<Line>(&line) else { continue };
+        let Some((namespace, name)) = line.revision.split_once('/') else { continue };
+        let id = RevisionId::new(namespace, name);
+        let Some(mut history) = all.remove(&id).or_else(|| (used <= bytes_max).then(History::default)) else {
             continue;
         };
-        let Some((namespace, name)) = revision.split_once('/') else { continue };
-        let mut history = History::default();
-        let mut newest = Moment::MIN;
+        used -= history.bytes();
+        line.apply_to(&mut history, now);
+        if history.since().is_some() {
+            used += history.bytes();
+            all.insert(id, history);
+        }
+    }
+    Ok(all)
+}
+
+impl Line {
+    fn apply_to(self, history: &mut History, now: Moment) {
+        let Line { records, mut signals, mut needs, capacity, .. } = self;
+        history.truncate(records.first().map_or(Moment::MIN, |first| Moment::from_unix_millis(first.0)));
+        let mut newest = history.newest_first().next().map_or(Moment::MIN, |record| record.last);
         let record = |(index, row): (usize, Row)| {
             row.record(signals.remove(&index), needs.remove(&index), capacity.contains(&index))
         };
@@ -178,10 +197,5 @@ pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io:
             }
         }
         history.shrink_to(BYTES_MAX);
-        if history.since().is_some() {
-            used += history.bytes();
-            all.insert(RevisionId::new(namespace, name), history);
-        }
     }
-    Ok(all)
 }

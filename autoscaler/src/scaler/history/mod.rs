@@ -275,6 +275,23 @@ impl History {
         self.records.push_back(record);
     }
 
+    /// Drops the records that began at `time` or later.
+    fn truncate(&mut self, time: Moment) {
+        while let Some(newest) = self.records.pop_back_if(|newest| newest.at >= time) {
+            self.heap -= newest.heap_bytes();
+        }
+    }
+
+    /// What a file lacks whose newest record began at `written`: nothing, or that record and all later ones.
+    pub(crate) fn changed_since(&self, written: Option<Moment>) -> Vec<Record> {
+        if self.records.back().map(|newest| newest.at) == written {
+            return Vec::new();
+        }
+        // The file has milliseconds, so it replaces all records of that one.
+        let is_changed = |record: &&Record| written.is_none_or(|at| record.at.unix_millis() >= at.unix_millis());
+        self.records.iter().filter(is_changed).cloned().collect()
+    }
+
     fn drop_oldest(&mut self) {
         if let Some(oldest) = self.records.pop_front() {
             self.heap -= oldest.heap_bytes();

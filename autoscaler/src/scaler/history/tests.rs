@@ -210,7 +210,7 @@ fn the_newest_record_stays_even_over_budget() {
 fn text(all: &BTreeMap<RevisionId, History>) -> Vec<u8> {
     let mut text = Vec::new();
     file::write_head(&mut text).unwrap();
-    all.iter().for_each(|(id, history)| file::write_line(&mut text, id, history).unwrap());
+    all.iter().for_each(|(id, history)| file::write_line(&mut text, id, &history.changed_since(None)).unwrap());
     text
 }
 
@@ -245,6 +245,31 @@ fn the_file_round_trips_and_invalid_lines_are_skipped() {
     assert!(read(&written, -5, 1 << 20).unwrap().is_empty());
     for bad in ["", "\n", "{}\n", "{\"zeroscale_history\":2}\n"] {
         assert!(read(bad.as_bytes(), now, 1 << 20).is_err(), "{bad:?}");
+    }
+}
+
+#[test]
+fn a_file_with_later_changes_reads_as_the_history_was_at_its_last_change() {
+    let id = RevisionId::new("default", "a");
+    for seed in 1..20 {
+        let mut draw = Draw(seed);
+        let mut history = History::default();
+        let mut text = text(&BTreeMap::new());
+        let mut written = None;
+        for at in 0..200 {
+            let decision = any(&mut draw);
+            (0..=draw.below(2)).for_each(|_| _ = add(&mut history, at, &decision, 1));
+            let changed = history.changed_since(written);
+            if let Some(newest) = changed.last().filter(|_| draw.below(4) == 0) {
+                written = Some(newest.at);
+                file::write_line(&mut text, &id, &changed).unwrap();
+                let back = file::read(&text[..], second(at), 1 << 20).unwrap();
+                assert!(back[&id].newest_first().eq(history.newest_first()), "{seed} {at}");
+                assert_eq!(history.changed_since(written), []);
+            }
+        }
+        file::write_line(&mut text, &id, &[]).unwrap();
+        assert!(file::read(&text[..], second(200), 1 << 20).unwrap().is_empty());
     }
 }
 

@@ -22,6 +22,7 @@ use crate::protocol::http2;
 use crate::released::reason::Reason;
 use crate::server::blocked_write::{BlockedWrite, Progress};
 use crate::server::downstream::{Busy, Downstream};
+use crate::server::graceful_close::Leave;
 use crate::server::grpc_status;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -176,12 +177,23 @@ impl Body {
     /// A streaming response body. Its connection and `guard` are released at the last byte or on a
     /// timeout.
     pub fn carried(received: Received, origin: Origin, deadlines: Deadlines, guard: Guard) -> Body {
-        let load = Load { received, origin, deadlines, is_awaited: false, _guard: guard };
+        let load = Load { received, origin, deadlines, is_awaited: false, leave: None, _guard: guard };
         let reported = !matches!(origin, Origin::App { grpc: true });
         let state = State { load: Some(load), cut: None, reported, reader: None };
         let carried = Arc::new(Carried { state: Mutex::new(state) });
         carried.clone().arm();
         Body::of(Kind::Carried(carried))
+    }
+
+    /// Gives a streaming response of unknown length a proper end, at its first pause after `leave` has completed.
+    #[doc(hidden)]
+    pub fn end_when(&mut self, leave: Leave) {
+        if let Kind::Carried(carried) = &self.kind
+            && let Some(load) = &mut carried.state.lock().load
+            && load.received.size_hint().exact().is_none()
+        {
+            load.leave = Some(leave);
+        }
     }
 }
 
@@ -214,6 +226,7 @@ struct Load {
     deadlines: Deadlines,
     /// The reader has taken all that has arrived.
     is_awaited: bool,
+    leave: Option<Leave>,
     _guard: Guard,
 }
 
@@ -259,6 +272,12 @@ impl Carried {
         let polled = Pin::new(&mut load.received).poll_frame(cx);
         load.is_awaited = polled.is_pending();
         match polled {
+            Poll::Pending if load.leave.as_mut().is_some_and(|leave| leave.as_mut().poll(cx).is_ready()) => {
+                let load = state.load.take();
+                drop(state);
+                drop(load);
+                Poll::Ready(None)
+            }
             Poll::Pending => {
                 state.reader = Some(cx.waker().clone());
                 Poll::Pending

@@ -80,9 +80,8 @@ impl Wheel {
                 self.shared.rearm.notified().await;
                 continue;
             }
-            let at = self.shared.start + TICK * u32::try_from(next).unwrap_or(u32::MAX);
             tokio::select! {
-                () = tokio::time::sleep_until(at) => self.sweep(),
+                () = tokio::time::sleep_until(self.time_of(next)) => self.sweep(),
                 () = self.shared.rearm.notified() => {}
             }
         }
@@ -113,6 +112,10 @@ impl Wheel {
         let mut due = Vec::new();
         self.shared.state.lock().advance(now, &mut due);
         due.into_iter().for_each(Waker::wake);
+    }
+
+    fn time_of(&self, tick: u64) -> Instant {
+        self.shared.start + Duration::from_nanos_u128(TICK.as_nanos() * u128::from(tick))
     }
 
     /// The last tick that has begun at `at`.
@@ -289,6 +292,15 @@ mod tests {
             assert!(took >= span && took <= span + 2 * TICK, "{span:?} took {took:?}");
         }
         assert!(wheel.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_tick_has_its_own_time_after_years() {
+        let wheel = Wheel::new();
+        for years in 0..=20 {
+            let at = Instant::now() + Duration::from_secs(years * 365 * 86_400);
+            assert_eq!(wheel.time_of(wheel.tick_before(at) + 1), at + TICK);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use crate::protocol::h1::{DisconnectHint, Guess};
 use crate::server::worker::Worker;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ pub struct Downstream {
     local: Option<SocketAddr>,
     /// Requests in progress.
     requests: AtomicU32,
-    /// All requests so far; wraps.
-    begun: AtomicU32,
+    /// All requests so far.
+    begun: AtomicU64,
     pub(crate) server_name: OnceLock<Box<str>>,
     /// See [`super::client_timeouts::ClientTimeouts::millis`].
     timeouts: [AtomicU32; 2],
@@ -43,7 +43,7 @@ impl Downstream {
             had_tls_at_balancer: false,
             local,
             requests: AtomicU32::new(0),
-            begun: AtomicU32::new(0),
+            begun: AtomicU64::new(0),
             server_name: OnceLock::new(),
             timeouts: Default::default(),
         }
@@ -94,7 +94,7 @@ impl Downstream {
         Busy(self.clone())
     }
 
-    pub(crate) fn requests_begun(&self) -> u32 {
+    pub(crate) fn requests_begun(&self) -> u64 {
         self.begun.load(Ordering::Relaxed)
     }
 

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Completes when the WebSocket should close.
+/// Completes when a WebSocket or an event stream should close.
 pub type Leave = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Wraps the app's side of the tunnel.

@@ -91,6 +91,8 @@ pub fn open_tunnel(
 ) {
     let wheel = worker.wheel().clone();
     let over = tunnels.clone();
+    // Both connections have been counted only up to the upgrade.
+    let guard = Box::new((guard, worker.fds().take(2)));
     if options.is_websocket {
         let draining = over.clone();
         let timed_out = CancellationToken::new();

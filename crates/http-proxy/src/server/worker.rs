@@ -11,7 +11,7 @@ use runtime::shutdown::Shutdown;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
 /// A request task's handle to its thread.
@@ -131,7 +131,7 @@ impl Workers {
     pub fn start(count: usize, shutdown: &Shutdown, fds: &Budget, http1: Http1) -> std::io::Result<Workers> {
         let mut all = Vec::new();
         for index in 0..count.max(1) {
-            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let runtime = runtime::executor::for_thread()?;
             let (send, receive) = std::sync::mpsc::sync_channel(1);
             let shutdown = shutdown.clone();
             let fds = fds.clone();

@@ -194,6 +194,7 @@ pub fn start_controlled(
         lease_ports: false,
         rest_after_exit: false,
         sidecar_secret: None,
+        fds: runtime::net::fds::Budget::unlimited(),
     };
     let sidecars = bridge::relay(links.seats, |SidecarRequest { pod, app, upstream, reply, .. }| SeatRequest {
         pod,

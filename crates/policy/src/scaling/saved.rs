@@ -13,7 +13,7 @@ use model::moment::Moment;
 use model::world::Path;
 use std::time::Duration;
 
-/// Older state is ignored.
+/// Older state is ignored, unless its revision had no load.
 pub const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// The downtime is filled with the average of this many last seconds.
@@ -43,10 +43,25 @@ impl Saved {
     /// How much of it may be used `now` with that stable window.
     pub fn use_of(&self, stable_window: Duration, now: Moment) -> Use {
         match now.since(self.at) {
-            age if age > AGE_MAX || self.at > now + Duration::from_secs(1) => Use::Nothing,
+            _ if self.at > now + Duration::from_secs(1) => Use::Nothing,
+            // Quiet state is saved only when it changes, so its age is not the downtime.
+            age if age > AGE_MAX && !self.is_quiet() => Use::Nothing,
             age if age > stable_window => Use::Activity,
             _ => Use::All,
         }
+    }
+
+    /// Whether a restart from this state is as good as one from the `later`, which then need not be saved.
+    #[doc(hidden)]
+    pub fn stands_for(&self, later: &Saved) -> bool {
+        let lasting = |saved: &Saved| (saved.status, saved.activity, saved.ordered, saved.path);
+        self.is_quiet() && later.is_quiet() && lasting(self) == lasting(later)
+    }
+
+    /// No load is left in its windows, and no earlier load holds a pod.
+    fn is_quiet(&self) -> bool {
+        let has_load = self.load.seconds.iter().any(|second| *second != (0.0, 0.0));
+        !has_load && self.status.desired <= 0 && self.memory.panic_since.is_none()
     }
 }
 

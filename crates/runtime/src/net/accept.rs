@@ -1,5 +1,6 @@
 //! The accept loop and the drain of every listener that is off the request path.
 
+use crate::host_limit::HostLimit;
 use crate::quota::Quota;
 use crate::shutdown::Shutdown;
 use std::io;
@@ -56,6 +57,7 @@ pub async fn next<T, F: Future<Output = io::Result<T>>>(shutdown: &Shutdown, acc
     loop {
         match tokio::select! { accepted = accept() => accepted, () = shutdown.draining() => return None } {
             Ok(accepted) => return Some(accepted),
+            Err(error) if let Some(limit) = HostLimit::of(&error) => limit.report(),
             Err(error) => tracing::debug!(%error, "accepting a connection failed"),
         }
         tokio::time::sleep(BACKOFF).await;

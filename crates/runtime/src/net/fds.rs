@@ -4,8 +4,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Descriptors reserved for listeners, epoll, pipes and logs.
+/// Descriptors reserved for side ports, epoll, files and logs.
 const RESERVED_FDS: u64 = 64;
+/// What ports and pods must leave for connections.
+const CONNECTION_FDS_MIN: u64 = 32;
 
 /// Raises the soft limit to the hard one. Returns the old soft limit, which
 /// child processes should get back, and the budget that results.
@@ -56,7 +58,17 @@ impl Budget {
 
     /// The current level of descriptor pressure.
     pub fn room(&self) -> Room {
-        let open = self.open.load(Ordering::Relaxed) as f64;
+        self.room_at(self.open.load(Ordering::Relaxed))
+    }
+
+    /// Whether requests could still be served if ports or pods kept this many descriptors.
+    #[doc(hidden)]
+    pub fn can_spare(&self, lasting: u64) -> bool {
+        self.room_at(RESERVED_FDS + lasting + CONNECTION_FDS_MIN) == Room::Free
+    }
+
+    fn room_at(&self, open: u64) -> Room {
+        let open = open as f64;
         let limit = self.limit as f64;
         if open >= limit * 0.97 {
             Room::Full

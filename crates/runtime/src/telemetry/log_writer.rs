@@ -89,6 +89,8 @@ pub struct LogWriter(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
+    /// The thread takes it.
+    target: Mutex<Option<Box<dyn AsFd + Send>>>,
     pushed: Condvar,
     written: Condvar,
     dropped: AtomicU64,
@@ -97,6 +99,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     buffer: Vec<u8>,
+    has_thread: bool,
     writing: bool,
     /// The thread is waiting for a batch to fill.
     batching: bool,
@@ -106,16 +109,29 @@ impl LogWriter {
     /// Starts the thread that writes to `target`.
     pub fn new(target: impl AsFd + Send + 'static) -> LogWriter {
         let writer = LogWriter(Arc::default());
-        let shared = writer.0.clone();
-        // Without a thread, the writer behaves as if its target were stalled.
-        let _ = std::thread::Builder::new().name("log".to_owned()).spawn(move || shared.run(target.as_fd()));
+        *writer.0.target.lock() = Some(Box::new(target));
+        writer.start(&mut writer.0.state.lock());
         WRITERS.lock().push(writer.clone());
         writer
+    }
+
+    /// At the host's limit on processes it fails, and the next line tries again.
+    #[cold]
+    fn start(&self, state: &mut State) {
+        let shared = self.0.clone();
+        let run = move || {
+            let Some(target) = shared.target.lock().take() else { return };
+            shared.run(target.as_fd());
+        };
+        state.has_thread = std::thread::Builder::new().name("log".to_owned()).spawn(run).is_ok();
     }
 
     /// Buffers whole lines, or drops them if the buffer is full.
     pub fn push(&self, lines: &[u8]) {
         let mut state = self.0.state.lock();
+        if !state.has_thread {
+            self.start(&mut state);
+        }
         if state.buffer.len() + lines.len() > BUFFER_MAX {
             return self.0.count_dropped(lines);
         }
@@ -135,7 +151,14 @@ impl LogWriter {
     /// Blocks until the buffer is empty. Returns false if `deadline` came first.
     pub fn wait_until_written(&self, deadline: Instant) -> bool {
         let busy = |state: &mut State| state.writing || !state.buffer.is_empty();
-        !self.0.written.wait_while_until(&mut self.0.state.lock(), busy, deadline).timed_out()
+        let mut state = self.0.state.lock();
+        // A program that never got the thread must still be able to say why it exits.
+        if !state.has_thread
+            && let Some(target) = &*self.0.target.lock()
+        {
+            write_lines(target.as_fd(), &std::mem::take(&mut state.buffer));
+        }
+        !self.0.written.wait_while_until(&mut state, busy, deadline).timed_out()
     }
 }
 

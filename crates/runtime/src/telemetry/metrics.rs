@@ -45,9 +45,6 @@ const HELP: &[(&str, &str)] = &[
     ("zeroscale_file_changes_total", "Changes of the snapshot file that were applied."),
     ("zeroscale_file_faults_total", "Changes of the snapshot file that were invalid."),
     ("zeroscale_file_good", "1 while the snapshot file is valid."),
-    ("zeroscale_no_room_pods", "Pods not started because of --max-pods."),
-    ("zeroscale_oldest_held_age_seconds", "Age of the oldest waiting request; 0 if none waits."),
-    ("zeroscale_pods", "Pods, by revision and phase."),
 ];
 
 static RECORDER: OnceLock<PrometheusHandle> = OnceLock::new();

@@ -2,6 +2,7 @@
 
 use super::protocol::Spawn;
 use super::{POD_VARIABLE, SYSTEMD_VARIABLES, raw};
+use runtime::host_limit::HostLimit;
 use rustix::process::{Pid, getpid};
 use std::fs::File;
 use std::io;
@@ -46,5 +47,5 @@ fn explain(spawn: &Spawn, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound && is_path && found {
         return "the file exists, but its interpreter does not".to_owned();
     }
-    error.to_string()
+    HostLimit::explain(error)
 }

@@ -32,6 +32,7 @@ mod simulation;
 mod sizing;
 mod soak;
 mod start_failures;
+mod uptime;
 mod wake_signal;
 mod zero_and_back;
 
@@ -83,6 +84,9 @@ pub const ALL: &[Campaign] = &[
     Campaign { name: "fuzz", about: fuzz::ABOUT, run: fuzz::run },
     Campaign { name: "differential", about: differential::ABOUT, run: differential::run },
     Campaign { name: "soak", about: soak::ABOUT, run: soak::run },
+    Campaign { name: "uptime", about: uptime::ABOUT, run: uptime::run },
+    Campaign { name: "idle", about: uptime::ABOUT_IDLE, run: uptime::idle },
+    Campaign { name: "burst-memory", about: uptime::ABOUT_BURST, run: uptime::burst },
 ];
 
 /// The campaign of that name.

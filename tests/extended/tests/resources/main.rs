@@ -6,3 +6,4 @@ mod held_requests;
 mod scraping;
 mod sidecar;
 mod snapshots;
+mod uptime;

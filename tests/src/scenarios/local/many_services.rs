@@ -41,8 +41,8 @@ pub async fn run(Size { services, idle }: Size) -> anyhow::Result<Report> {
 
     if let Some((time, mib_max)) = idle {
         let cpu = || own.iter().map(|pid| processes::cpu_time(*pid)).sum::<Duration>();
-        // Threads that exit take their CPU time with them, and the one that read the files idles for 10 s.
-        tokio::time::sleep(Duration::from_secs(12)).await;
+        // The first decisions are no part of the idle cost.
+        tokio::time::sleep(Duration::from_secs(5)).await;
         let before = cpu();
         tokio::time::sleep(time).await;
         let percent = 100.0 * cpu().saturating_sub(before).div_duration_f64(time);

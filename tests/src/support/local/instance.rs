@@ -107,8 +107,12 @@ impl Instance {
     /// # Errors
     /// When it does not answer.
     pub async fn status(&self) -> anyhow::Result<Status> {
-        let socket = self.file("zeroscale").join(format!("{}.sock", self.pid()));
-        Status::ask(&socket).await
+        Status::ask(&self.admin_socket()).await
+    }
+
+    /// Where it responds to the commands.
+    pub fn admin_socket(&self) -> PathBuf {
+        self.file("zeroscale").join(format!("{}.sock", self.pid()))
     }
 
     /// Waits until it says so of itself; how long that took.

@@ -44,7 +44,7 @@ impl Status {
     /// # Errors
     /// When nobody answers, or not with a status.
     pub async fn ask(socket: &Path) -> anyhow::Result<Status> {
-        tokio::time::timeout(TIMEOUT, ask(socket)).await.context("no status in time")?
+        Ok(serde_json::from_str(&get(socket, "/status").await?)?)
     }
 
     /// Requests that wait.
@@ -68,12 +68,20 @@ impl Status {
     }
 }
 
-async fn ask(socket: &Path) -> anyhow::Result<Status> {
+/// The body of an admin socket's response.
+///
+/// # Errors
+/// When nobody responds.
+pub async fn get(socket: &Path, path: &str) -> anyhow::Result<String> {
+    tokio::time::timeout(TIMEOUT, exchange(socket, path)).await.context("no response in time")?
+}
+
+async fn exchange(socket: &Path, path: &str) -> anyhow::Result<String> {
     let mut stream = UnixStream::connect(socket).await.with_context(|| socket.display().to_string())?;
-    stream.write_all(b"GET /status HTTP/1.1\r\nhost: admin\r\nconnection: close\r\n\r\n").await?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nhost: admin\r\nconnection: close\r\n\r\n").as_bytes()).await?;
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await?;
     let response = String::from_utf8(response)?;
     let (_, body) = response.split_once("\r\n\r\n").context("no body")?;
-    Ok(serde_json::from_str(body)?)
+    Ok(body.to_owned())
 }

@@ -1,5 +1,5 @@
 //! Answers. A path may say how long the request takes: `/work/MS` is silent
-//! meanwhile, `/stream/MS` sends a piece each tenth of a second.
+//! meanwhile, `/stream/MS` sends a piece each tenth of a second. `/socket` upgrades, and then only reads.
 
 use super::journal::Journal;
 use super::request::Head;
@@ -41,6 +41,10 @@ impl App {
             stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
         }
         let length = head.drain(reader)?;
+        if head.path == "/socket" {
+            stream.write_all(b"HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")?;
+            return io::copy(reader, &mut io::sink()).map(drop);
+        }
         if let Some(time) = millis(&head.path, "/stream/") {
             return self.stream(head, time, stream);
         }

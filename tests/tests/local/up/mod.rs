@@ -22,6 +22,7 @@ mod serving;
 mod state;
 mod stateful;
 mod status;
+mod uptime;
 mod workers;
 
 use serde_json::{Value, json};

@@ -62,7 +62,12 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"1\r\n.\r\n")
             time.sleep(0.1)
         wait_for("go")
-        self.wfile.write(b"0\r\n\r\n")
+        self.wfile.write(b"1\r\n!\r\n0\r\n\r\n")
+
+    def events(self, is_chunked):
+        self.wfile.write(b"HTTP/1.1 200 X\r\nContent-Type: text/event-stream\r\n")
+        self.wfile.write(b"Transfer-Encoding: chunked\r\n\r\n3\r\n:\n\n\r\n" if is_chunked else b"\r\n:\n\n")
+        self.rfile.read()
 
     def do_GET(self):
         _, action, number = (self.path + "/0").split("/")[:3]
@@ -72,6 +77,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.echo()
         if action == "stream":
             return self.stream(int(number))
+        if action == "events":
+            return self.events(number == "1")
         if action == "bytes":
             return self.respond(b"x" * int(number))
         if action == "work":

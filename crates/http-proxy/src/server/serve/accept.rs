@@ -8,6 +8,7 @@ use crate::protocol::h1;
 use crate::scheduling::waker_set::{FireOnDrop, WakerSet};
 use crate::scheduling::when_woken::when_woken;
 use crate::server::worker::Workers;
+use runtime::host_limit::HostLimit;
 use runtime::net::fds::Room;
 use runtime::net::keepalive;
 use runtime::shutdown::Shutdown;
@@ -67,6 +68,7 @@ pub(super) async fn run<S: HttpService>(
         service,
         drain_start: WakerSet::default(),
     });
+    let _fd = workers.fds().take(1);
     syn_filter::remove(listener.get_ref());
     let _drain_start = FireOnDrop(&served.drain_start);
     let drained = when_woken(async {
@@ -133,7 +135,10 @@ async fn accept_until<S: HttpService>(
             }
             Err(error) if is_of_one_connection(&error) => {}
             Err(error) => {
-                tracing::warn!(%error, "accepting a connection failed");
+                match HostLimit::of(&error) {
+                    Some(limit) => limit.report(),
+                    None => tracing::warn!(%error, "accepting a connection failed"),
+                }
                 tokio::time::sleep(FULL_PAUSE).await;
             }
         }

@@ -12,6 +12,7 @@ use crate::protocol::h1;
 use crate::scheduling::waker_set::{Registration, WakerSet};
 use crate::server::downstream::Downstream;
 use crate::server::worker::Workers;
+use runtime::host_limit::HostLimit;
 use runtime::net::fds::Room;
 use runtime::shutdown::Shutdown;
 use std::io;
@@ -60,6 +61,9 @@ pub(super) fn dispatch<S: HttpService>(socket: OwnedFd, peer: SocketAddr, worker
         let _ = stream.set_nodelay(true);
     }
     let fds_scarce = worker.fds().room() != Room::Free;
+    if fds_scarce {
+        HostLimit::Descriptors.report();
+    }
     // The local address serves only to look up a client on this machine.
     let is_local = peer.ip().to_canonical().is_loopback();
     let local = if is_local { served.local.or_else(|| stream.local_addr().ok()) } else { None };

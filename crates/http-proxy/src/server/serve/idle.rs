@@ -15,7 +15,7 @@ pub(super) struct IdleTimer {
     timeout: Duration,
     deadline: Instant,
     /// The connection's request count when `deadline` was set.
-    requests: u32,
+    requests: u64,
     /// Moved only when it fires, so that a request costs no timer operation.
     timer: Option<Sleep>,
 }

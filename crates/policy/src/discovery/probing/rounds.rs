@@ -218,6 +218,6 @@ impl Rounds {
     fn next_tick(&self) -> Moment {
         let every = self.settings.every.max(Duration::from_millis(1));
         let ticks = self.last_tick.since(self.began).as_nanos() / every.as_nanos() + 1;
-        self.began + every.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX))
+        self.began + Duration::from_nanos_u128(every.as_nanos() * ticks)
     }
 }

@@ -7,8 +7,10 @@ use super::super::limits::FLAT_BYTES_MAX;
 use super::super::outbox::Outbox;
 use crate::body::meter::Meter;
 use crate::message::headers;
+use crate::server::graceful_close::Leave;
 use bytes::{Buf, BytesMut};
 use http_body::Frame;
+use std::task::Context;
 
 pub(super) struct Reframer {
     decoder: Chunked,
@@ -16,15 +18,22 @@ pub(super) struct Reframer {
     from_app: bool,
     /// Bytes for the client.
     pub(super) out: Outbox,
+    pub(super) leave: Option<Leave>,
 }
 
 impl Reframer {
     pub(super) fn new(from_app: bool) -> Reframer {
-        Reframer { decoder: Chunked::Size, from_app, out: Outbox::default() }
+        Reframer { decoder: Chunked::Size, from_app, out: Outbox::default(), leave: None }
     }
 
     pub(super) fn is_done(&self) -> bool {
         matches!(self.decoder, Chunked::Done)
+    }
+
+    /// Ends the body for the client, and returns true, if `leave` has completed.
+    pub(super) fn end_if_leaving(&mut self, cx: &mut Context<'_>) -> bool {
+        let is_leaving = self.leave.take_if(|leave| leave.as_mut().poll(cx).is_ready()).is_some();
+        is_leaving && Encoder::Chunked.end(None, &mut self.out).is_ok()
     }
 
     /// Moves all that can be decoded from `input` to `out`. Returns true if that

@@ -20,6 +20,7 @@ use crate::released::reason::Reason;
 use crate::scheduling::wheel::Sleep;
 use crate::server::blocked_write::BlockedWrite;
 use crate::server::downstream::Busy;
+use crate::server::graceful_close::Leave;
 use bytes::{Buf, BytesMut};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -130,6 +131,14 @@ impl Relay {
         self.busy = Some(busy);
     }
 
+    /// See [`Body::end_when`].
+    #[doc(hidden)]
+    pub fn end_when(&mut self, leave: Leave) {
+        if let Some(chunks) = &mut self.chunks {
+            chunks.leave = Some(leave);
+        }
+    }
+
     /// Takes the timer for reuse by the next request.
     pub(super) fn take_timer(&mut self) -> Option<Box<Sleep>> {
         self.timer.take()
@@ -168,6 +177,10 @@ impl Relay {
                     Poll::Ready(Some(Ok(()))) => continue,
                     // Bytes received before an error are still delivered.
                     Poll::Ready(Some(Err(how))) => self.fail(how),
+                    Poll::Pending if self.chunks.as_mut().is_some_and(|chunks| chunks.end_if_leaving(cx)) => {
+                        self.head.keep_alive = false;
+                        self.complete(Instant::now());
+                    }
                     Poll::Pending if idle => return self.poll_deadlines(cx),
                     Poll::Ready(None) | Poll::Pending => {}
                 }
