@@ -217,3 +217,21 @@ fn the_manual_shows_the_table_of_settings() {
     }
     assert_eq!(shown, tables, "run: UPDATE_GENERATED=1 cargo test -p zeroscale the_manual");
 }
+
+#[test]
+fn a_container_has_a_longer_start_timeout_unless_one_is_given() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("apps.yaml");
+    for (flags, command, seconds) in
+        [("", "docker run image", 300), ("", "./server", 60), ("--start-timeout 7s", "docker run image", 7)]
+    {
+        let parse = |line: String| Cli::parse_from(line.split_whitespace()).command;
+        let Command::Run(run) = parse(format!("zeroscale run {flags} -- {command}")) else { unreachable!() };
+        let of_run = crate::settings::from_flags(&run).unwrap().services[0].spec.bounds.progress_deadline;
+        assert_eq!(of_run.as_secs(), seconds, "run {flags} {command}");
+
+        std::fs::write(&file, json!({"apps": {"web": {"command": command}}}).to_string()).unwrap();
+        let Command::Up(up) = parse(format!("zeroscale up {flags} {}", file.display())) else { unreachable!() };
+        assert_eq!(up.spec_of("web").bounds.progress_deadline.as_secs(), seconds, "up {flags} {command}");
+    }
+}

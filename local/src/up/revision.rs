@@ -130,7 +130,8 @@ fn spec(service: &str, template: &Template, defaults: &Defaults, error: &mut dyn
     for problem in problems.iter().filter(|problem| annotations.contains_key(problem.setting.annotation)) {
         error(problem.setting.annotation, problem.message(|bound| bound.annotation.to_owned()));
     }
-    let least = if template.is_in_container() { CONTAINER_START_SECONDS } else { 0 };
+    let has_container_default = template.is_in_container() && given.get(&settings::START_TIMEOUT).is_none();
+    let least = if has_container_default { CONTAINER_START_SECONDS } else { 0 };
     let budget = Duration::from_secs(template.start.as_ref().map_or(0, |start| start.budget).max(least).into());
     let resolved =
         annotations::resolve(&wish, &defaults.config(), spec.bounds.progress_deadline.max(budget), defaults.compat);
