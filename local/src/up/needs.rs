@@ -82,3 +82,29 @@ fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let hint = input::closest(name, known).map(|known| format!("; did you mean {known}?"));
     format!("there is no service {name:?}{}", hint.unwrap_or_default())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::{Cli, Command};
+    use clap::Parser;
+
+    /// Each hint compares a name with all services, so their number decides whether the check is quadratic.
+    #[test]
+    fn the_hints_for_unknown_needs_do_not_grow_with_the_services() {
+        let Command::Up(flags) = Cli::parse_from(["zeroscale", "up", "file"]).command else { unreachable!() };
+        let hints_among = |count: usize| {
+            let names = Vec::from_iter((0..count).map(|number| format!("service-{number}")));
+            let misspelt =
+                |name: &String| [Entry { service: "servise-1".into(), is_awaited: false, place: name.clone() }];
+            let entries = Vec::from_iter(names.iter().map(misspelt));
+            let all = names.iter().map(String::as_str).zip(entries.iter().map(|entries| &entries[..])).collect();
+            let errors = Errors::default();
+            check(&all, &flags.defaults(), &errors);
+            let by_service = errors.blame().unwrap().by_subject;
+            assert_eq!(by_service.len(), count);
+            by_service.values().filter(|error| error.contains("did you mean")).count()
+        };
+        assert_eq!([hints_among(3), hints_among(1000)], [3, hints_among(100)]);
+    }
+}
