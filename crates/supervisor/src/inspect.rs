@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::io;
+use std::io::{self, BufRead};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -12,6 +12,8 @@ use std::path::PathBuf;
 const PROCESSES_MAX: usize = 256;
 /// Bound on the threads and on the descriptors inspected in each.
 const ENTRIES_MAX: usize = 1024;
+/// Bound on the connections that are read in search of a further listener.
+const CONNECTIONS_MAX: usize = 256;
 
 /// A process and its descendants.
 pub(super) struct Tree {
@@ -36,7 +38,7 @@ impl Tree {
         tree
     }
 
-    /// Far cheaper than [`Tree::listeners`], which walks the kernel's whole table.
+    /// Far cheaper than [`Tree::listeners`], which may walk the kernel's whole table.
     pub(super) fn has_tcp_socket(&self) -> bool {
         self.descriptors().any(|descriptor| {
             let mut name = [0_u8; 32];
@@ -48,8 +50,7 @@ impl Tree {
     /// The TCP addresses that the processes listen on.
     pub(super) fn listeners(&self) -> BTreeSet<SocketAddr> {
         let open: BTreeSet<PathBuf> = self.descriptors().flat_map(fs::read_link).collect();
-        let tables: String = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(fs::read_to_string).collect();
-        let listeners = tables.lines().filter_map(listener);
+        let listeners = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(listeners_in);
         listeners.filter(|(_, socket)| open.contains(socket)).map(|(address, _)| address).collect()
     }
 
@@ -122,6 +123,19 @@ fn entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {
 fn all_entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(format!("/proc/{pid}/{folder}")).into_iter().flatten();
     entries.flatten().map(|entry| entry.path())
+}
+
+/// Linux lists the listeners first, so the rows of a busy host's connections need not be read.
+fn listeners_in(table: &str) -> Vec<(SocketAddr, PathBuf)> {
+    let Ok(table) = fs::File::open(table) else { return Vec::new() };
+    let mut listeners = Vec::new();
+    for (index, row) in io::BufReader::new(table).lines().map_while(Result::ok).enumerate() {
+        listeners.extend(listener(&row));
+        if index > listeners.len() + CONNECTIONS_MAX {
+            break;
+        }
+    }
+    listeners
 }
 
 /// The address and descriptor link of a listening socket's row in /proc/net/tcp.
