@@ -3,8 +3,11 @@
 use runtime::telemetry::prometheus::{header, labels, sample};
 use status::Instance;
 
+/// Pods by `phase`.
 const PODS: &str = "zeroscale_pods";
+/// The age of the oldest held request; 0 if none is held.
 const OLDEST_HELD: &str = "zeroscale_oldest_held_age_seconds";
+/// Desired pods that cannot start because of `--max-pods`.
 const NO_ROOM: &str = "zeroscale_no_room_pods";
 
 /// The phases, as `autoscaler::diagnostics::status` names them.

@@ -2,7 +2,7 @@
 
 use super::stateful::{GOING_AWAY, app_command, begin, create, noted, pid, rest, websocket};
 use super::*;
-use crate::support::{python, until_logged};
+use crate::support::until_logged;
 use rustix::process::{Signal, geteuid};
 use std::process::Command;
 use tests::support::local::status;
@@ -12,8 +12,9 @@ const FILE_LIMIT: &str = "the limit on open files is reached";
 
 /// Takes every process that it can get, once the file `leak` exists.
 const LEAK: &str = "
-import time
-wait_for('leak')
+import os, time
+os.chdir(os.environ['XDG_RUNTIME_DIR'])
+while not os.path.exists('leak'): time.sleep(0.01)
 while True:
     try:
         if os.fork() == 0: time.sleep(1e6)
@@ -54,7 +55,7 @@ async fn at_the_limit_on_processes_the_apps_keep_serving_and_an_edit_removes_the
     let mut apps = json!({
         "web": entry(&app.command, json!({"min-scale": 1, "readiness-command": ["true"], "start-timeout": "5s"})),
         "late": entry(&app.command, json!({})),
-        "leaky": entry(&python(LEAK), json!({"worker": true, "environment": {"PORT": "0"}})),
+        "leaky": {"command": ["python3", "-c", LEAK], "worker": true},
     });
     let file = File::with(json!({"apps": apps}).to_string());
     let prelude = format!("chown {user} \"$XDG_RUNTIME_DIR\"; {become_user} prlimit --nproc=60");
@@ -110,26 +111,26 @@ async fn at_the_limit_on_open_files_clients_are_told_so_and_edits_still_apply() 
 
 #[tokio::test]
 async fn a_state_folder_that_is_unusable_or_deleted_recovers() {
-    let version = |number: u32| json!({"apps": {"web": {"command": format!("sleep {number}")}}}).to_string();
+    let version = |number: u32| json!({"apps": {"web": {"command": format!("sleep {number}.25")}}}).to_string();
     let file = File::with(version(1));
     let root = file.folder.path().join("state");
     std::fs::write(&root, "no folder can be made here").unwrap();
     let instance = file.up(&format!("--state-dir {}", root.display())).await;
     until_status_has(&instance, "error: cannot save").await;
-    let has_saved = |command: &str| {
+    let has_saved = |argument: &str| {
         let mut folders = root.read_dir().into_iter().flatten().flatten();
         let read = |folder: std::fs::DirEntry| std::fs::read_to_string(folder.path().join("revisions.json")).ok();
-        folders.find_map(read).is_some_and(|text| text.contains(command))
+        folders.find_map(read).is_some_and(|text| text.contains(argument))
     };
 
     std::fs::remove_file(&root).unwrap();
     until_logged(&instance, "saved again").await;
-    assert!(has_saved("sleep 1") && !output(&instance, "status").await.contains("error"));
+    assert!(has_saved("1.25") && !output(&instance, "status").await.contains("error"));
     std::fs::remove_dir_all(&root).unwrap();
     file.save(version(2));
-    wait_for("the edit is saved", async || has_saved("sleep 2")).await.unwrap();
+    wait_for("the edit is saved", async || has_saved("2.25")).await.unwrap();
     std::fs::remove_dir_all(&root).unwrap();
-    wait_for("it is saved without an edit", async || has_saved("sleep 2")).await.unwrap();
+    wait_for("it is saved without an edit", async || has_saved("2.25")).await.unwrap();
 }
 
 #[tokio::test]
