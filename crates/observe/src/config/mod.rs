@@ -167,6 +167,8 @@ impl Config {
         let metrics = read_metrics(component, &root, &mut env, &mut errors);
         let tracing = root.object("tracing", &mut errors);
         let (tracing, sampler) = read_tracing(&tracing, &mut env, &mut errors);
+        let metrics_field = component.metrics_field();
+        env.warn_of_unused(names_an_export(&root, "tracing"), names_an_export(&root, metrics_field), metrics_field);
         let runtime = root.object("runtime", &mut errors);
         let profiling = runtime.string("profiling", &mut errors);
         if !matches!(profiling.as_str(), "" | "enabled" | "disabled") {
@@ -182,6 +184,12 @@ impl Config {
         let profiling = profiling == "enabled";
         (Config { metrics, tracing, sampler, profiling, request_log, resource, notices }, errors)
     }
+}
+
+/// Whether the object `field` has a protocol that sends data somewhere. Its reader reports the errors.
+fn names_an_export(root: &Fields, field: &str) -> bool {
+    let protocol = root.object(field, &mut Vec::new()).string("protocol", &mut Vec::new());
+    !matches!(protocol.as_str(), "" | "none" | "prometheus")
 }
 
 fn read_metrics(component: Component, root: &Fields, env: &mut Variables, errors: &mut Vec<String>) -> Metrics {

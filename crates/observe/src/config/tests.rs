@@ -150,6 +150,23 @@ fn invalid_and_unsupported_variables_are_ignored_with_a_notice() {
 }
 
 #[test]
+fn a_variable_for_an_export_that_is_off_gets_a_notice_with_the_missing_field() {
+    for (name, field) in [
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", "tracing"),
+        ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "tracing"),
+        ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "requestMetrics"),
+    ] {
+        let variables = [(name, "http://c:4318")];
+        for off in ["", r#"{"requestMetrics":{"protocol":"prometheus"}}"#] {
+            let [notice] = &good(off, &variables).notices[..] else { panic!("{name} with {off}") };
+            let (warning, advice) = notice.split_once(", as in ").unwrap();
+            assert!(warning.starts_with(name) && advice.contains(field), "{notice}");
+            assert_eq!(good(advice, &variables).notices, [""; 0]);
+        }
+    }
+}
+
+#[test]
 fn a_timeout_of_zero_is_no_limit() {
     assert_eq!(export(tracing("grpc", "", &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")])).timeout, Duration::MAX);
 }

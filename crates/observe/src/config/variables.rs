@@ -38,6 +38,12 @@ const IGNORED: &[&str] = &[
     "OTEL_TRACES_EXPORTER",
 ];
 
+/// The standard variables that ask for traces, and for metrics at a collector.
+const FOR_TRACES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_TRACES_SAMPLER"];
+const FOR_METRICS: [&str; 2] = ["OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "OTEL_METRIC_EXPORT_INTERVAL"];
+/// Those that serve both.
+const FOR_BOTH: [&str; 2] = ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_HEADERS"];
+
 /// Name and value of `OTEL_EXPORTER_OTLP_{signal}_{suffix}`, or else of the variable for both signals.
 pub(crate) fn exporter_variable(
     get: impl Fn(&str) -> Option<String>,
@@ -64,6 +70,30 @@ impl<'a> Variables<'a> {
             }
         }
         all
+    }
+
+    /// Warns of each variable that needs a protocol which `OBSERVABILITY_CONFIG` does not name. The variables cannot
+    /// turn an export on by themselves, because they may be meant for an app with the same environment.
+    pub(super) fn warn_of_unused(&mut self, has_traces: bool, exports_metrics: bool, metrics_field: &str) {
+        if !has_traces {
+            self.warn_until_named(&FOR_TRACES, "tracing");
+        }
+        if !exports_metrics {
+            self.warn_until_named(&FOR_METRICS, metrics_field);
+        }
+        if !has_traces && !exports_metrics {
+            self.warn_until_named(&FOR_BOTH, "tracing");
+        }
+    }
+
+    fn warn_until_named(&mut self, names: &[&str], field: &str) {
+        for name in names {
+            if self.get(name).is_some() {
+                self.notices.push(format!(
+                    r#"{name} has no effect until OBSERVABILITY_CONFIG names a protocol, as in {{"{field}":{{"protocol":"http/protobuf"}}}}"#
+                ));
+            }
+        }
     }
 
     /// An empty value counts as unset, as OpenTelemetry specifies.
