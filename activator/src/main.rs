@@ -53,6 +53,21 @@ const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 /// The least time that the nodes get to follow the rewritten EndpointSlices.
 const PROXY_DELAY: Duration = Duration::from_secs(5);
 
+/// A standalone activator serves only its own machine, and leaves the default ports to the autoscaler and a sidecar
+/// there. No Service routes to it, so a drain need not wait for the traffic to move.
+const STANDALONE_DEFAULTS: [(&str, &str); 10] = [
+    ("POD_NAME", "activator"),
+    ("POD_IP", "127.0.0.1"),
+    ("SYSTEM_NAMESPACE", "default"),
+    ("ZEROSCALE_BIND", "127.0.0.1"),
+    ("ZEROSCALE_HTTP_PORT", "8010"),
+    ("ZEROSCALE_HTTP2_PORT", "8011"),
+    ("METRICS_PROMETHEUS_PORT", "9092"),
+    ("PROFILING_PORT", "0"),
+    ("ZEROSCALE_AUTOSCALER", "grpc://127.0.0.1:8081"),
+    ("ZEROSCALE_DRAIN_SETTLE", "0s"),
+];
+
 fn main() -> ExitCode {
     if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", include_str!("help.txt")) {
         let _ = write!(std::io::stdout(), "{text}");
@@ -99,6 +114,9 @@ fn read_settings() -> Result<(ProgramSettings, usize, Mode), ConfigErrors> {
     // A new variant of the public `Platform` would break its users' matches.
     let placeholder = (on_kubernetes || on_knative).then(|| (PLATFORM.into(), "file:unused".into()));
     let mut env = Env::new(std::env::vars_os().chain(placeholder));
+    if !on_kubernetes && !on_knative && env.is_standalone("POD_IP") {
+        env.set_defaults(&STANDALONE_DEFAULTS);
+    }
     let mut settings = env::read_settings(&mut env, &std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
     let mode = match (on_kubernetes, on_knative) {
         #[cfg(feature = "kube")]

@@ -11,7 +11,6 @@ use autoscaler::scaler::schedule;
 use autoscaler::stats::forward::Owners;
 use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
-use model::compat::Compat;
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
 use runtime::telemetry::Format;
@@ -85,7 +84,7 @@ pub(crate) fn read(
 fn settings(env: &mut Env) -> Settings {
     let default = Limits::default();
     let mut config = Config::default();
-    if let Some(compat) = env.own(COMPAT, compat) {
+    if let Some(compat) = env.own(COMPAT, str::parse) {
         config.compat = compat;
     }
     if let Some(tick) = env.own(TICK, tick) {
@@ -197,17 +196,10 @@ fn tick(text: &str) -> Result<Duration, String> {
     if fits { Ok(tick) } else { Err(format!("`{text}` is not between 100ms and 60s")) }
 }
 
-fn compat(text: &str) -> Result<Compat, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "better" => Ok(Compat::Better),
-        "strict" => Ok(Compat::Strict),
-        _ => Err(format!("`{text}` is neither better nor strict")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::compat::Compat;
 
     fn read(flags: &[&str], variables: &[(&str, &str)]) -> Result<Action, ConfigErrors> {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));

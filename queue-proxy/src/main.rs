@@ -2,21 +2,25 @@
 //!
 //! It runs one worker on the main thread, leaving the other cores to the app.
 
+mod flags;
+mod startup;
+
 use http_proxy::net::tls::Acceptor;
 use http_proxy::server::worker::Worker;
 use model::duration;
 use observe::config::Metrics;
 use observe::{Component, Sending, Setup};
-use queue_proxy::env::{self, Ports, Settings};
+use queue_proxy::env::{Ports, Settings};
 use queue_proxy::process_log::ProcessLog;
-use queue_proxy::{Links, Options, Sockets};
-use runtime::config::env::{Env, help_or_version};
+use queue_proxy::{Links, Sockets};
+use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
 use runtime::net::listen::listen;
 use runtime::shutdown::Shutdown;
 use runtime::signals::Signals;
 use runtime::telemetry::log_writer::FlushGuard;
 use runtime::{clock, critical};
+use startup::Startup;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -33,16 +37,14 @@ fn main() -> ExitCode {
     let _flush = FlushGuard::install();
     // Initialize the clock before anything is timed.
     let _ = clock::now();
-    let mut env = Env::new(std::env::vars_os());
-    let settings = env::read(&mut env, |file| file.is_file());
-    let options = Options::read(&mut env);
-    let settings = match env.finish(settings) {
-        Ok(settings) => settings,
+    let startup = match startup::read() {
+        Ok(startup) => startup,
         Err(errors) => {
-            let _ = write!(std::io::stderr(), "{errors}");
+            let _ = writeln!(std::io::stderr(), "{}", errors.join("\n"));
             return ExitCode::FAILURE;
         }
     };
+    let settings = &startup.settings;
     let (log, fault) = ProcessLog::new(&settings.log.config, &settings.log.level, &settings.identity, COMMIT);
     log.install();
     if let Some(fault) = fault {
@@ -50,7 +52,7 @@ fn main() -> ExitCode {
     }
     match runtime::executor::for_main() {
         Ok(runtime) => {
-            let code = runtime.block_on(serve(settings, options));
+            let code = runtime.block_on(serve(startup));
             // Do not wait for a blocked DNS lookup.
             runtime.shutdown_background();
             code
@@ -60,14 +62,17 @@ fn main() -> ExitCode {
 }
 
 /// Serves until a signal arrives, then drains. A second signal exits immediately.
-async fn serve(settings: Settings, options: Options) -> ExitCode {
+async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCode {
     tracing::info!("Starting queue-proxy");
-    let (mut signals, sockets) = match (Signals::new(), bind(&settings)) {
+    let (mut signals, sockets) = match (Signals::new(), bind(&settings, is_standalone)) {
         (Ok(signals), Ok(sockets)) => (signals, sockets),
         (Err(error), _) => return startup_failed(&error.to_string()),
         (_, Err(error)) => return startup_failed(&error),
     };
     let app = settings.config.app;
+    if is_standalone {
+        tracing::info!("Forwarding requests on {} to the app at {app}", settings.ports.bind);
+    }
     let setup = Setup {
         component: Component::Sidecar,
         who: settings.identity,
@@ -121,10 +126,15 @@ fn startup_failed(error: &str) -> ExitCode {
 }
 
 /// Binds all listeners. The main port is last, so once it is open, all are.
-fn bind(settings: &Settings) -> Result<Sockets, String> {
+fn bind(settings: &Settings, is_standalone: bool) -> Result<Sockets, String> {
     let ports = &settings.ports;
-    let admin = open("admin", "ZEROSCALE_ADMIN_PORT", ports.address(ports.admin))?;
-    let autometric = open("metrics", "ZEROSCALE_METRICS_PORT", ports.address(ports.autometric))?;
+    // No kubelet or autoscaler calls a standalone sidecar, unless its owner has chosen a port for them.
+    let open_side_port = |name, variable, port| match port {
+        0 if is_standalone => Ok(None),
+        _ => open(name, variable, ports.address(port)).map(Some),
+    };
+    let admin = open_side_port("admin", "ZEROSCALE_ADMIN_PORT", ports.admin)?;
+    let autometric = open_side_port("metrics", "ZEROSCALE_METRICS_PORT", ports.autometric)?;
     let lease = |port| open("lease", "ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), port));
     let lease = ports.lease.map(lease).transpose()?;
     let user_metrics = user_metrics(ports, &settings.observe.metrics);
@@ -133,9 +143,9 @@ fn bind(settings: &Settings) -> Result<Sockets, String> {
         Ok::<_, String>((open("main-tls", "QUEUE_SERVING_TLS_PORT", ports.address(ports.serving_tls))?, acceptor))
     };
     let serving_tls = settings.tls.as_ref().map(serving_tls).transpose()?;
-    let mut sockets = Sockets::serving(open("main", "QUEUE_SERVING_PORT", ports.address(ports.serving))?);
-    sockets.admin = Some(admin);
-    sockets.autometric = Some(autometric);
+    let mut sockets = Sockets::serving(open("main", "--listen or QUEUE_SERVING_PORT", ports.address(ports.serving))?);
+    sockets.admin = admin;
+    sockets.autometric = autometric;
     sockets.lease = lease;
     sockets.user_metrics = user_metrics;
     sockets.serving_tls = serving_tls;

@@ -111,7 +111,7 @@ impl Ports {
 /// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
 #[doc(hidden)]
 pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
-    let compat = compat(env);
+    let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
     let pod = required_name(env, "POD_NAME", compat);
     let pod_ip = required_name(env, "POD_IP", compat);
     let namespace = required_name(env, "SYSTEM_NAMESPACE", compat);
@@ -133,6 +133,7 @@ pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
         })
         .unwrap_or_else(|| websocket(format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER}")));
     idle_connections(env);
+    let platform = platform(env);
     let mut observe = observability(env, compat);
     let identity = Identity {
         namespace: namespace.into(),
@@ -147,21 +148,12 @@ pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
         observe,
         tls: certificates(env, compat),
         autoscaler,
-        platform: platform(env),
+        platform,
         http1: Http1::read(env),
         workers: env.own("ZEROSCALE_WORKERS", workers).unwrap_or_else(cores),
         settle: env.duration("ZEROSCALE_DRAIN_SETTLE").unwrap_or(SETTLE),
         log: log(env),
     }
-}
-
-fn compat(env: &mut Env) -> Compat {
-    let read = |text: &str| match text {
-        "strict" => Ok(Compat::Strict),
-        "better" => Ok(Compat::Better),
-        _ => Err(format!("`{text}` is neither `strict` nor `better`")),
-    };
-    env.own("ZEROSCALE_COMPAT", read).unwrap_or_default()
 }
 
 /// A required name. Like Knative, strict mode accepts an empty one.

@@ -11,3 +11,16 @@ pub enum Compat {
     #[default]
     Better,
 }
+
+impl std::str::FromStr for Compat {
+    type Err = String;
+
+    /// Recordings and the manual call the mode `better` the default mode, so that word is accepted too.
+    fn from_str(text: &str) -> Result<Compat, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "strict" => Ok(Compat::Strict),
+            "better" | "default" => Ok(Compat::Better),
+            _ => Err(format!("`{text}` is neither `strict` nor `better`")),
+        }
+    }
+}

@@ -58,7 +58,7 @@ pub struct Log {
 /// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
 /// `env` has none. `exists` checks for a file.
 pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
-    let compat = compat(env);
+    let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
     let ports = Ports::read(env, compat);
     let app = app(env, compat);
     let tls = tls(env, compat, exists);
@@ -121,15 +121,6 @@ fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     config.readiness = readiness(env, app, compat);
     config.stats_push = env.own("ZEROSCALE_STATS_ADDR", target);
     config
-}
-
-fn compat(env: &mut Env) -> Compat {
-    let read = |text: &str| match text {
-        "strict" => Ok(Compat::Strict),
-        "better" => Ok(Compat::Better),
-        _ => Err(format!("`{text}` is neither `strict` nor `better`")),
-    };
-    env.own("ZEROSCALE_COMPAT", read).unwrap_or_default()
 }
 
 /// Knative's controller sets neither list, so an unset list trusts every peer.

@@ -19,6 +19,7 @@ mod restart_under_load;
 mod reuse;
 mod slow_readers;
 mod smuggling;
+mod standalone;
 mod start;
 mod telemetry;
 mod tls;

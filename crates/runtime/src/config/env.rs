@@ -6,6 +6,7 @@
 
 use crate::config::errors::ConfigErrors;
 use crate::net::listen;
+use model::compat::Compat;
 use model::duration;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -25,8 +26,7 @@ pub struct Env {
 const TRUE: [&str; 6] = ["1", "t", "T", "TRUE", "true", "True"];
 const FALSE: [&str; 6] = ["0", "f", "F", "FALSE", "false", "False"];
 
-/// The text to print if `arguments` ask for `--help` or `--version`, for a
-/// program that takes its settings from variables and ignores other arguments.
+/// The text to print if `arguments` ask for `--help` or `--version`, for a program without a parser of arguments.
 pub fn help_or_version(mut arguments: impl Iterator<Item = OsString>, program: &str, help: &str) -> Option<String> {
     arguments.find_map(|argument| match argument.to_str()? {
         "--help" | "-h" => Some(help.to_owned()),
@@ -45,6 +45,29 @@ impl Env {
 
     pub fn fault(&mut self, line: impl Into<String>) {
         self.errors.add(line);
+    }
+
+    /// Gives a variable the value of its flag.
+    #[doc(hidden)]
+    pub fn set(&mut self, name: &str, value: String) {
+        self.values.insert(name.to_owned(), value);
+    }
+
+    /// Whether somebody has started the program by hand: every controller sets the variable `pod_ip`. Strict mode
+    /// keeps Knative's required variables, so it never counts as standalone.
+    #[doc(hidden)]
+    pub fn is_standalone(&self, pod_ip: &str) -> bool {
+        self.raw(pod_ip).is_none() && self.text("ZEROSCALE_COMPAT").parse() != Ok(Compat::Strict)
+    }
+
+    /// Gives each variable that is unset or empty its default.
+    #[doc(hidden)]
+    pub fn set_defaults(&mut self, defaults: &[(&str, &str)]) {
+        for (name, value) in defaults {
+            if self.raw(name).is_none_or(str::is_empty) {
+                self.set(name, (*value).to_owned());
+            }
+        }
     }
 
     /// True once an invalid setting has been found.

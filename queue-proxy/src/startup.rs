@@ -1,0 +1,59 @@
+//! The program's settings: its variables, the flags over them, and the defaults of a standalone sidecar under them.
+
+use crate::flags;
+use queue_proxy::Options;
+use queue_proxy::env::{self, Settings};
+use runtime::config::env::Env;
+
+const LOOPBACK: &str = "127.0.0.0/8,::1/128";
+
+/// No pod's network surrounds a standalone sidecar, so it serves and trusts only its own machine. No Service routes to
+/// it either, so a drain need not wait for the traffic to move.
+const STANDALONE_DEFAULTS: [(&str, &str); 17] = [
+    ("ZEROSCALE_BIND", "127.0.0.1"),
+    ("ZEROSCALE_TRUSTED_PEERS", LOOPBACK),
+    ("ZEROSCALE_TRUSTED_PROXIES", LOOPBACK),
+    ("ZEROSCALE_DRAIN_SETTLE", "0s"),
+    ("QUEUE_SERVING_PORT", "8012"),
+    ("QUEUE_SERVING_TLS_PORT", "8112"),
+    ("ZEROSCALE_ADMIN_PORT", "0"),
+    ("ZEROSCALE_METRICS_PORT", "0"),
+    ("CONTAINER_CONCURRENCY", "0"),
+    ("REVISION_TIMEOUT_SECONDS", "0"),
+    ("SERVING_NAMESPACE", "default"),
+    ("SERVING_REVISION", "app"),
+    ("SERVING_POD", "app"),
+    ("SERVING_CONFIGURATION", ""),
+    ("SERVING_POD_IP", ""),
+    ("SERVING_LOGGING_CONFIG", ""),
+    ("SERVING_LOGGING_LEVEL", ""),
+];
+
+pub(crate) struct Startup {
+    pub(crate) settings: Settings,
+    pub(crate) options: Options,
+    pub(crate) is_standalone: bool,
+}
+
+/// # Errors
+/// A line for each invalid setting.
+pub(crate) fn read() -> Result<Startup, Vec<String>> {
+    let mut env = Env::new(std::env::vars_os());
+    let arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
+    let unknown = flags::apply(arguments, &mut env);
+    let is_standalone = env.is_standalone("SERVING_POD_IP");
+    if is_standalone {
+        env.set_defaults(&STANDALONE_DEFAULTS);
+        // A pod's arguments may be meant for Knative's sidecar, and must not stop ours.
+        for argument in unknown {
+            env.fault(format!("{argument}: unknown flag; see --help"));
+        }
+    }
+    let settings = env::read(&mut env, |file| file.is_file());
+    let options = Options::read(&mut env);
+    match env.finish(Startup { settings, options, is_standalone }) {
+        Ok(startup) => Ok(startup),
+        Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::name_in(error)).collect()),
+        Err(errors) => Err(errors.lines().to_vec()),
+    }
+}
