@@ -6,6 +6,7 @@
 //! | status, metrics and health | [`mod@report`] |
 //! | the pods' memory | [`memory`] |
 //! | gauges computed at scrape time | [`gauges`] |
+//! | the same metrics on a TCP port | [`metrics_port`] |
 //! | logs, and waking, stopping and restarting a service | [`services`] |
 //!
 //! Its other routes are those of [`admin`].
@@ -13,6 +14,7 @@
 pub(crate) mod folder;
 mod gauges;
 mod memory;
+pub(crate) mod metrics_port;
 pub(crate) mod report;
 mod services;
 

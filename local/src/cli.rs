@@ -1,7 +1,9 @@
 //! The command line. The doc comments here become `--help`, the man pages and the completions.
 
+use crate::run::flags as run;
 use crate::up;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,8 +18,8 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a command as a service that scales with load, down to zero.
-    #[command(after_help = crate::run::flags::NOTES)]
-    Run(Box<crate::run::flags::RunFlags>),
+    #[command(after_help = run::EXAMPLE, after_long_help = format!("{}\n\n{}", run::NOTES, run::EXAMPLE), mut_args = run::in_short_help)]
+    Run(Box<run::RunFlags>),
     /// Run the services in YAML files and Compose projects, and follow their edits.
     #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
     Up(Box<up::UpFlags>),
@@ -68,6 +70,38 @@ pub(crate) enum Command {
     },
 }
 
+/// A flag that another command has, and what to do instead of giving it to `command`.
+struct Refusal {
+    command: &'static str,
+    flag: &'static str,
+    alternative: &'static str,
+}
+
+const REFUSALS: [Refusal; 4] = [
+    Refusal {
+        command: "sleep",
+        flag: "--kube",
+        alternative: "a ScaledService sleeps once it is idle; `zeroscale wake --kube --for 0s NAME` ends an earlier wake",
+    },
+    Refusal { command: "restart", flag: "--kube", alternative: "use `kubectl rollout restart deployment/NAME`" },
+    Refusal { command: "logs", flag: "--kube", alternative: "use `kubectl logs deployment/NAME`" },
+    Refusal { command: "run", flag: "--access-log", alternative: "use `zeroscale up --access-log`" },
+];
+
+/// A better error than clap's, if these invalid arguments have a flag of [`REFUSALS`].
+pub(crate) fn refusal(arguments: &[OsString]) -> Option<String> {
+    let (command, rest) = arguments.split_first()?;
+    let own = Vec::from_iter(rest.iter().take_while(|argument| *argument != "--"));
+    let Refusal { command, flag, alternative } =
+        REFUSALS.iter().find(|refusal| command == refusal.command && own.iter().any(|word| *word == refusal.flag))?;
+    Some(format!("`{command}` does not take {flag}; {alternative}"))
+}
+
+/// Shows `flag` in `-h` only if it is one of `usual`, and leaves the others to `--help`.
+pub(crate) fn in_short_help(flag: clap::Arg, usual: &[&str]) -> clap::Arg {
+    if usual.contains(&flag.get_id().as_str()) { flag.help_heading(None) } else { flag.hide_short_help(true) }
+}
+
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     model::duration::parse_typed(text)
 }
@@ -85,6 +119,9 @@ pub(crate) struct StatusFlags {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
+    /// Query this admin socket, or an autoscaler's admin port (HOST:PORT) [default: all local instances]
+    #[arg(long, value_name = "ADDR", conflicts_with = "kube")]
+    pub(crate) admin: Option<String>,
 }
 
 impl StatusFlags {
@@ -142,7 +179,7 @@ pub(crate) struct ExplainFlags {
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Replay in this compatibility mode [default: as recorded]
-    #[arg(long, value_enum, ignore_case = true)]
+    #[arg(long, alias = "compat", value_enum, ignore_case = true)]
     pub(crate) mode: Option<ModeFlag>,
     /// Only this service or revision; repeatable [default: all]
     #[arg(long, value_name = "NAME")]
@@ -159,6 +196,7 @@ pub(crate) struct ExplainFlags {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ModeFlag {
     /// Fix Knative's known flaws, like `run --compat better`.
+    #[value(alias = "better")]
     Default,
     /// Match Knative exactly.
     Strict,

@@ -1,7 +1,7 @@
 //! `--kube`: diagnostics of the autoscaler in a cluster.
 
 use crate::client::{self, Port, Reply};
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use autoscaler::diagnostics::admin::Status;
 use clap::Args;
 use std::time::Duration;
@@ -90,6 +90,7 @@ impl KubeFlags {
         }
         if found.is_empty() {
             let named = if names.is_empty() { String::new() } else { format!(" named `{}`", names.join("` or `")) };
+            ensure!(self.kube, "the autoscaler has no revision{named}");
             let place = self.scope().map_or("the cluster".to_owned(), |scope| format!("namespace {scope}"));
             bail!(
                 "{place} has no valid ScaledService or KPA-class revision{named}; \

@@ -50,6 +50,11 @@ pub(crate) fn main(
         LogFormat::Json => Format::Json,
     };
     telemetry::install(format, flags.log_level.parse().unwrap_or(tracing::Level::INFO));
+    if std::env::var_os("OTEL_EXPORTER_OTLP_ENDPOINT").is_some_and(|url| !url.is_empty()) {
+        tracing::warn!(
+            "OTEL_EXPORTER_OTLP_ENDPOINT reaches only the apps; for Zeroscale's metrics, set --metrics-listen"
+        );
+    }
     on_runtime(serve(settings)).unwrap_or_else(|error| {
         report!("{error:#}");
         ExitCode::FAILURE
@@ -65,6 +70,7 @@ pub(crate) fn on_runtime<T>(future: impl Future<Output = anyhow::Result<T>>) -> 
 pub(crate) struct Instance {
     pub(crate) components: Components,
     socket: Option<admin::Listener>,
+    metrics_port: Option<TcpListener>,
     state: State,
     /// Those of the settings.
     revisions: Vec<RevisionId>,
@@ -72,7 +78,7 @@ pub(crate) struct Instance {
 
 impl Instance {
     /// # Errors
-    /// Those of [`assemble::start`].
+    /// Those of [`assemble::start`], and a metrics port that cannot be opened.
     pub(crate) fn start(
         settings: Settings,
         listeners: Vec<TcpListener>,
@@ -80,20 +86,24 @@ impl Instance {
         state: State,
     ) -> anyhow::Result<Instance> {
         let (reaper, budget) = prepare();
+        let metrics_port = settings.metrics_listen.map(admin::metrics_port::open).transpose()?;
         let socket = admin::open().inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "no admin socket: `status` will not find this instance");
         });
         let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
         state.restore_history(&components.autoscaler);
         let revisions = components.world.borrow().revisions.keys().cloned().collect();
-        Ok(Instance { components, socket: socket.ok(), state, revisions })
+        Ok(Instance { components, socket: socket.ok(), metrics_port, state, revisions })
     }
 
     /// Serves until a signal arrives or a component fails.
     pub(crate) async fn serve(self, mut signals: Signals) -> ExitCode {
-        let Instance { components, socket, state, revisions } = self;
+        let Instance { components, socket, metrics_port, state, revisions } = self;
         components.actions.begin_asleep(&revisions);
         let source = admin::Source::new(&components, state.clone());
+        if let Some(listener) = metrics_port {
+            tokio::spawn(admin::metrics_port::serve(listener, source.clone(), components.control.clone()));
+        }
         let admin = socket.map(|socket| socket.with_actions(components.actions.clone()).serve(source));
         if components.address.port() != 0 {
             log_writer::stdout().push(format!("zeroscale: listening on http://{}\n", components.address).as_bytes());

@@ -77,10 +77,7 @@ fn main() -> ExitCode {
     }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => {
-            let _ = error.print();
-            return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
-        }
+        Err(error) => return print_usage(&error),
     };
     match cli.command {
         Command::Run(flags) => run::main(&flags),
@@ -108,6 +105,19 @@ fn main() -> ExitCode {
         Command::Completions { shell } => exit_code(generate::completions(shell)),
         Command::Man { directory } => exit_code(generate::man_pages(&directory)),
     }
+}
+
+/// Prints the help, the version, or what is wrong with the command line.
+fn print_usage(error: &clap::Error) -> ExitCode {
+    if !error.use_stderr() {
+        let _ = error.print();
+        return ExitCode::SUCCESS;
+    }
+    match cli::refusal(&Vec::from_iter(std::env::args_os().skip(1))) {
+        Some(refusal) => report!("{refusal}"),
+        None => drop(error.print()),
+    }
+    ExitCode::from(EXIT_USAGE)
 }
 
 fn exit_code(result: anyhow::Result<()>) -> ExitCode {

@@ -17,9 +17,12 @@ pub(crate) struct RolloutFlags {
     /// How long to wait
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = crate::cli::duration)]
     timeout: Duration,
+    // This command always asks the cluster, but its neighbours need the flag.
+    #[arg(long = "kube", hide = true)]
+    _kube: bool,
 }
 
-pub(crate) async fn wait(RolloutFlags { name, namespace, timeout }: &RolloutFlags) -> anyhow::Result<()> {
+pub(crate) async fn wait(RolloutFlags { name, namespace, timeout, .. }: &RolloutFlags) -> anyhow::Result<()> {
     let tell = |awaited: &str| report!("waiting for {name}: {}", printable(awaited));
     let outcome = match await_verdict(namespace.as_deref(), name, *timeout, tell).await {
         Ok(RolloutSuccess::Untried) => "was adopted without replicas, and its template has not been tried",

@@ -13,6 +13,7 @@ use model::settings::{
     UTILIZATION,
 };
 use model::world::Routes;
+use std::net::SocketAddr;
 use std::time::Duration;
 use supervisor::config::App;
 
@@ -62,6 +63,7 @@ pub(crate) struct Settings {
     pub(crate) wakes_per_caller: Option<u32>,
     pub(crate) shutdown_timeout: Duration,
     pub(crate) workers: usize,
+    pub(crate) metrics_listen: Option<SocketAddr>,
 }
 
 impl Settings {
@@ -93,6 +95,7 @@ impl Settings {
             wakes_per_caller: flags.wakes_per_caller,
             shutdown_timeout: flags.shutdown_timeout,
             workers: flags.workers.unwrap_or(cores.min(4)),
+            metrics_listen: flags.metrics_listen,
         }
     }
 }

@@ -24,9 +24,17 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
     if flags.cluster.kube {
-        return of_cluster(flags);
+        return of_autoscalers(flags, flags.cluster.ports(), "zeroscale status --kube NAME");
     }
-    let asked = folder::sockets().and_then(|sockets| {
+    let sockets = match flags.admin.as_deref().map(Port::parse) {
+        None => folder::sockets(),
+        Some(Port::Socket(socket)) => Ok(vec![socket]),
+        Some(port) => {
+            let details = format!("zeroscale status --admin {port} NAME");
+            return of_autoscalers(flags, async { Ok(vec![port]) }, &details);
+        }
+    };
+    let asked = sockets.and_then(|sockets| {
         let ports = sockets.into_iter().map(Port::Socket).collect();
         run::on_runtime(async { Ok(client::get_all(ports, "/status", TIMEOUT).await) })
     });
@@ -50,10 +58,20 @@ pub(crate) fn main(flags: &StatusFlags) -> ExitCode {
     if errors.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn of_cluster(flags: &StatusFlags) -> ExitCode {
-    let status = run::on_runtime(cluster::Cluster::ask(&flags.cluster, flags.name.as_slice()));
+/// `details` is the command that shows more than the table.
+fn of_autoscalers(
+    flags: &StatusFlags,
+    ports: impl Future<Output = anyhow::Result<Vec<Port>>>,
+    details: &str,
+) -> ExitCode {
+    let status =
+        run::on_runtime(async { cluster::Cluster::ask(&flags.cluster, ports.await?, flags.name.as_slice()).await });
     let status = status.inspect_err(|error| report!("{error:#}")).ok();
-    print(flags.json, status.as_slice(), if flags.shows_details() { layout::clusters } else { table::clusters });
+    if flags.shows_details() {
+        print(flags.json, status.as_slice(), layout::clusters);
+    } else {
+        print(flags.json, status.as_slice(), |all| table::clusters(all, details));
+    }
     if status.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -110,7 +128,7 @@ pub(crate) fn is_named(status: &RevisionStatus, name: &str) -> bool {
     status.service == name || revision == name
 }
 
-fn print<T: serde::Serialize>(json: bool, shown: &[T], layout: fn(&[T]) -> String) {
+fn print<T: serde::Serialize>(json: bool, shown: &[T], layout: impl Fn(&[T]) -> String) {
     let text = match json {
         true => serde_json::to_string_pretty(shown).map(|text| text + "\n").unwrap_or_default(),
         false => layout(shown),

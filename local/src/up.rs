@@ -78,12 +78,8 @@ A file such as this serves http://site.localhost:8080:
       command: python3 -m http.server --bind 127.0.0.1 $PORT
       sleep-after: 10m";
 
-/// The arguments that `-h` shows.
-const USUAL: [&str; 6] = ["files", "listen", "sleep_after", "projects", "kube", "namespace"];
-
-/// Leaves the rare flags to `--help`.
 pub(crate) fn in_short_help(flag: clap::Arg) -> clap::Arg {
-    if USUAL.contains(&flag.get_id().as_str()) { flag.help_heading(None) } else { flag.hide_short_help(true) }
+    crate::cli::in_short_help(flag, &["files", "listen", "sleep_after", "projects", "kube", "namespace"])
 }
 
 pub(crate) const NOTES: &str = "\
@@ -104,6 +100,9 @@ pub(crate) struct UpFlags {
     load: SettingFlags<true>,
     #[command(flatten)]
     instance: InstanceFlags,
+    /// Log each request as a line of JSON on standard output, as ZEROSCALE_ACCESS_LOG=true does
+    #[arg(long, help_heading = "Runtime")]
+    access_log: bool,
 }
 
 impl UpFlags {
@@ -225,6 +224,7 @@ async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> 
     let mut env = Env::new(std::env::vars_os());
     let mut ingress = IngressSettings::read(&mut env);
     ingress.trust = settings.trust.clone();
+    ingress.access_log |= flags.access_log;
     let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
 
     let mut defaults = flags.defaults();

@@ -91,6 +91,9 @@ pub(crate) struct InstanceFlags {
     /// Directory for what survives a restart, such as the decision history [default: ~/.local/state/zeroscale]
     #[arg(long, value_name = "DIR", env = "ZEROSCALE_STATE_DIR", help_heading = "Runtime")]
     pub(crate) state_dir: Option<PathBuf>,
+    /// Serve /metrics for Prometheus here, without a password: 9090 (loopback), :9090 (all interfaces) or IP:PORT
+    #[arg(long, value_name = "ADDR", env = "ZEROSCALE_METRICS_LISTEN", value_parser = listen_address, help_heading = "Runtime")]
+    pub(crate) metrics_listen: Option<SocketAddr>,
     /// Log format
     #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Runtime")]
     pub(crate) log_format: LogFormat,
@@ -124,6 +127,7 @@ pub(crate) enum LogFormat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CompatFlag {
     /// Fix Knative's known flaws (see docs/compatibility.md).
+    #[value(alias = "default")]
     Better,
     /// Match Knative exactly.
     Strict,

@@ -9,9 +9,13 @@ use supervisor::StopSignal;
 pub(crate) const NOTES: &str = "\
 Durations are written as 300ms, 60s, 1m30s, 1.5h or 7d.
 
-Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.
+Exit codes: 0 after SIGTERM or SIGHUP, 1 on failure, 64 for invalid usage, 130 after Ctrl-C.";
 
-Example: zeroscale run --container-concurrency 10 -- ./server --port {port}";
+pub(crate) const EXAMPLE: &str = "Example: zeroscale run --sleep-after 10m -- ./server --port {port}";
+
+pub(crate) fn in_short_help(flag: clap::Arg) -> clap::Arg {
+    crate::cli::in_short_help(flag, &["command", "name", "listen", "sleep_after"])
+}
 
 /// One megabyte, in thousandths of a byte. Less is a mistake in the unit, like Docker's `512m`.
 pub(super) const MEMORY_MIN: i64 = 1_000_000_000;

@@ -19,10 +19,12 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// An activator that cannot be asked is reported, and the rest is still shown.
-    pub(super) async fn ask(flags: &KubeFlags, names: &[String]) -> anyhow::Result<Cluster> {
-        let ports = flags.ports().await?;
+    pub(super) async fn ask(flags: &KubeFlags, ports: Vec<Port>, names: &[String]) -> anyhow::Result<Cluster> {
         let (status, all) = tokio::join!(flags.status(ports.clone(), names), ask_activators(&ports));
         let status = status?;
+        if let Some(error) = &status.state_error {
+            report!("{}", input::printable(error));
+        }
         let shown = BTreeSet::from_iter(status.revisions.iter().map(|report| &report.status.revision));
         let mut sums = BTreeMap::<String, Traffic>::new();
         for traffic in all.into_iter().filter(|traffic| shown.contains(&traffic.revision)) {

@@ -43,14 +43,14 @@ fn notes(instance: &Instance) -> String {
     text + &layout::left_alone(instance)
 }
 
-pub(super) fn clusters(all: &[Cluster]) -> String {
+pub(super) fn clusters(all: &[Cluster], details: &str) -> String {
     let text = if all.is_empty() {
         String::new()
     } else {
         let documents = all.iter().map(|cluster| Document::Autoscaler(cluster.revisions().collect()));
         table(&summaries(documents), |row| format!("{}/{}", row.namespace, row.name))
     };
-    with_hint(text, "zeroscale status --kube NAME")
+    with_hint(text, details)
 }
 
 fn with_hint(text: String, command: &str) -> String {

@@ -2,6 +2,7 @@
 
 mod apps;
 mod containers;
+mod conventions;
 mod daily;
 mod doze;
 mod edits;
