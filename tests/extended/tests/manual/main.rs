@@ -3,6 +3,7 @@
 mod alerts;
 mod generated;
 mod links;
+mod proxies;
 mod tasks;
 mod tutorial;
 
