@@ -1,6 +1,6 @@
 //! Persists the scaler's state (`policy::saved`) across restarts.
 //!
-//! The file is a bounded [`Journal`], to which the changes are added every few seconds. An invalid file is logged and
+//! The file is a bounded journal, to which the changes are added every few seconds. An invalid file is logged and
 //! ignored. The history goes to `FILE.history`, and the profiles to `FILE.profiles`.
 
 use super::Autoscaler;

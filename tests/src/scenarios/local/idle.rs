@@ -97,12 +97,15 @@ async fn used_instance(app: &TestApp, services: usize, folder: &Path) -> anyhow:
 /// Each revision has had load and a pod, which have gone since.
 async fn used_autoscaler(files: &PlatformFiles, services: usize) -> anyhow::Result<AutoscalerProcess> {
     let names = Vec::from_iter((0..services).map(|number| format!("s{number}")));
-    let publish = |pods: &str| {
-        let revision = |name| format!("- {{name: default/{name}, scale: {{window: 6s, grace: 1s}}, pods: [{pods}]}}\n");
-        let revisions = String::from_iter(names.iter().map(revision));
-        write_atomically(&files.snapshots, &format!("revisions:\n{revisions}...\n"));
+    let publish = |has_pods: bool| {
+        let mut text = "revisions:\n".to_owned();
+        for name in &names {
+            let pod = if has_pods { format!("{{name: {name}, address: '127.0.0.1:1'}}") } else { String::new() };
+            text += &format!("- {{name: default/{name}, scale: {{window: 6s, grace: 1s}}, pods: [{pod}]}}\n");
+        }
+        write_atomically(&files.snapshots, &(text + "...\n"));
     };
-    publish("{name: pod, address: '127.0.0.1:1'}");
+    publish(true);
     let autoscaler = AutoscalerProcess::start(files, &["--state", &files.path("state.json")], &[]);
     let (sink, source) = stats::link();
     let address = autoscaler.port("stats").to_string();
@@ -110,14 +113,15 @@ async fn used_autoscaler(files: &PlatformFiles, services: usize) -> anyhow::Resu
     let _link = AbortOnDropHandle::new(tokio::spawn(link));
     for pods in [1, 0] {
         let load = f64::from(pods);
-        while files.wanted(&names[services - 1]) != Some(pods) {
-            let stats = names.iter().map(|name| (fixtures::id(name), fixtures::stat("pod", load, load))).collect();
+        let report_load = async || {
+            let stats = names.iter().map(|name| (fixtures::id(name), fixtures::stat(name, load, load))).collect();
             sink.send(StatBatch { at: runtime::clock::now(), stats, poke: false });
             sleep(Duration::from_secs(1)).await;
-            anyhow::ensure!(autoscaler.is_running(), "the autoscaler has exited");
-        }
+            files.wanted(&names[services - 1]) == Some(pods)
+        };
+        wait_for("the order follows the load", report_load).await?;
     }
-    publish("");
+    publish(false);
     Ok(autoscaler)
 }
 

@@ -98,7 +98,7 @@ impl Platform {
         for (number, version) in versions.iter().flatten().take(SERVICES).enumerate() {
             let name = format!("s{number}-{version}");
             let is_wanted = orders.iter().any(|order| *order.revision.name == name && order.wanted > 0);
-            let pod = format!("{{name: p{}, address: '{}'}}", step / 100, self.app.0);
+            let pod = format!("{{name: {name}-{}, address: '{}'}}", step / 100, self.app.0);
             let pods = if is_wanted { pod.as_str() } else { "" };
             let scale = "{window: 6s, grace: 1s}";
             text +=
@@ -166,6 +166,9 @@ pub async fn run(Size { time, seed }: Size) -> anyhow::Result<Report> {
     report.note("requests under up", outcomes.len());
     report.count("of them, failed", outcomes.iter().filter(|is_good| !**is_good).count(), 0);
     report.note("pods started under up", instance.output().matches("pod ready pod=").count());
+    let log = platform.autoscaler.lines();
+    report.count("invalid snapshots on files", log.iter().filter(|line| line.contains("invalid snapshot")).count(), 0);
+    report.note("wake-ups on files", platform.activator.lines().iter().filter(|line| line.contains("woke up")).count());
     for ((program, held), [first, second]) in peaks.0.into_iter().filter(|(_, peaks)| *peaks != [0, 0]) {
         let limit = first + first / 10 + held.slack(first);
         report.at_most(format!("{program}: {held:?} in the second half, after {first}"), second, limit);
