@@ -63,6 +63,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="ZeroscaleRequestsRejected"}', value: 1}
 
+  - name: a rare failed start, where the series of the services are not scraped
+    interval: 1m
+    input_series:
+      - *leader
+      - {series: 'zeroscale_activator_refusals_total{reason="start_failed"}', values: 0x19 1x19 2x20}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="ZeroscaleRequestsRejected"}', value: 1}
+
   - name: a service's failures, rare or many, neither hide a plain backend's nor count as such
     interval: 1m
     input_series:

@@ -33,12 +33,15 @@ groups:
           summary: An activator or autoscaler is out of service. Its pod's condition zeroscale.dev/InService says why.
           runbook: docs/alerts.md#zeroscalereplicasilent
       # Failures that a service's own series count are subtracted, and left to the rules for services.
+      # Where those series are not scraped, even a rare failed start counts here.
       - alert: ZeroscaleRequestsRejected
         expr: >-
           sum by (reason) (
             increase(zeroscale_activator_refusals_total{reason!~"address_denied|auth_denied|body_timeout|body_too_large|client_gone|internal_port|malformed|no_route|paused|rate_limited|too_many_connections|unauthorized|wake_limited"}[5m])
             or -increase(zeroscale_service_refusals_total[5m])
           ) > 0.5
+          or sum by (reason) (increase(zeroscale_activator_refusals_total{reason=~"start_failed|start_timeout"}[30m])) > 0
+          unless on () zeroscale_service_start_failing
         for: 10m
         labels: {severity: warning}
         annotations:
