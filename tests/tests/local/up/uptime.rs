@@ -65,7 +65,9 @@ async fn at_the_limit_on_processes_the_apps_keep_serving_and_an_edit_removes_the
     wait_for("the limit is reached", async || instance.file("full").exists()).await.unwrap();
 
     let refused = post(instance.address, "late", "/").await;
-    assert!(refused.reason() == Some("start_failed") && refused.text.contains(PROCESS_LIMIT), "{}", refused.text);
+    assert_eq!(refused.reason(), Some("start_failed"), "{}", refused.text);
+    let told = status::get(&instance.admin_socket(), "/status").await.unwrap();
+    assert!(told.contains(PROCESS_LIMIT), "{told}");
     wait_for("the state is saved", async || state_file(&instance, "history.jsonl").exists()).await.unwrap();
     assert!(instance.apps().iter().any(|process| process.pid == web));
 
