@@ -2,7 +2,7 @@
 
 use super::stateful::{GOING_AWAY, app_command, begin, create, noted, pid, rest, websocket};
 use super::*;
-use crate::support::until_logged;
+use crate::support::{python, until_logged};
 use rustix::process::{Signal, geteuid};
 use std::process::Command;
 use tests::support::local::status;
@@ -52,8 +52,10 @@ fn state_file(instance: &Instance, name: &str) -> PathBuf {
 async fn at_the_limit_on_processes_the_apps_keep_serving_and_an_edit_removes_the_cause() {
     let Some((user, become_user)) = other_user() else { return };
     let app = TestApp::new("").unwrap();
+    // The test app needs a thread for each connection, so it would not outlast the limit itself.
+    let single_threaded = python("serve(listen())");
     let mut apps = json!({
-        "web": entry(&app.command, json!({"min-scale": 1, "readiness-command": ["true"], "start-timeout": "5s"})),
+        "web": entry(&single_threaded, json!({"min-scale": 1, "readiness-command": ["true"], "start-timeout": "5s"})),
         "late": entry(&app.command, json!({})),
         "leaky": {"command": ["python3", "-c", LEAK], "worker": true},
     });
