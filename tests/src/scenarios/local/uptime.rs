@@ -74,10 +74,11 @@ impl Peaks {
     }
 }
 
-/// The autoscaler and an activator on the file platform. Its pods come and go as they are ordered, and share one app.
+/// The autoscaler and an activator on the file platform. Its pods come and go as they are ordered, and share one sidecar.
 struct Platform {
     files: PlatformFiles,
-    app: (SocketAddr, Process),
+    _app: Process,
+    sidecar: SidecarProcess,
     autoscaler: AutoscalerProcess,
     activator: ActivatorProcess,
 }
@@ -88,7 +89,8 @@ impl Platform {
         let autoscaler = AutoscalerProcess::start(&files, &["--state", &files.path("state/file")], &[]);
         let stats = autoscaler.port("stats").to_string();
         let activator = ActivatorProcess::start(&files, &[("ZEROSCALE_AUTOSCALER", &stats)]);
-        Ok(Platform { files, app: testapp::spawn(None, Duration::ZERO)?, autoscaler, activator })
+        let (address, _app) = testapp::spawn(None, Duration::ZERO)?;
+        Ok(Platform { files, _app, sidecar: SidecarProcess::start(address, &[]), autoscaler, activator })
     }
 
     /// Only the services that stay have a revision here, one for each version.
@@ -98,7 +100,7 @@ impl Platform {
         for (number, version) in versions.iter().flatten().take(SERVICES).enumerate() {
             let name = format!("s{number}-{version}");
             let is_wanted = orders.iter().any(|order| *order.revision.name == name && order.wanted > 0);
-            let pod = format!("{{name: {name}-{}, address: '{}'}}", step / 100, self.app.0);
+            let pod = format!("{{name: {name}-{}, address: '{}'}}", step / 100, self.sidecar.main);
             let pods = if is_wanted { pod.as_str() } else { "" };
             let scale = "{window: 6s, grace: 1s}";
             text +=
@@ -140,6 +142,11 @@ pub async fn run(Size { time, seed }: Size) -> anyhow::Result<Report> {
         let host = format!("s{}.localhost", random.usize(..described.len()));
         let to = if step % 10 == 0 { platform.activator.http } else { address };
         leavers.spawn(leave(Ipv4Addr::new(127, random.u8(1..), random.u8(..), 1), to, host));
+        if step % 10 == 5 {
+            let host = format!("s{}.localhost", random.usize(..SERVICES));
+            let address = platform.activator.http;
+            leavers.spawn(async move { Request::get(step).send_to(&host, address).await.map(drop) });
+        }
         while leavers.try_join_next().is_some() {}
         if step % STEPS_PER_EDIT == 0 {
             let number = random.usize(..described.len());
@@ -168,7 +175,8 @@ pub async fn run(Size { time, seed }: Size) -> anyhow::Result<Report> {
     report.note("pods started under up", instance.output().matches("pod ready pod=").count());
     let log = platform.autoscaler.lines();
     report.count("invalid snapshots on files", log.iter().filter(|line| line.contains("invalid snapshot")).count(), 0);
-    report.note("wake-ups on files", platform.activator.lines().iter().filter(|line| line.contains("woke up")).count());
+    let wakes = platform.activator.lines().iter().filter(|line| line.contains("woke up")).count();
+    report.holds("services have woken on files", wakes > 0, wakes);
     for ((program, held), [first, second]) in peaks.0.into_iter().filter(|(_, peaks)| *peaks != [0, 0]) {
         let limit = first + first / 10 + held.slack(first);
         report.at_most(format!("{program}: {held:?} in the second half, after {first}"), second, limit);
