@@ -35,6 +35,8 @@ use crate::stats::grpc::rows::Row;
 pub use config::{AFTER_ANSWERS, Config};
 use decider::{Decider, Effect, Input, Target};
 use deciders::Deciders;
+use history::file::Written;
+use journal::Extent;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::profile::Profile;
@@ -147,7 +149,37 @@ impl Autoscaler {
     /// # Errors
     /// If writing fails.
     pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
-        archive::write_history(self, journal::Extent::Whole, &mut archive::Written::new(), to)
+        self.write_histories(Extent::Whole, &mut Written::new(), to)
+    }
+
+    /// Writes the histories of a few revisions at a time. A record that only lasts longer is no change.
+    fn write_histories(&self, extent: Extent, written: &mut Written, to: &mut dyn Write) -> io::Result<()> {
+        if extent == Extent::Whole {
+            written.clear();
+            history::file::write_head(to)?;
+        }
+        let (ids, removed) = {
+            let deciders = self.deciders.lock();
+            let ids = Vec::from_iter(deciders.iter().map(Decider::id).chain(deciders.earlier.keys().cloned()));
+            (ids, Vec::from_iter(written.extract_if(.., |id, _| deciders.history(id).is_none())))
+        };
+        for (id, _) in removed {
+            history::file::write_line(to, &id, &[])?;
+        }
+        for few in ids.chunks(COPY_BATCH) {
+            let changed: Vec<_> = {
+                let deciders = self.deciders.lock();
+                few.iter()
+                    .filter_map(|id| Some((id, deciders.history(id)?.changed_since(written.get(id).copied()))))
+                    .collect()
+            };
+            for (id, records) in changed {
+                let Some(newest) = records.last() else { continue };
+                written.insert(id.clone(), newest.at);
+                history::file::write_line(to, id, &records)?;
+            }
+        }
+        Ok(())
     }
 
     /// Loads saved histories, which do not affect decisions, and returns their number.

@@ -123,6 +123,9 @@ impl SummaryRow {
     }
 }
 
+/// When the newest record began that a file has of each revision.
+pub(crate) type Written = BTreeMap<RevisionId, Moment>;
+
 pub(crate) fn write_head(to: &mut dyn Write) -> io::Result<()> {
     serde_json::to_writer(&mut *to, &Head { zeroscale_history: VERSION })?;
     to.write_all(b"\n")
