@@ -67,6 +67,8 @@ async fn a_container_on_which_the_engine_hangs_affects_no_other(engine: Engine) 
     hangs_on.send_replace(Some(format!("{}/json", engine.inspect("hang-stuck-1")["Id"].as_str().unwrap())));
     engine.run("pause hang-stuck-1");
     until_logged(&instance, "the engine does not describe this container").await;
+    // A frozen process cannot be killed, so it would keep the test from ending.
+    engine.run("unpause hang-stuck-1");
     assert_eq!(page(&instance, "web").await, "web");
     until_stopped(engine, "hang-web-1").await;
     tokio::time::sleep(UNDISTURBED).await;
