@@ -87,7 +87,7 @@ impl Platform {
     fn start() -> anyhow::Result<Platform> {
         let files = PlatformFiles::with("", &[]);
         let autoscaler = AutoscalerProcess::start(&files, &["--state", &files.path("state/file")], &[]);
-        let stats = autoscaler.port("stats").to_string();
+        let stats = format!("grpc://{}", autoscaler.port("stats"));
         let activator = ActivatorProcess::start(&files, &[("ZEROSCALE_AUTOSCALER", &stats)]);
         let (address, _app) = testapp::spawn(None, Duration::ZERO)?;
         Ok(Platform { files, _app, sidecar: SidecarProcess::start(address, &[]), autoscaler, activator })
