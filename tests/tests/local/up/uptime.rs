@@ -77,6 +77,7 @@ async fn at_the_limit_on_processes_the_apps_keep_serving_and_an_edit_removes_the
     file.save(json!({"apps": apps}).to_string());
     wait_for("a pod starts", async || post(instance.address, "late", "/").await.is_good()).await.unwrap();
     assert_eq!(pid(&instance, "web").await, web);
+    until_logged(&instance, PROCESS_LIMIT).await;
     let log = instance.output();
     assert!(log.matches(PROCESS_LIMIT).count() == 1 && !log.contains("no longer ready"), "{log}");
 }
@@ -103,6 +104,7 @@ async fn at_the_limit_on_open_files_clients_are_told_so_and_edits_still_apply() 
             }
         };
         assert_eq!(refusal.field("x-zeroscale-reason"), "fd_limit", "{head}");
+        until_logged(&instance, FILE_LIMIT).await;
         assert_eq!(instance.output().matches(FILE_LIMIT).count(), 1, "{}", instance.output());
 
         file.save(described(500));
