@@ -254,7 +254,7 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
     let workers = Shutdown::new();
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let threads =
-        Workers::start(settings.workers, &workers, &budget, settings.http1).map_err(|error| error.to_string())?;
+        Workers::spawn(settings.workers, &workers, &budget).map_err(|error| error.to_string())?;
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let (sink, source) = stats::link();
     http_proxy::admission::memory::set_limit(memory_limit);

@@ -11,7 +11,6 @@ use activator::config::{AuthServers, Config, FirstRequestListener, Routes};
 use activator::{Activator, IngressSettings};
 use anyhow::Context;
 use autoscaler::Autoscaler;
-use http_proxy::config::http1::Http1;
 use http_proxy::message::secret::Secret;
 use http_proxy::server::worker::Workers;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -98,7 +97,7 @@ pub(crate) fn start(
     let control = Shutdown::new();
     tokio::spawn(metrics::upkeep(recorder.clone(), control.clone()));
     let workers =
-        Workers::start(settings.workers, &control, &fds, Http1::Own).context("cannot start the worker threads")?;
+        Workers::spawn(settings.workers, &control, &fds).context("cannot start the worker threads")?;
     let (sink, source) = stats::link();
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 

@@ -83,7 +83,7 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
     let shutdown = Shutdown::new();
     settings.http1.warn_if_deprecated();
-    let worker = Worker::with(&shutdown, budget, settings.http1);
+    let worker = Worker::here(&shutdown, budget);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
     let quiet = settings.config.drain.quiet;
     let mut running = std::pin::pin!(queue_proxy::run_with(settings.config, options, sockets, links, shutdown.clone()));

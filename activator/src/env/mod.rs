@@ -67,7 +67,7 @@ pub struct ProgramSettings {
     pub autoscaler: Autoscaler,
     /// Where its snapshots come from.
     pub platform: Platform,
-    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
+    /// The obsolete `ZEROSCALE_HTTP1`, which only causes a warning.
     pub http1: Http1,
     /// Threads that serve requests.
     pub workers: usize,

@@ -41,7 +41,7 @@ pub struct Settings {
     pub identity: Identity,
     /// Request metrics, traces and logs.
     pub observe: observe::Config,
-    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
+    /// The obsolete `ZEROSCALE_HTTP1`, which only causes a warning.
     pub http1: Http1,
     pub log: Log,
 }

@@ -1,6 +1,5 @@
-//! The same exchanges through our HTTP/1 codec and through the hyper fallback.
+//! Ordinary HTTP/1 exchanges through the sidecar.
 
-use http_proxy::config::http1::Http1;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tests::support::*;
@@ -9,28 +8,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// Each test once for either.
-macro_rules! either {
-    ($($name:ident),* $(,)?) => {
-        mod ours { $(#[tokio::test] async fn $name() { super::$name(http_proxy::config::http1::Http1::Own).await; })* }
-        mod by_hyper { $(#[tokio::test] async fn $name() { super::$name(http_proxy::config::http1::Http1::Hyper).await; })* }
-    };
-}
-
-either!(
-    requests_with_and_without_bodies_share_a_connection_each_way,
-    chunks_and_trailers_go_both_ways,
-    an_upgraded_connection_carries_bytes_both_ways_and_half_closes,
-    an_early_response_reaches_a_client_that_still_sends,
-    the_limit_holds_and_a_rejection_has_a_reason,
-    a_client_that_leaves_gives_its_slot_back,
-    a_dead_app_gives_a_handback_or_502,
-    served_requests_are_reported,
-    a_drain_ends_with_the_last_request,
-    http2_is_served,
-);
-
-async fn requests_with_and_without_bodies_share_a_connection_each_way(http1: Http1) {
+#[tokio::test]
+async fn requests_with_and_without_bodies_share_a_connection_each_way() {
     let connections = Arc::new(AtomicUsize::new(0));
     let counted = connections.clone();
     let app = listen(move |mut stream| {
@@ -50,7 +29,7 @@ async fn requests_with_and_without_bodies_share_a_connection_each_way(http1: Htt
         }
     })
     .await;
-    let running = TestSidecar::with_codec(http1, app, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app, 1).await;
     let mut client = send(running.address, "GET /a//b?c=%20d HTTP/1.1\r\nhost: a\r\n\r\n").await;
     let response = read_until(&mut client, "d HTTP/1.1 ").await;
     assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("GET /a//b?c=%20d HTTP/1.1 "), "{response}");
@@ -65,7 +44,8 @@ async fn requests_with_and_without_bodies_share_a_connection_each_way(http1: Htt
     assert!(connections.load(Ordering::SeqCst) <= 2, "{connections:?}");
 }
 
-async fn chunks_and_trailers_go_both_ways(http1: Http1) {
+#[tokio::test]
+async fn chunks_and_trailers_go_both_ways() {
     let (told, mut received) = mpsc::unbounded_channel();
     let app = listen(move |mut stream| {
         let told = told.clone();
@@ -78,7 +58,7 @@ async fn chunks_and_trailers_go_both_ways(http1: Http1) {
         }
     })
     .await;
-    let running = TestSidecar::with_codec(http1, app, 0, |_, _| {}).await;
+    let running = TestSidecar::start(app, 0).await;
     let request = "POST /a//b?x=1 HTTP/1.1\r\nhost: shop.example\r\nte: trailers\r\nconnection: x-hop\r\nx-hop: 1\r\ntransfer-encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n";
     let mut client = send(running.address, request).await;
     let response = read_until(&mut client, "x-sum: 7").await;
@@ -94,7 +74,8 @@ async fn chunks_and_trailers_go_both_ways(http1: Http1) {
     );
 }
 
-async fn an_upgraded_connection_carries_bytes_both_ways_and_half_closes(http1: Http1) {
+#[tokio::test]
+async fn an_upgraded_connection_carries_bytes_both_ways_and_half_closes() {
     let app = listen(|mut stream| async move {
         let head = read_head(&mut stream).await.to_lowercase();
         assert!(head.contains("upgrade: websocket") && head.contains("connection: upgrade"), "{head}");
@@ -106,7 +87,7 @@ async fn an_upgraded_connection_carries_bytes_both_ways_and_half_closes(http1: H
         stream.write_all(&all).await.unwrap();
     })
     .await;
-    let running = TestSidecar::with_codec(http1, app, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app, 1).await;
     // Its first bytes come with the request.
     let request = "GET /ws HTTP/1.1\r\nhost: a\r\nconnection: Upgrade\r\nupgrade: websocket\r\n\r\nearly,";
     let mut client = send(running.address, request).await;
@@ -121,25 +102,27 @@ async fn an_upgraded_connection_carries_bytes_both_ways_and_half_closes(http1: H
     assert!(read_until(&mut again, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
 }
 
-async fn an_early_response_reaches_a_client_that_still_sends(http1: Http1) {
+#[tokio::test]
+async fn an_early_response_reaches_a_client_that_still_sends() {
     let app = listen(|mut stream| async move {
         read_head(&mut stream).await;
         let response = b"HTTP/1.1 413 Content Too Large\r\ncontent-length: 8\r\nconnection: close\r\n\r\ntoo much";
         stream.write_all(response).await.unwrap();
     })
     .await;
-    let running = TestSidecar::with_codec(http1, app, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app, 1).await;
     let mut client =
         send(running.address, "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 1000000\r\n\r\nthe beginning").await;
     let response = read_until(&mut client, "too much").await;
     assert!(response.starts_with("HTTP/1.1 413") && response.ends_with("too much"), "{response}");
 }
 
-async fn the_limit_holds_and_a_rejection_has_a_reason(http1: Http1) {
+#[tokio::test]
+async fn the_limit_holds_and_a_rejection_has_a_reason() {
     const PLACES: usize = 11;
     const CLIENTS: usize = 20;
     let app = App::gated().await;
-    let running = TestSidecar::with_codec(http1, app.address, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app.address, 1).await;
     let refused = Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();
     for _ in 0..CLIENTS {
@@ -164,26 +147,25 @@ async fn the_limit_holds_and_a_rejection_has_a_reason(http1: Http1) {
     assert_eq!((app.max_in_flight(), refused.load(Ordering::SeqCst)), (1, CLIENTS - PLACES));
 }
 
-async fn a_client_that_leaves_gives_its_slot_back(http1: Http1) {
+#[tokio::test]
+async fn a_client_that_leaves_gives_its_slot_back() {
     let app = App::gated().await;
-    let running = TestSidecar::with_codec(http1, app.address, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app.address, 1).await;
     let leaver = send(running.address, GET).await;
     until("the first is at the app", || app.in_flight() == 1).await;
     drop(leaver);
     let mut patient = send(running.address, GET).await;
-    // Under hyper, the second is sent although the app still has the first.
-    if http1 != Http1::Hyper {
-        app.release();
-    }
+    app.release();
     until("the second is at the app", || app.received() == 2).await;
     app.release();
     app.release();
     assert_ok(&mut patient).await;
 }
 
-async fn a_dead_app_gives_a_handback_or_502(http1: Http1) {
+#[tokio::test]
+async fn a_dead_app_gives_a_handback_or_502() {
     let gone = closed_address();
-    let running = TestSidecar::with_codec(http1, gone, 1, |_, _| {}).await;
+    let running = TestSidecar::start(gone, 1).await;
     let offer = "GET / HTTP/1.1\r\nhost: a\r\nx-zeroscale-offer: 0011223344556677\r\n\r\n";
     let response = read_until(&mut send(running.address, offer).await, "\r\n\r\n").await;
     assert!(response.contains("x-zeroscale-handback: 0011223344556677 not-sent"), "{response}");
@@ -191,9 +173,10 @@ async fn a_dead_app_gives_a_handback_or_502(http1: Http1) {
     assert!(plain.starts_with("HTTP/1.1 502") && plain.contains("connect_failed"), "{plain}");
 }
 
-async fn served_requests_are_reported(http1: Http1) {
+#[tokio::test]
+async fn served_requests_are_reported() {
     let app = App::start().await.address;
-    let mut running = TestSidecar::with_codec(http1, app, 2, |_, _| {}).await;
+    let mut running = TestSidecar::start(app, 2).await;
     for request in [GET, "GET / HTTP/1.1\r\nhost: a\r\nk-proxy-request: activator\r\n\r\n"] {
         assert!(read_until(&mut send(running.address, request).await, "ok").await.contains("200"));
     }
@@ -206,9 +189,10 @@ async fn served_requests_are_reported(http1: Http1) {
     assert_eq!((count, proxied), (2.0, 1.0));
 }
 
-async fn a_drain_ends_with_the_last_request(http1: Http1) {
+#[tokio::test]
+async fn a_drain_ends_with_the_last_request() {
     let app = App::gated().await;
-    let running = TestSidecar::with_codec(http1, app.address, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app.address, 1).await;
     let mut last = send(running.address, GET).await;
     until("it is at the app", || app.in_flight() == 1).await;
     running.shutdown.drain();
@@ -218,9 +202,10 @@ async fn a_drain_ends_with_the_last_request(http1: Http1) {
     timeout(TIMEOUT, running.ended).await.expect("it ends").unwrap();
 }
 
-async fn http2_is_served(http1: Http1) {
+#[tokio::test]
+async fn http2_is_served() {
     let app = App::start().await.address;
-    let running = TestSidecar::with_codec(http1, app, 1, |_, _| {}).await;
+    let running = TestSidecar::start(app, 1).await;
     let stream = tokio::net::TcpStream::connect(running.address).await.unwrap();
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);

@@ -22,7 +22,6 @@ pub struct HeldMemory {
     charge: Charge,
     /// The body, while more of it is to be buffered. It pays for that itself.
     body: Option<ReplayBody>,
-    /// `None` with the hyper fallback.
     client: Option<Interim>,
 }
 

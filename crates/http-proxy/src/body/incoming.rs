@@ -12,19 +12,19 @@ use std::task::{Context, Poll};
 pub enum Incoming {
     Http1(h1::Incoming),
     Http2(http2::Incoming),
-    /// An HTTP/1 body from the hyper fallback.
+    /// This never occurs. Releases had the variant with this feature.
     #[cfg(feature = "hyper-http1")]
-    Hyper(crate::protocol::hyper1::Requested),
+    Hyper(crate::released::http1::Requested),
 }
 
 impl Incoming {
-    /// A sender of 1xx responses. The hyper fallback has none.
+    /// A sender of 1xx responses.
     pub fn interim(&self) -> Option<h1::Interim> {
         match self {
             Incoming::Http1(body) => Some(body.interim()),
             Incoming::Http2(body) => body.interim.clone(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(_) => None,
+            Incoming::Hyper(never) => match *never {},
         }
     }
 
@@ -34,7 +34,7 @@ impl Incoming {
             Incoming::Http1(body) => body.on_upgrade(),
             Incoming::Http2(_) => None,
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(request) => request.on_upgrade(),
+            Incoming::Hyper(never) => match *never {},
         }
     }
 }
@@ -48,7 +48,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Incoming::Http2(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(request) => Pin::new(&mut request.body).poll_frame(cx).map_err(BodyError::from),
+            Incoming::Hyper(never) => match *never {},
         }
     }
 
@@ -57,7 +57,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => body.is_end_stream(),
             Incoming::Http2(body) => body.is_end_stream(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(request) => request.body.is_end_stream(),
+            Incoming::Hyper(never) => match *never {},
         }
     }
 
@@ -66,7 +66,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => body.size_hint(),
             Incoming::Http2(body) => body.size_hint(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(request) => request.body.size_hint(),
+            Incoming::Hyper(never) => match *never {},
         }
     }
 }

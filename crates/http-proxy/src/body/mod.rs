@@ -43,7 +43,7 @@ pub enum BodyError {
     /// The peer of an HTTP/2 connection failed.
     #[error("{0}")]
     Http2(#[from] http2::Error),
-    /// The peer of an HTTP/1 connection that hyper serves failed.
+    /// This never occurs. Releases had the variant with this feature.
     #[cfg(feature = "hyper-http1")]
     #[error("{0}")]
     Hyper(#[from] hyper::Error),

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Idle connections kept for one address; further ones are closed.
-pub(super) const IDLE_CONNECTIONS_MAX: usize = 1000;
+const IDLE_CONNECTIONS_MAX: usize = 1000;
 /// From this many addresses on, those without idle connections are forgotten.
 const LEARNED_MAX: usize = 1024;
 /// Expired connections are closed in batches, at most this late.

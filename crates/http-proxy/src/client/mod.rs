@@ -3,8 +3,6 @@
 
 pub mod abandoned;
 mod backlog;
-#[cfg(feature = "hyper-http1")]
-mod by_hyper;
 mod connect;
 pub mod delivery;
 mod http1;
@@ -153,35 +151,18 @@ struct Shared {
     connector: Connector,
     http1: Arc<Http1>,
     http2: Http2,
-    /// Instead of `http1`.
-    #[cfg(feature = "hyper-http1")]
-    by_hyper: Option<Arc<by_hyper::ByHyper>>,
 }
 
 impl Pool {
     /// An empty pool whose connections count against `fds`.
-    pub fn new(wheel: Wheel, fds: Budget, http1: crate::config::http1::Http1) -> Pool {
+    pub(crate) fn empty(wheel: Wheel, fds: Budget) -> Pool {
         let connector = Connector { wheel, fds, backlogs: Arc::default() };
-        #[cfg(feature = "hyper-http1")]
-        let by_hyper = (http1 == crate::config::http1::Http1::Hyper).then(|| by_hyper::ByHyper::new(connector.clone()));
-        #[cfg(not(feature = "hyper-http1"))]
-        let crate::config::http1::Http1::Own = http1;
-        let shared = Shared {
-            http1: Http1::new(connector.clone()),
-            http2: Http2::new(connector.clone()),
-            connector,
-            #[cfg(feature = "hyper-http1")]
-            by_hyper,
-        };
+        let shared = Shared { http1: Http1::new(connector.clone()), http2: Http2::new(connector.clone()), connector };
         Pool { shared: Arc::new(shared) }
     }
 
     /// Closes idle connections that have expired or that the peer has closed, for as long as it is polled.
     pub async fn sweep(self) {
-        #[cfg(feature = "hyper-http1")]
-        if let Some(by_hyper) = &self.shared.by_hyper {
-            return by_hyper.sweep().await;
-        }
         self.shared.http1.sweep().await;
     }
 
@@ -239,13 +220,6 @@ impl Pool {
     ) -> Result<Response<Received>, SendError> {
         if request.version() == Version::HTTP_2 {
             return self.shared.http2.send(address, request, delivery).await;
-        }
-        #[cfg(feature = "hyper-http1")]
-        if let Some(by_hyper) = &self.shared.by_hyper {
-            if request.extensions().get::<Arc<crate::net::tls::upstream::UpstreamTls>>().is_some() {
-                return Err(SendError::NotSent { error: "ZEROSCALE_HTTP1=hyper has no TLS to upstreams".to_owned() });
-            }
-            return by_hyper.send(address, request, delivery).await;
         }
         self.shared.http1.send(address, request, delivery, self).await
     }

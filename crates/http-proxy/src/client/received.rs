@@ -16,20 +16,8 @@ use tokio::time::Instant;
 pub struct Received(Source);
 
 enum Source {
-    Http1 {
-        body: h1::Received<Body>,
-        home: Home,
-    },
-    Http2 {
-        body: http2::Incoming,
-        _stream: Stream,
-    },
-    #[cfg(feature = "hyper-http1")]
-    Hyper {
-        body: hyper::body::Incoming,
-        home: super::by_hyper::Home,
-        upgraded: Option<h1::Upgraded>,
-    },
+    Http1 { body: h1::Received<Body>, home: Home },
+    Http2 { body: http2::Incoming, _stream: Stream },
 }
 
 impl Received {
@@ -41,15 +29,6 @@ impl Received {
         Received(Source::Http2 { body, _stream: stream })
     }
 
-    #[cfg(feature = "hyper-http1")]
-    pub(super) fn by_hyper(
-        body: hyper::body::Incoming,
-        home: super::by_hyper::Home,
-        upgraded: Option<h1::Upgraded>,
-    ) -> Received {
-        Received(Source::Hyper { body, home, upgraded })
-    }
-
     /// Returns the connection to its pool after the body's end.
     pub fn put_back(self) {
         match self.0 {
@@ -59,8 +38,6 @@ impl Received {
                 }
             }
             Source::Http2 { .. } => {}
-            #[cfg(feature = "hyper-http1")]
-            Source::Hyper { home, .. } => home.put_back(),
         }
     }
 
@@ -69,8 +46,6 @@ impl Received {
         match &mut self.0 {
             Source::Http1 { body, .. } => body.take_upgraded(),
             Source::Http2 { .. } => None,
-            #[cfg(feature = "hyper-http1")]
-            Source::Hyper { upgraded, .. } => upgraded.take(),
         }
     }
 }
@@ -83,8 +58,6 @@ impl HttpBody for Received {
         match &mut self.get_mut().0 {
             Source::Http1 { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Source::Http2 { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
-            #[cfg(feature = "hyper-http1")]
-            Source::Hyper { body, .. } => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
         }
     }
 
@@ -92,8 +65,6 @@ impl HttpBody for Received {
         match &self.0 {
             Source::Http1 { body, .. } => body.is_end_stream(),
             Source::Http2 { body, .. } => body.is_end_stream(),
-            #[cfg(feature = "hyper-http1")]
-            Source::Hyper { body, .. } => body.is_end_stream(),
         }
     }
 
@@ -101,8 +72,6 @@ impl HttpBody for Received {
         match &self.0 {
             Source::Http1 { body, .. } => body.size_hint(),
             Source::Http2 { body, .. } => body.size_hint(),
-            #[cfg(feature = "hyper-http1")]
-            Source::Hyper { body, .. } => body.size_hint(),
         }
     }
 }

@@ -1,16 +1,16 @@
-//! Selects the HTTP/1 implementation for downstream and upstream connections.
+//! The variable `ZEROSCALE_HTTP1`, which releases had. It selects nothing, because there is one HTTP/1 codec.
 
 use runtime::config::env::Env;
 
 pub const SETTING: &str = "ZEROSCALE_HTTP1";
 
-/// An HTTP/1 implementation. Admission and accounting are the same for both.
+/// The value of [`SETTING`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Http1 {
     /// Ours: [`crate::protocol::h1`].
     #[default]
     Own,
-    /// Hyper, as a deprecated fallback. docs/design/connections.md lists its limits.
+    /// A build with this feature accepts `hyper`, warns, and uses our codec too.
     #[cfg(feature = "hyper-http1")]
     Hyper,
 }
@@ -21,13 +21,11 @@ impl Http1 {
         env.own(SETTING, Http1::parse).unwrap_or_default()
     }
 
-    /// Logs that the hyper fallback is deprecated, if this selects it. Call it once, after the logger is installed.
+    /// Logs that `hyper` has no effect, if it is set. Call this once, after the logger is installed.
     #[doc(hidden)]
     pub fn warn_if_deprecated(self) {
         if self != Http1::Own {
-            tracing::warn!(
-                "{SETTING}=hyper is deprecated: it has no send timeout and no memory limit on request heads; unset it"
-            );
+            tracing::warn!("{SETTING}=hyper has no effect, because the hyper fallback was removed; unset it");
         }
     }
 
@@ -37,7 +35,7 @@ impl Http1 {
             #[cfg(feature = "hyper-http1")]
             "hyper" => Ok(Http1::Hyper),
             #[cfg(not(feature = "hyper-http1"))]
-            "hyper" => Err("hyper is not in this build; rebuild with `--features hyper-http1`".to_owned()),
+            "hyper" => Err("the hyper fallback was removed; unset the variable".to_owned()),
             other => Err(format!("`{other}` is neither `own` nor `hyper`")),
         }
     }
@@ -58,7 +56,7 @@ mod tests {
         assert!(read(Some("Hyper")).unwrap_err().contains("ZEROSCALE_HTTP1: `Hyper` is neither"));
         match read(Some("hyper")) {
             Ok(other) => assert!(cfg!(feature = "hyper-http1") && other != Http1::Own),
-            Err(fault) => assert!(fault.contains("ZEROSCALE_HTTP1: ") && fault.contains("--features hyper-http1")),
+            Err(fault) => assert!(fault.contains("ZEROSCALE_HTTP1: ") && fault.contains("was removed")),
         }
     }
 }

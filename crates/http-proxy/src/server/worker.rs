@@ -2,7 +2,6 @@
 //! without contention.
 
 use crate::client::Pool;
-use crate::config::http1::Http1;
 use crate::scheduling::wheel::Wheel;
 use runtime::critical;
 use runtime::net::fds::Budget;
@@ -26,7 +25,6 @@ struct Shared {
     pool: Pool,
     sockets: Sockets,
     fds: Budget,
-    http1: Http1,
     connections: AtomicUsize,
 }
 
@@ -34,18 +32,13 @@ impl Worker {
     /// A worker on the current runtime; its timers run as a task of `shutdown`.
     /// `fds` is the process's budget of descriptors.
     pub fn here(shutdown: &Shutdown, fds: Budget) -> Worker {
-        Worker::with(shutdown, fds, Http1::default())
-    }
-
-    /// The same, with a choice of HTTP/1 codec.
-    pub fn with(shutdown: &Shutdown, fds: Budget, http1: Http1) -> Worker {
         let wheel = Wheel::new();
         let driver = critical::watch("timer", wheel.clone().drive());
         let stop = shutdown.clone();
         tokio::spawn(async move {
             tokio::select! { () = driver => {}, () = stop.stopping() => {} }
         });
-        let pool = Pool::new(wheel.clone(), fds.clone(), http1);
+        let pool = Pool::empty(wheel.clone(), fds.clone());
         let sweeper = critical::watch("connection pool", pool.clone().sweep());
         let stop = shutdown.clone();
         tokio::spawn(async move {
@@ -57,7 +50,6 @@ impl Worker {
             pool,
             sockets: Sockets::default(),
             fds,
-            http1,
             connections: AtomicUsize::new(0),
         };
         Worker { shared: Arc::new(shared) }
@@ -75,10 +67,6 @@ impl Worker {
     /// The process's budget of descriptors.
     pub fn fds(&self) -> &Budget {
         &self.shared.fds
-    }
-
-    pub fn http1(&self) -> Http1 {
-        self.shared.http1
     }
 
     pub(crate) fn sockets(&self) -> &Sockets {
@@ -128,7 +116,8 @@ impl Workers {
     ///
     /// # Errors
     /// When a thread or a runtime cannot be made.
-    pub fn start(count: usize, shutdown: &Shutdown, fds: &Budget, http1: Http1) -> std::io::Result<Workers> {
+    #[doc(hidden)]
+    pub fn spawn(count: usize, shutdown: &Shutdown, fds: &Budget) -> std::io::Result<Workers> {
         let mut all = Vec::new();
         for index in 0..count.max(1) {
             let runtime = runtime::executor::for_thread()?;
@@ -137,7 +126,7 @@ impl Workers {
             let fds = fds.clone();
             std::thread::Builder::new().name(format!("worker-{index}")).spawn(move || {
                 runtime.block_on(async move {
-                    let _ = send.send(Worker::with(&shutdown, fds, http1));
+                    let _ = send.send(Worker::here(&shutdown, fds));
                     shutdown.stopping().await;
                 });
             })?;

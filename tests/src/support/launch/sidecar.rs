@@ -6,7 +6,6 @@ use crate::support::{
     ANY_PORT, App, NEVER, Process, TIMEOUT, Variables, binaries, closed_address, fixtures, head_and_body, poll,
     port_after,
 };
-use http_proxy::config::http1::Http1;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::Worker;
 use observe::Observer;
@@ -49,17 +48,7 @@ impl TestSidecar {
 
     /// Like [`TestSidecar::start`], with changed settings.
     pub async fn with(app: SocketAddr, limit: u32, change: impl FnOnce(&mut Config, &mut Options)) -> TestSidecar {
-        TestSidecar::with_codec(Http1::Own, app, limit, change).await
-    }
-
-    /// Like [`TestSidecar::with`], on either HTTP/1 codec.
-    pub async fn with_codec(
-        http1: Http1,
-        app: SocketAddr,
-        limit: u32,
-        change: impl FnOnce(&mut Config, &mut Options),
-    ) -> TestSidecar {
-        TestSidecar::launch(http1, app, limit, change, |_| {}).await
+        TestSidecar::launch(app, limit, change, |_| {}).await
     }
 
     /// Like [`TestSidecar::with`], and `add_ports` gives it more listeners than the main one.
@@ -68,11 +57,10 @@ impl TestSidecar {
         change: impl FnOnce(&mut Config, &mut Options),
         add_ports: impl FnOnce(&mut Sockets),
     ) -> TestSidecar {
-        TestSidecar::launch(Http1::Own, app, 0, change, add_ports).await
+        TestSidecar::launch(app, 0, change, add_ports).await
     }
 
     async fn launch(
-        http1: Http1,
         app: SocketAddr,
         limit: u32,
         change: impl FnOnce(&mut Config, &mut Options),
@@ -90,7 +78,7 @@ impl TestSidecar {
         add_ports(&mut sockets);
         let (sink, stats) = stats::link();
         let shutdown = Shutdown::new();
-        let worker = Worker::with(&shutdown, Budget::unlimited(), http1);
+        let worker = Worker::here(&shutdown, Budget::unlimited());
         let links = Links { stats: Some(sink), observer: Observer::off(), worker };
         let run = queue_proxy::run_with(config, options, sockets, links, shutdown.clone());
         TestSidecar { address, shutdown, stats, ended: tokio::spawn(run) }

@@ -58,8 +58,6 @@ pub use malformed::Malformed;
 pub use outgoing::{Break, Hold, Options, Outgoing, SendError};
 pub use presence::{DisconnectHint, Guess};
 pub use received::Received;
-#[cfg(feature = "hyper-http1")]
-pub(crate) use server::H2_PREFACE;
 pub use server::{ConnectionOptions, End, RequestHandler, Resumed, Settings, resume_connection, serve_connection};
 pub use upgrade::{NotUpgraded, OnUpgrade, Upgraded};
 pub use withheld::Withheld;

@@ -111,7 +111,7 @@ pub enum End<B> {
     Held(Held<B>),
 }
 
-pub(crate) const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Serves a connection, which should have `TCP_NODELAY` set. Once `drain` is ready the current
 /// request is the last, and an idle connection closes after [`RequestHandler::linger`].

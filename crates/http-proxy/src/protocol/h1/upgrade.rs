@@ -70,13 +70,6 @@ impl AsyncWrite for Upgraded {
 #[derive(Debug)]
 pub struct OnUpgrade(pub(super) oneshot::Receiver<Upgraded>);
 
-impl OnUpgrade {
-    #[cfg(feature = "hyper-http1")]
-    pub(crate) fn by(receiver: oneshot::Receiver<Upgraded>) -> OnUpgrade {
-        OnUpgrade(receiver)
-    }
-}
-
 /// The connection did not change its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the connection did not change its protocol")]

@@ -1,8 +1,6 @@
 //! Accepts connections and serves HTTP/1 or HTTP/2 on them, with graceful shutdown.
 
 mod accept;
-#[cfg(feature = "hyper-http1")]
-mod by_hyper;
 mod connection;
 mod idle;
 pub mod port;

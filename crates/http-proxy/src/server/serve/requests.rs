@@ -1,8 +1,6 @@
 //! The requests of one connection: its TLS handshake, HTTP/1, the wait of a queued request, and HTTP/2.
 
 use super::HttpService;
-#[cfg(feature = "hyper-http1")]
-use super::by_hyper;
 use super::connection::Served;
 use super::stage::{CurrentStage, Stage};
 use crate::admission::memory;
@@ -135,22 +133,6 @@ impl<S: HttpService> Requests<'_, S> {
                 }
             },
         };
-        #[cfg(feature = "hyper-http1")]
-        if self.downstream.worker.http1() == crate::config::http1::Http1::Hyper {
-            let Served { settings, shutdown, .. } = self.port;
-            let answer = |request| self.answer(request);
-            let wheel = self.downstream.worker.wheel();
-            let peer = self.downstream.peer;
-            let http1 = by_hyper::serve(socket, settings, wheel, shutdown, peer, &answer);
-            // hyper would wait for an unfinished head until its timeout.
-            let mut poll_deadline = self.drain_deadline();
-            let unused =
-                poll_fn(|cx| if self.downstream.requests_begun() == 0 { poll_deadline(cx) } else { Poll::Pending });
-            let served = async {
-                tokio::select! { biased; upgraded = http1 => upgraded, () = unused => None }
-            };
-            return Box::pin(served).await.map_or(Next::None, Next::Http2);
-        }
         h1::serve_connection(socket, self.conditions(), self.drain(), self).await.into()
     }
 
@@ -270,7 +252,7 @@ fn keeping(answered: Answered<Body>, busy: Busy) -> Answered<Body> {
 }
 
 /// A running handler. An `async` wrapper would store its large future twice.
-pub(super) struct Answering<F> {
+struct Answering<F> {
     answer: Pin<Box<F>>,
     busy: Option<Busy>,
 }
