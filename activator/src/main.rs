@@ -253,8 +253,7 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
     let side_ports = Shutdown::new();
     let workers = Shutdown::new();
     let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
-    let threads =
-        Workers::spawn(settings.workers, &workers, &budget).map_err(|error| error.to_string())?;
+    let threads = Workers::spawn(settings.workers, &workers, &budget).map_err(|error| error.to_string())?;
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let (sink, source) = stats::link();
     http_proxy::admission::memory::set_limit(memory_limit);

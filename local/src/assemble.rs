@@ -96,8 +96,7 @@ pub(crate) fn start(
     let recorder = metrics::install().map_err(anyhow::Error::msg)?;
     let control = Shutdown::new();
     tokio::spawn(metrics::upkeep(recorder.clone(), control.clone()));
-    let workers =
-        Workers::spawn(settings.workers, &control, &fds).context("cannot start the worker threads")?;
+    let workers = Workers::spawn(settings.workers, &control, &fds).context("cannot start the worker threads")?;
     let (sink, source) = stats::link();
     let (holding, held) = watch::channel(Arc::new(Holding::default()));
 

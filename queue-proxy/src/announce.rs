@@ -9,11 +9,12 @@ use crate::sidecar::Sidecar;
 use http::Request;
 use http::header::HOST;
 use http_proxy::body::Body;
-use http_proxy::client::SendOptions;
+use http_proxy::client::delivery::Delivery;
 use http_proxy::protocol::grpc::{self, Call};
 use http_proxy::server::worker::Worker;
 use hyper::body::Body as _;
 use model::compat::Compat;
+use policy::admission::retry::Repeat;
 use proto::readiness::{ANNOUNCE, Announcement};
 use runtime::config::token;
 use std::collections::BTreeSet;
@@ -76,8 +77,9 @@ impl Activators {
     /// Knative's own activator responds with 404, which is an empty list.
     async fn list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let request = Request::get("/activators").header(HOST, &self.name.host).body(Body::empty());
-        let sent = worker.pool().send(service, request.map_err(|error| error.to_string())?, SendOptions::default());
-        let mut body = sent.await.map_err(|error| error.into_reason_code().1)?.into_body();
+        let request = request.map_err(|error| error.to_string())?;
+        let sent = worker.pool().deliver(service, request, &mut Delivery::new(Repeat::Never)).await;
+        let mut body = sent.map_err(|error| error.to_string())?.into_body();
         let mut text = Vec::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
             text.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());

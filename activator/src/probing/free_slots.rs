@@ -6,9 +6,10 @@ use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http::StatusCode;
 use http::header::HeaderValue;
-use http_proxy::client::SendOptions;
+use http_proxy::client::delivery::Delivery;
 use http_proxy::message::headers;
 use http_proxy::server::worker::Worker;
+use policy::admission::retry::Repeat;
 use policy::admit::PodKey;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,9 +60,9 @@ async fn watch(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: Work
 async fn free_slots(revision: &Revision, pod: &Pod, worker: &Worker) -> Option<u64> {
     let mut request = probe::request(revision, pod);
     request.headers_mut().insert(headers::AWAIT_SLOT, HeaderValue::from(LONG_POLL.as_millis() as u64));
-    let options = SendOptions { repeatable: true, ..SendOptions::default() };
+    let mut delivery = Delivery::new(Repeat::AfterReuse);
     let response = tokio::select! {
-        sent = worker.pool().send(pod.address, request, options) => sent.ok()?,
+        sent = worker.pool().deliver(pod.address, request, &mut delivery) => sent.ok()?,
         () = worker.wheel().sleep(LONG_POLL + GRACE) => return None,
     };
     if response.status() != StatusCode::OK {

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use http::Request;
 use http::header::{HOST, HeaderValue, USER_AGENT};
 use http_proxy::body::Body;
-use http_proxy::client::{Received, SendOptions};
+use http_proxy::client::Received;
+use http_proxy::client::delivery::Delivery;
 use http_proxy::message::headers;
 use http_proxy::server::worker::Worker;
 use hyper::body::Body as _;
+use policy::admission::retry::Repeat;
 use policy::probing::Answer;
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -71,8 +73,8 @@ pub(crate) async fn over_http(
 
 async fn send(address: SocketAddr, request: Request<Body>, timeout: Duration, worker: &Worker) -> ProbeResult {
     let exchange = async {
-        let options = SendOptions { repeatable: true, ..SendOptions::default() };
-        let sent = worker.pool().send(address, request, options).await;
+        let mut delivery = Delivery::new(Repeat::AfterReuse);
+        let sent = worker.pool().deliver(address, request, &mut delivery).await;
         let (parts, body) = sent.ok()?.into_parts();
         let body = read(body).await?;
         let outcome = Answer::new(parts.status.as_u16(), &body, parts.headers.contains_key(headers::PROXY));

@@ -5,7 +5,8 @@ use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::client::abandoned::{Awaited, Call};
+use http_proxy::client::delivery::Awaited;
+use http_proxy::server::abandoned::Call;
 use runtime::clock;
 use tokio::time::Instant;
 

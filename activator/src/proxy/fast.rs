@@ -11,7 +11,7 @@ use crate::routing::filters::Matched;
 use http_proxy::admission::limiter::{Acquisition, Permit};
 use http_proxy::body::Body;
 use http_proxy::client::FastOutcome;
-use http_proxy::client::abandoned::Awaited;
+use http_proxy::client::delivery::Awaited;
 use http_proxy::message::view::RequestHead;
 use http_proxy::protocol::h1::{Answered, Answering, FastRequest};
 use model::world::Protocol;

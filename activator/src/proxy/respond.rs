@@ -11,11 +11,12 @@ use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::upload::Upload;
 use http_proxy::body::{Body, Origin};
 use http_proxy::client::Home;
+use http_proxy::message::grpc_status;
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
-use http_proxy::server::{grpc_status, tunnel};
+use http_proxy::server::{refusal, tunnel};
 use policy::admission::server_errors::is_server_error;
 use runtime::clock;
 use std::sync::atomic::Ordering;
@@ -151,7 +152,7 @@ pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Res
         }
         response = response.map(|body| body.also_metered(*log));
     }
-    if session.is_grpc { grpc_status::instead_of(response) } else { response }
+    if session.is_grpc { refusal::as_grpc(response) } else { response }
 }
 
 /// Stands in for a response of ours whose body there is no memory for. A refusal keeps its meaning without its text.

@@ -13,17 +13,16 @@ use http_proxy::admission::limiter::{Permit, RequeueCause};
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::replay::ReplayBody;
-use http_proxy::client::abandoned::Awaited;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::client::{Received, SendError, SendOptions};
+use http_proxy::client::{Received, SendError};
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{headers, target};
+use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::{Break, Hold};
 use http_proxy::server::refusal::Refusal;
 use model::revision::Timeouts;
 use model::world::Protocol;
-use policy::admission::retry::Repeat;
 use policy::eject::FailureKind;
 use routes::rule::Rule;
 use std::sync::Arc;
@@ -126,27 +125,28 @@ impl Attempt {
     fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
         let revision = &ctx.revision.id;
         let pod = &self.pod.name;
-        if let Some(refusal) = error.request_refusal() {
+        if let Some(refusal) = Refusal::for_request_error(&error) {
             return AttemptOutcome::Error(refusal, None);
         }
         let may_requeue = replayable && ctx.session.activator.shared.behavior.retry;
-        if may_requeue && error.is_connect_timeout() && plain::holds(&ctx.revision, ctx.session.arrived.elapsed()) {
+        let is_connect_timeout = matches!(error, SendError::NotSent { cause: Cause::ConnectTimeout(_) });
+        if may_requeue && is_connect_timeout && plain::holds(&ctx.revision, ctx.session.arrived.elapsed()) {
             return AttemptOutcome::NotServed(RequeueCause::Gone);
         }
         let failure = match &error {
-            SendError::NotSent { error } if may_requeue => {
-                tracing::debug!(%revision, %pod, error, "a pod cannot be reached");
+            SendError::NotSent { .. } if may_requeue => {
+                tracing::debug!(%revision, %pod, error = error.to_string(), "a pod cannot be reached");
                 return AttemptOutcome::NotServed(RequeueCause::Ejected);
             }
             SendError::NotSent { .. } => Some(FailureKind::Unreachable),
-            SendError::Broken { error, at: Break::RequestBody } => {
-                tracing::debug!(%revision, %pod, error, "reading the request body failed");
+            SendError::Broken { at: Break::RequestBody, .. } => {
+                tracing::debug!(%revision, %pod, error = error.to_string(), "reading the request body failed");
                 return AttemptOutcome::Error(Refusal::new(ReasonCode::Malformed), None);
             }
             _ => Some(FailureKind::Reset),
         };
-        let (reason, error) = error.into_reason_code();
-        tracing::warn!(%revision, %pod, %reason, error, "a request failed at a pod");
+        let reason = error.reason_code();
+        tracing::warn!(%revision, %pod, %reason, error = error.to_string(), "a request failed at a pod");
         AttemptOutcome::Error(Refusal::new(reason), failure)
     }
 }
@@ -265,19 +265,17 @@ fn outgoing(
     }
     ctx.revision.secure(&mut parts.extensions, pod.address);
     let repeat = request.repeat(ctx.session.activator.shared.config.compat);
-    let options = SendOptions {
-        repeatable: repeat != Repeat::Never && request.body.is_none(),
-        trusting: ctx.session.activator.shared.behavior.reuse_idle_connections,
+    let delivery = Delivery {
+        attempts: ctx.attempts,
+        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections,
         // A refused connection to the main port is not retried: another pod, or our queue, is the better place.
-        patience: additional.map_or(Duration::ZERO, |_| ADDITIONAL_CONNECT_RETRY),
+        connect_retry: additional.map_or(Duration::ZERO, |_| ADDITIONAL_CONNECT_RETRY),
+        is_to_app: !pod.condition.has_sidecar(),
         interim: request.interim.clone(),
         hold,
         connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),
-        head_bytes_max: None,
+        ..Delivery::new(repeat)
     };
-    let is_to_app = !pod.condition.has_sidecar();
-    let awaited = Awaited::default();
-    let delivery = Delivery { options, repeat, attempts: ctx.attempts, is_to_app, waits_for_backlog: false, awaited };
     (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), delivery)
 }
 

@@ -339,7 +339,7 @@ impl RequestTelemetry {
     /// Records `grpc-status` from the response's headers or trailers. Knative has no such label.
     pub(super) fn record_grpc_status(&mut self, fields: &HeaderMap) {
         if let Some(live) = self.live.as_mut().filter(|live| live.inner.compat == Compat::Better) {
-            live.grpc_status = http_proxy::server::grpc_status::code(fields).or(live.grpc_status);
+            live.grpc_status = http_proxy::message::grpc_status::code(fields).or(live.grpc_status);
         }
     }
 

@@ -13,8 +13,9 @@ pub mod h1 {
     pub use http_proxy::protocol::h1::{
         Answered, Answering, BodyError, Break, Called, Connection, DisconnectHint, Doubt, End, FastRequest, Guess,
         Held, Hold, Incoming, Interim, Malformed, NotUpgraded, OnUpgrade, Options, Outgoing, Received, Relay,
-        RequestHandler, Resumed, Rules, SendError, Settings, Source, Turn, Upgraded, Withheld,
+        RequestHandler, Resumed, Rules, Settings, Source, Turn, Upgraded, Withheld,
     };
+    pub use http_proxy::released::connection::SendError;
 
     pub mod fuzzing {
         pub use http_proxy::protocol::h1::fuzzing::{

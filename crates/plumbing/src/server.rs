@@ -9,8 +9,9 @@ pub mod graceful_close {
 }
 
 pub mod grpc_status {
+    pub use http_proxy::message::grpc_status::{code, is_call};
     pub use http_proxy::released::with_reason::trailers;
-    pub use http_proxy::server::grpc_status::{code, instead_of, is_call};
+    pub use http_proxy::server::refusal::as_grpc as instead_of;
 }
 
 pub mod probe {
@@ -35,7 +36,8 @@ pub mod side {
 }
 
 pub mod tunnel {
-    pub use http_proxy::server::tunnel::{LAST_WORDS, Limits, TunnelOptions, join, open, open_expecting};
+    pub use http_proxy::released::tunnel::{open, open_expecting};
+    pub use http_proxy::server::tunnel::{LAST_WORDS, Limits, TunnelOptions, join};
 }
 
 pub mod worker {

@@ -2,7 +2,8 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use http_proxy::client::abandoned::{Awaited, Call};
+use http_proxy::client::delivery::Awaited;
+use http_proxy::server::abandoned::Call;
 
 /// Lends the context to a call to the app. The request is abandoned if this is dropped before [`AtApp::finish`].
 pub(super) struct AtApp<'c, 'a, T: AsMut<Awaited>> {

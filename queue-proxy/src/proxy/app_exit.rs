@@ -35,13 +35,13 @@ async fn send_until(
     request: Request<Body>,
     delivery: &mut Delivery,
 ) -> Sent {
-    let connected = delivery.options.connected.get_or_insert_default().clone();
+    let connected = delivery.connected.get_or_insert_default().clone();
     let earlier = delivery.attempts;
     let mut sending = pin!(version::send(sidecar, pool, request, delivery));
     match exited.run_until_cancelled(&mut sending).await {
         Some(sent) => sent,
         // The app may have seen the request, and its response may still be on the way.
         None if connected.get().is_some() => sending.await,
-        None => Err(version::not_sent("the app has exited".to_owned(), earlier)),
+        None => Err(version::not_sent("the app has exited".into(), earlier)),
     }
 }

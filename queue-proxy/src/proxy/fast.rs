@@ -11,7 +11,7 @@ use super::{admit, queue, receive, reject, respond, upstream};
 use crate::sidecar::Sidecar;
 use http_proxy::body::Body;
 use http_proxy::client::FastOutcome;
-use http_proxy::client::abandoned::Awaited;
+use http_proxy::client::delivery::Awaited;
 use http_proxy::message::view::RequestHead;
 use http_proxy::protocol::h1::{Answered, FastRequest};
 use http_proxy::server::downstream::Downstream;

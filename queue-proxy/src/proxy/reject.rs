@@ -31,8 +31,8 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
         (Rejection::NoFreeSlot, Some(nonce)) => {
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::QueueFull, "full"), End::Whole);
         }
-        (Rejection::Upstream(SendError::NotSent { error }), Some(nonce)) => {
-            tracing::debug!(pod = %sidecar.config.pod, error, "the app cannot be reached; handing the request back");
+        (Rejection::Upstream(SendError::NotSent { cause }), Some(nonce)) => {
+            tracing::debug!(pod = %sidecar.config.pod, error = cause.to_string(), "the app cannot be reached; handing the request back");
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::ConnectFailed, "not-sent"), End::Whole);
         }
         (Rejection::NoFreeSlot, None) => Refusal::new(ReasonCode::QueueFull),
@@ -56,11 +56,12 @@ fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: ReasonCode, cause: &
 
 fn upstream_failure(sidecar: &Sidecar, error: SendError) -> Refusal {
     let pod = &sidecar.config.pod;
-    if let Some(refusal) = error.request_refusal() {
+    if let Some(refusal) = Refusal::for_request_error(&error) {
         tracing::warn!(%pod, reason = %refusal.reason, error = %refusal.text, "a request failed at the app");
         return refusal;
     }
-    let (reason, error) = error.into_reason_code();
+    let reason = error.reason_code();
+    let error = error.to_string();
     if reason == ReasonCode::Malformed {
         tracing::debug!(%pod, %reason, error, "reading the request body failed");
     } else {

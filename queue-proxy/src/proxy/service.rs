@@ -5,10 +5,11 @@ use crate::sidecar::Sidecar;
 use http::{Request, Response};
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
+use http_proxy::message::grpc_status;
 use http_proxy::protocol::h1::{Answered, FastRequest, Rules};
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::downstream::Downstream;
-use http_proxy::server::grpc_status;
+use http_proxy::server::refusal;
 use http_proxy::server::serve::{self, HttpService, Port, Settings};
 use http_proxy::server::worker::Workers;
 use std::pin::Pin;
@@ -42,7 +43,7 @@ impl HttpService for ProxyService {
         async move {
             let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(request.headers());
             let response = proxy(&sidecar, &downstream, request).await;
-            if is_grpc { grpc_status::instead_of(response) } else { response }
+            if is_grpc { refusal::as_grpc(response) } else { response }
         }
     }
 

@@ -9,15 +9,14 @@ use http::header::EXPECT;
 use http::{Request, Response, request};
 use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::client::abandoned::Awaited;
+use http_proxy::client::Received;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::client::{Received, SendOptions};
 use http_proxy::message::flags::HeaderFlags;
 use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::protocol::h1::{FastRequest, Hold, Interim};
 use hyper::body::Body as _;
-use policy::admission::retry::{Attempts, Repeat};
+use policy::admission::retry::Attempts;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -30,7 +29,7 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
     let mut delivery = delivery(ctx, &parts, head.idempotent, &body, interim);
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
-        delivery.options.hold =
+        delivery.hold =
             Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
     }
     let request = Request::from_parts(parts, ctx.telemetry.reads(body));
@@ -82,16 +81,14 @@ fn delivery(
     let repeat = head::repeat(&parts.method, idempotent, has_body, sidecar.config.compat);
     // An offer is handed back instead of waiting for the app, because another pod may be free.
     let waits = ctx.offer.is_none();
-    let options = SendOptions {
-        repeatable: repeat != Repeat::Never && !has_body,
-        trusting: sidecar.settings.reuse_unproven_connections,
-        patience: if waits { sidecar.config.connect_retry } else { Duration::ZERO },
+    Delivery {
+        reuses_unproven: sidecar.settings.reuse_unproven_connections,
+        connect_retry: if waits { sidecar.config.connect_retry } else { Duration::ZERO },
+        waits_for_backlog: waits && sidecar.settings.wait_for_backlog,
+        is_to_app: true,
         interim,
-        ..SendOptions::default()
-    };
-    let waits_for_backlog = waits && sidecar.settings.wait_for_backlog;
-    let awaited = Awaited::default();
-    Delivery { options, repeat, attempts: Attempts::default(), is_to_app: true, waits_for_backlog, awaited }
+        ..Delivery::new(repeat)
+    }
 }
 
 /// Sends the request in a task of its own, which hides a disconnect from the app, and keeps

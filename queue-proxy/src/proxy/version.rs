@@ -10,9 +10,10 @@ use http_proxy::body::Body;
 use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{AppProtocol, Greeting, Pool, Received, SendError};
+use http_proxy::message::grpc_status;
 use http_proxy::message::target;
+use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::Break;
-use http_proxy::server::grpc_status;
 use parking_lot::Mutex;
 use policy::admission::retry::Attempts;
 use std::time::Duration;
@@ -98,17 +99,18 @@ pub(crate) async fn send(
         *evidence.lock() = Evidence::default();
     }
     match sent {
-        Err(SendError::NotSent { error }) => Err(not_sent(error, delivery.attempts)),
+        Err(SendError::NotSent { cause }) => Err(not_sent(cause, delivery.attempts)),
         sent => sent,
     }
 }
 
 /// The error of an attempt that did not reach the app. A client or an activator retries any request that was not
 /// sent, so that must hold for the earlier attempts too.
-pub(super) fn not_sent(error: String, earlier: Attempts) -> SendError {
-    match earlier.may_have_been_read() {
-        true => SendError::Broken { error, at: Break::BeforeAnswer },
-        false => SendError::NotSent { error },
+pub(super) fn not_sent(cause: Cause, earlier: Attempts) -> SendError {
+    if earlier.may_have_been_read() {
+        SendError::Broken { cause, at: Break::BeforeAnswer }
+    } else {
+        SendError::NotSent { cause }
     }
 }
 

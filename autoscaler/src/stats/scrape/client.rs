@@ -6,9 +6,11 @@ use http::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue};
 use http::{Method, Request, Uri};
 use http_body::Body as _;
 use http_proxy::body::Body;
-use http_proxy::client::{Received, SendError, SendOptions};
+use http_proxy::client::delivery::Delivery;
+use http_proxy::client::{Received, SendError};
 use http_proxy::server::worker::Worker;
 use model::compat::Compat;
+use policy::admission::retry::Repeat;
 use policy::scaling::capacity::Responses;
 use proto::stats::Stat;
 use runtime::net::fds::Room;
@@ -84,8 +86,8 @@ async fn exchange(client: &Client, destination: Destination) -> Result<Scraped, 
             (address, request)
         }
     };
-    let options = SendOptions { repeatable: true, head_bytes_max: Some(HEAD_BYTES_MAX), ..SendOptions::default() };
-    let response = worker.pool().send(address, request, options).await.map_err(fault)?;
+    let mut delivery = Delivery { head_bytes_max: Some(HEAD_BYTES_MAX), ..Delivery::new(Repeat::AfterReuse) };
+    let response = worker.pool().deliver(address, request, &mut delivery).await.map_err(fault)?;
     let checked = check_head(response.status(), response.headers());
     let mut received = response.into_body();
     // Read the body of a rejected response too, so that the connection can be reused.

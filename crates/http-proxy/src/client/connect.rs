@@ -3,6 +3,7 @@
 use super::backlog::Backlogs;
 use crate::net::socket::Socket;
 use crate::net::tls::upstream::UpstreamTls;
+use crate::protocol::cause::Cause;
 use crate::scheduling::wheel::Wheel;
 use runtime::net::fds::{Budget, Taken};
 use runtime::net::keepalive;
@@ -16,8 +17,6 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Ends the error of a connection that the server did not accept in that time.
-pub(super) const TIMED_OUT: &str = "connection timed out";
 /// The backoff after a refused connection; doubles up to the cap.
 pub(super) const PAUSE: Duration = Duration::from_millis(5);
 pub(super) const PAUSE_CAP: Duration = Duration::from_millis(80);
@@ -49,7 +48,7 @@ pub(super) struct Made {
 }
 
 impl Connector {
-    pub(super) async fn connect(&self, address: SocketAddr, patience: Patience) -> Result<Made, String> {
+    pub(super) async fn connect(&self, address: SocketAddr, patience: Patience) -> Result<Made, Cause> {
         let until = (!patience.refusals.is_zero()).then(|| Instant::now() + patience.refusals);
         let mut pause = PAUSE;
         loop {
@@ -60,12 +59,12 @@ impl Connector {
                 }
                 Err(failed) => failed,
             };
-            let again = match failed.kind() {
-                io::ErrorKind::TimedOut => patience.waits_for_backlog,
-                _ => until.is_some_and(|until| Instant::now() < until),
-            };
-            if !again {
-                return Err(format!("dial tcp {address}: connect: {}", describe(&failed)));
+            if failed.kind() == io::ErrorKind::TimedOut {
+                if !patience.waits_for_backlog {
+                    return Err(Cause::ConnectTimeout(address));
+                }
+            } else if until.is_none_or(|until| Instant::now() >= until) {
+                return Err(format!("dial tcp {address}: connect: {}", describe(&failed)).into());
             }
             self.wheel.sleep(pause).await;
             pause = (pause * 2).min(PAUSE_CAP);
@@ -78,7 +77,7 @@ impl Connector {
         address: SocketAddr,
         patience: Patience,
         tls: Option<&UpstreamTls>,
-    ) -> Result<(Socket, Taken), String> {
+    ) -> Result<(Socket, Taken), Cause> {
         let Made { stream, fd } = self.connect(address, patience).await?;
         let Some(tls) = tls else { return Ok((Socket::Plain(stream), fd)) };
         let handshake = tokio::select! {
@@ -110,9 +109,7 @@ impl Connector {
         tokio::select! {
             biased;
             stream = Box::pin(dial(address)) => stream,
-            () = self.wheel.sleep_until(deadline) => {
-                Err(io::Error::new(io::ErrorKind::TimedOut, TIMED_OUT))
-            }
+            () = self.wheel.sleep_until(deadline) => Err(io::ErrorKind::TimedOut.into()),
         }
     }
 }

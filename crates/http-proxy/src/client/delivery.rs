@@ -1,12 +1,15 @@
 //! One request's way to its upstream, across the attempts that [`policy::admission::retry`] allows.
 
-use super::SendOptions;
-use super::abandoned::Awaited;
 use super::connect::Patience;
+use super::idle::Stake;
+use crate::body::Body;
 use crate::body::replay::ReplayBody;
+use crate::protocol::h1::{Connection, Hold, Interim};
 use crate::scheduling::wheel::Wheel;
 use policy::admission::retry::{Attempts, Failure, Repeat};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Bytes of a body buffered for a retry. In HTTP/2 this covers the usual 64 KiB stream window plus one read, all that
 /// is sent to a stream that the server ignores.
@@ -18,15 +21,38 @@ const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
 /// How to send a request, and what has become of it so far.
 pub struct Delivery {
-    pub options: SendOptions,
     pub repeat: Repeat,
     pub attempts: Attempts,
-    /// The upstream is an app, which unlike a sidecar may serve only a few connections at a time.
-    pub is_to_app: bool,
+    /// Connections that the server may be about to close are reused, as in Knative. This occasionally loses a request
+    /// that cannot be retried.
+    pub reuses_unproven: bool,
+    /// How long refused connections are retried.
+    pub connect_retry: Duration,
     /// Connecting has no timeout of its own, so that a full listen backlog holds the request.
     pub waits_for_backlog: bool,
+    /// The upstream is an app, which unlike a sidecar may serve only a few connections at a time.
+    pub is_to_app: bool,
+    /// Forwards 1xx responses to the client.
+    pub interim: Option<Interim>,
+    /// How long the body of a request with `Expect` is withheld.
+    pub hold: Hold,
+    /// A lower limit on the response head's size in bytes than the default (HTTP/1 only).
+    pub head_bytes_max: Option<usize>,
+    /// Set when the request first gets a connection.
+    pub connected: Option<Arc<OnceLock<Instant>>>,
     /// Where the connection stays if the call is dropped.
     pub awaited: Awaited,
+}
+
+/// Holds an HTTP/1 connection while its response head is awaited. The caller owns it, so the connection is still here
+/// if the call is dropped.
+#[derive(Default)]
+pub struct Awaited(pub(crate) Option<Connection<Body>>);
+
+impl AsMut<Awaited> for Awaited {
+    fn as_mut(&mut self) -> &mut Awaited {
+        self
+    }
 }
 
 impl AsMut<Awaited> for Delivery {
@@ -36,19 +62,43 @@ impl AsMut<Awaited> for Delivery {
 }
 
 impl Delivery {
-    /// A delivery that only `options` describe.
-    pub(super) fn of(options: SendOptions, is_to_app: bool) -> Delivery {
-        let repeat = match (options.repeatable, options.patience.is_zero()) {
-            (false, _) => Repeat::Never,
-            (true, true) => Repeat::AfterReuse,
-            (true, false) => Repeat::Once,
-        };
-        let awaited = Awaited::default();
-        Delivery { options, repeat, attempts: Attempts::default(), is_to_app, waits_for_backlog: false, awaited }
+    /// A delivery to a sidecar or to one of our own ports, before its first attempt.
+    #[inline]
+    pub fn new(repeat: Repeat) -> Delivery {
+        Delivery {
+            repeat,
+            attempts: Attempts::default(),
+            reuses_unproven: false,
+            connect_retry: Duration::ZERO,
+            waits_for_backlog: false,
+            is_to_app: false,
+            interim: None,
+            hold: Hold::No,
+            head_bytes_max: None,
+            connected: None,
+            awaited: Awaited::default(),
+        }
     }
 
     pub(super) fn patience(&self) -> Patience {
-        Patience { refusals: self.options.patience, waits_for_backlog: self.waits_for_backlog }
+        Patience { refusals: self.connect_retry, waits_for_backlog: self.waits_for_backlog }
+    }
+
+    /// What is lost if the server closes a reused connection under this request.
+    pub(super) fn stake(&self, has_body: bool) -> Stake {
+        if self.repeat != Repeat::Never && !has_body {
+            Stake::Nothing
+        } else if self.reuses_unproven {
+            Stake::Accepted
+        } else {
+            Stake::Request
+        }
+    }
+
+    pub(super) fn note_connected(&self) {
+        if let Some(connected) = &self.connected {
+            let _ = connected.set(Instant::now());
+        }
     }
 
     /// Counts a failed attempt, and returns whether another follows. `is_buffered`: see [`is_buffered`].

@@ -1,7 +1,6 @@
 //! One request to an HTTP/1 server, and its retries.
 
-use super::abandoned::Awaited;
-use super::delivery::{self, Delivery, RETRY_BYTES_MAX, is_buffered};
+use super::delivery::{self, Awaited, Delivery, RETRY_BYTES_MAX, is_buffered};
 use super::http1::{Home, Http1, Idle};
 use super::{FastOutcome, Pool, Received, SendError, pass_on};
 use crate::admission::memory;
@@ -48,7 +47,7 @@ impl Http1 {
         if !request.body().is_end_stream() && most == Some(0) {
             // The head alone would be a complete request, but its HTTP/2 stream may still fail.
             let end = poll_fn(|cx| Pin::new(request.body_mut()).poll_frame(cx)).await;
-            end.transpose().map_err(|error| SendError::Broken { error: error.to_string(), at: Break::RequestBody })?;
+            end.transpose().map_err(|error| SendError::broken(error.to_string(), Break::RequestBody))?;
         }
         let expects = request.headers().contains_key(EXPECT);
         let is_short = most.is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64);
@@ -57,34 +56,34 @@ impl Http1 {
         let body = buffer(request.body_mut());
         let mut outgoing = Outgoing::from(request);
         // A caller without patience prefers another upstream, but can take only a short body there.
-        let may_reconnect = !delivery.options.patience.is_zero() || !is_short;
+        let may_reconnect = !delivery.connect_retry.is_zero() || !is_short;
         let mut sending = Sending { address, delivery, body, may_reconnect };
         loop {
             let delivery = &mut *sending.delivery;
-            let (connection, fd, age) = match self.take_for(address, delivery) {
+            let (connection, fd, age) = match self.take_for(address, delivery, sending.body.is_some()) {
                 Some((idle, age)) => (idle.connection, idle.fd, Some(age)),
                 None => {
                     let (connection, fd) = Box::pin(self.connect(address, delivery, tls.as_deref(), pool)).await?;
                     (connection, fd, None)
                 }
             };
-            delivery.options.note_connected();
+            delivery.note_connected();
             if may_fill_window {
                 keepalive::limit_unacknowledged(connection.socket(), false);
             }
-            let interim = delivery.options.interim.as_ref();
+            let interim = delivery.interim.as_ref();
             let mut on_interim = interim.map(|interim| |status, fields| pass_on(interim, expects, status, fields));
             let options = Options {
                 on_interim: on_interim.as_mut().map(|pass| pass as &mut (dyn FnMut(StatusCode, HeaderMap) + Send)),
-                hold_body: Some(&mut delivery.options.hold),
-                head_bytes_max: delivery.options.head_bytes_max,
+                hold_body: Some(&mut delivery.hold),
+                head_bytes_max: delivery.head_bytes_max,
             };
             let place = &mut delivery.awaited.0;
             let sent = if delivery.is_to_app && age.is_none() {
-                let exchange = Box::pin(connection.try_send(outgoing, options, place));
+                let exchange = Box::pin(connection.send_general(outgoing, options, place));
                 Box::pin(pool.unblocking(address, exchange, Result::is_ok)).await
             } else {
-                connection.try_send(outgoing, options, place).await
+                connection.send_general(outgoing, options, place).await
             };
             let failed = match sent {
                 Ok(response) => {
@@ -98,12 +97,12 @@ impl Http1 {
     }
 
     /// A pooled connection, and how long it has been idle.
-    fn take_for(&self, address: SocketAddr, delivery: &Delivery) -> Option<(Idle, Duration)> {
+    fn take_for(&self, address: SocketAddr, delivery: &Delivery, has_body: bool) -> Option<(Idle, Duration)> {
         if delivery.attempts.may_have_been_read() {
             return None;
         }
         let now = Instant::now();
-        let idle = self.take(address, delivery.options.stake(), now)?;
+        let idle = self.take(address, delivery.stake(has_body), now)?;
         let age = now.saturating_duration_since(idle.since);
         Some((idle, age))
     }
@@ -120,7 +119,7 @@ impl Http1 {
             true => pool.unblocking(address, connecting, |_| false).await,
             false => connecting.await,
         };
-        let (socket, fd) = made.map_err(|error| SendError::NotSent { error }).inspect_err(|_| self.forget(address))?;
+        let (socket, fd) = made.map_err(|cause| SendError::NotSent { cause }).inspect_err(|_| self.forget(address))?;
         Ok((Connection::over(socket), fd))
     }
 
@@ -132,31 +131,36 @@ impl Http1 {
         age: Option<Duration>,
     ) -> Result<Outgoing<Body>, SendError> {
         let is_buffered = is_buffered(sending.body.as_ref());
-        let (error, failure, unsent) = match error {
+        let (cause, failure, unsent) = match error {
             // Nothing was written, so the codec still has the rest of a body that we do not buffer.
-            h1::SendError::NotSent { unsent, error } if !is_buffered => (error, Failure::Unread, Some(*unsent)),
-            h1::SendError::NotSent { unsent, error } => (error, Failure::Unread, sending.rewound(unsent.into_parts())),
-            h1::SendError::Broken { error, at: Break::BeforeAnswer, head: Some(head) } => {
+            h1::SendError::NotSent { unsent, cause } if !is_buffered => (cause, Failure::Unread, Some(*unsent)),
+            h1::SendError::NotSent { unsent, cause } => (cause, Failure::Unread, sending.rewound(unsent.into_parts())),
+            h1::SendError::Broken { cause, at: Break::BeforeAnswer, head: Some(head) } => {
                 let failure = match connection.proves_unread().await {
                     true => Failure::Unread,
                     false => Failure::Dropped { was_reused: age.is_some() },
                 };
-                (error, failure, sending.rewound(*head))
+                (cause, failure, sending.rewound(*head))
             }
             h1::SendError::Broken { at: Break::Version, head: Some(head), .. } if sending.body.is_none() => {
                 return Err(SendError::OtherVersion { head });
             }
-            h1::SendError::Broken { error, at, .. } => return Err(SendError::Broken { error, at }),
+            h1::SendError::Broken { cause, at, .. } => return Err(SendError::Broken { cause, at }),
         };
         if let Some(age) = age {
             self.note_failed_reuse(sending.address, age, failure);
         }
         let retries = sending.delivery.retries(failure, unsent.is_some(), &self.connector.wheel).await;
         let is_refusal = failure == Failure::Unread && age.is_none();
-        match unsent {
-            Some(unsent) if retries && (!is_refusal || std::mem::take(&mut sending.may_reconnect)) => Ok(unsent),
-            _ if failure == Failure::Unread => Err(SendError::NotSent { error }),
-            _ => Err(SendError::Broken { error, at: Break::BeforeAnswer }),
+        if let Some(unsent) = unsent
+            && retries
+            && (!is_refusal || std::mem::take(&mut sending.may_reconnect))
+        {
+            return Ok(unsent);
+        }
+        match failure {
+            Failure::Unread => Err(SendError::NotSent { cause }),
+            Failure::Dropped { .. } => Err(SendError::Broken { cause, at: Break::BeforeAnswer }),
         }
     }
 
@@ -174,7 +178,7 @@ impl Http1 {
         let stake = if is_repeatable { Stake::Nothing } else { Stake::Request };
         async move {
             while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
-                let error = match connection.call_in(&mut request, &mut awaited.0).await {
+                let error = match connection.send_fast(&mut request, &mut awaited.0).await {
                     Called::Answered(source) => {
                         if let Some(timeout) = source.kept_for().and_then(headers::timeout_in) {
                             self.note_idle_timeout(address, timeout);
@@ -197,7 +201,7 @@ impl Http1 {
                 if Box::pin(delivery::retries(attempts, failure, repeat, true, &self.connector.wheel)).await {
                     break;
                 }
-                let broken = SendError::Broken { error, at: Break::BeforeAnswer };
+                let broken = SendError::broken(error, Break::BeforeAnswer);
                 return FastOutcome::General(Box::new(Err(broken)), request);
             }
             FastOutcome::NotSent(request)
@@ -215,10 +219,10 @@ impl Http1 {
         let interim = request.interim();
         let mut on_interim = |status, fields| pass_on(&interim, false, status, fields);
         let options = Options { on_interim: Some(&mut on_interim), ..Options::default() };
-        match connection.answer_in(request.method().clone(), options, &mut awaited.0).await {
+        match connection.read_response(request.method().clone(), options, &mut awaited.0).await {
             Ok(response) => Ok(self.received(response, home)),
-            Err(h1::SendError::NotSent { error, .. }) => Err(SendError::Broken { error, at: Break::BeforeAnswer }),
-            Err(h1::SendError::Broken { error, at, .. }) => Err(SendError::Broken { error, at }),
+            Err(h1::SendError::NotSent { cause, .. }) => Err(SendError::Broken { cause, at: Break::BeforeAnswer }),
+            Err(h1::SendError::Broken { cause, at, .. }) => Err(SendError::Broken { cause, at }),
         }
     }
 

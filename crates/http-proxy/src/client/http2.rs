@@ -3,6 +3,7 @@
 use super::SendError;
 use super::connect::{Connector, Patience};
 use crate::net::tls::upstream::UpstreamTls;
+use crate::protocol::cause::Cause;
 use crate::protocol::h1::Break;
 use crate::protocol::h1::limits::ANSWER_HEAD_BYTES_MAX;
 use crate::protocol::http2::{Driver, Error, Link};
@@ -126,7 +127,7 @@ impl Http2 {
                     let tls = extensions.get::<Arc<UpstreamTls>>().map(Arc::as_ref);
                     Box::pin(self.connect(address, patience, tls))
                         .await
-                        .map_err(|error| SendError::NotSent { error })?
+                        .map_err(|cause| SendError::NotSent { cause })?
                 }
             };
             *pending = Some(connection.clone());
@@ -137,10 +138,7 @@ impl Http2 {
             };
             *pending = None;
             if let Err(Error::Broken(_)) = greeted {
-                return Err(SendError::Broken {
-                    error: "the server does not speak HTTP/2".to_owned(),
-                    at: Break::Version,
-                });
+                return Err(SendError::broken("the server does not speak HTTP/2", Break::Version));
             }
             // Other requests may have filled it meanwhile. An unused one is taken
             // in any case: opening the stream then waits, or reports the close.
@@ -155,7 +153,7 @@ impl Http2 {
         address: SocketAddr,
         patience: Patience,
         tls: Option<&UpstreamTls>,
-    ) -> Result<Multiplexed, String> {
+    ) -> Result<Multiplexed, Cause> {
         let (socket, fd) = self.connector.open(address, patience, tls).await?;
         let driver = Driver::of_server(socket, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
         let link = driver.link().clone();

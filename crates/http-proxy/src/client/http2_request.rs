@@ -3,13 +3,14 @@
 use super::connect::{PAUSE, PAUSE_CAP};
 use super::delivery::{Delivery, RETRY_BYTES_MAX, is_buffered};
 use super::http2::Http2;
-use super::{REQUEST_HEAD_TOO_LARGE, Received, SendError, SendOptions, pass_on};
+use super::{Received, SendError, pass_on};
 use crate::body::Body;
 use crate::body::replay::ReplayBody;
-use crate::protocol::h1::limits::{HEAD_TOO_LARGE, INTERIM_MAX};
+use crate::message::grpc_status;
+use crate::protocol::cause::Cause;
+use crate::protocol::h1::limits::INTERIM_MAX;
 use crate::protocol::h1::{Break, Hold};
 use crate::protocol::http2::{Error, Incoming, Pipe, Reason, Receiving, Stopped, Unprocessed, for_server};
-use crate::server::grpc_status;
 use http::header::{CONTENT_LENGTH, EXPECT};
 use http::{Method, Request, Response, StatusCode, Version, request};
 use http_body::Body as _;
@@ -49,49 +50,53 @@ impl Http2 {
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
             let (link, stream) = self.link(address, delivery.patience(), &parts.extensions).await?;
-            delivery.options.note_connected();
+            delivery.note_connected();
             // Servers may close the whole connection over such a head.
             if let Some(limit) = link.exceeded_head_limit(&parts) {
-                return Err(broken(format!("{REQUEST_HEAD_TOO_LARGE} of {limit} bytes"), Break::RequestBody));
+                return Err(SendError::broken(Cause::RequestHeadTooLarge { limit }, Break::RequestBody));
             }
             let opened = poll_fn(|cx| link.poll_open(cx, &parts, body.is_some() || is_empty_call)).await;
             let (error, unprocessed) = match opened {
                 Ok((receiving, sending)) => {
                     let pipe = sending.map(|sending| Pipe::new(sending, Body::rewound(body.as_ref())));
-                    match response(receiving, pipe, &parts, &mut delivery.options).await {
+                    match response(receiving, pipe, &parts, delivery).await {
                         Ok(response) => {
                             body.iter().for_each(ReplayBody::commit);
                             return Ok(response.map(|body| Received::http2(body, stream)));
                         }
-                        Err(Failure::Body) => return Err(broken("the request body failed", Break::RequestBody)),
+                        Err(Failure::Body) => {
+                            return Err(SendError::broken("the request body failed", Break::RequestBody));
+                        }
                         Err(Failure::Stream(error, unprocessed)) => (error, unprocessed),
                     }
                 }
                 Err(error) => {
                     stream.retire_connection();
-                    if error == Error::Closed && (delivery.options.patience.is_zero() || !may_retry_refusal()) {
-                        return Err(SendError::NotSent { error: error.to_string() });
+                    if error == Error::Closed && (delivery.connect_retry.is_zero() || !may_retry_refusal()) {
+                        return Err(SendError::NotSent { cause: error.to_string().into() });
                     }
                     (error, Some(Unprocessed::Refused))
                 }
             };
             let failure = match (unprocessed, error) {
                 (Some(_), _) => retry::Failure::Unread,
-                (None, Error::GivenUp(Reason::HEAD_TOO_LARGE)) => return Err(broken(HEAD_TOO_LARGE, Break::Answer)),
+                (None, Error::GivenUp(Reason::HEAD_TOO_LARGE)) => {
+                    return Err(SendError::broken(Cause::ResponseHeadTooLarge, Break::Answer));
+                }
                 (None, Error::Closed | Error::GoneAway(_)) => {
                     stream.retire_connection();
                     // Go repeats no stream that the server may have processed, whatever its connection's age.
                     retry::Failure::Dropped { was_reused: false }
                 }
                 // A reset of this stream alone is the server's reply to the request.
-                (None, _) => return Err(broken(error, Break::BeforeAnswer)),
+                (None, _) => return Err(SendError::broken(error.to_string(), Break::BeforeAnswer)),
             };
             drop(stream);
             let wheel = &self.connector.wheel;
             let retries = Box::pin(delivery.retries(failure, is_buffered(body.as_ref()), wheel)).await;
             match unprocessed {
                 None if retries => {}
-                None => return Err(broken(error, Break::BeforeAnswer)),
+                None => return Err(SendError::broken(error.to_string(), Break::BeforeAnswer)),
                 Some(Unprocessed::Retired) if retries && retirements < RETIREMENTS_MAX => retirements += 1,
                 Some(Unprocessed::Refused) if retries && may_retry_refusal() => {
                     wheel.sleep(pause).await;
@@ -101,10 +106,6 @@ impl Http2 {
             }
         }
     }
-}
-
-fn broken(error: impl ToString, at: Break) -> SendError {
-    SendError::Broken { error: error.to_string(), at }
 }
 
 /// Why a stream got no response.
@@ -120,24 +121,24 @@ async fn response(
     mut receiving: Receiving,
     mut pipe: Option<Pipe>,
     request: &request::Parts,
-    send_options: &mut SendOptions,
+    delivery: &mut Delivery,
 ) -> Result<Response<Incoming>, Failure> {
     let mut interims = 0;
     let head = poll_fn(|cx| {
         let head = receiving.poll_response(cx);
         for interim in receiving.take_interim() {
             if interim.status == StatusCode::CONTINUE {
-                send_options.hold = Hold::No;
+                delivery.hold = Hold::No;
             }
             interims += 1;
-            if let Some(client) = send_options.interim.as_ref()
+            if let Some(client) = delivery.interim.as_ref()
                 && interims <= INTERIM_MAX
             {
                 pass_on(client, request.headers.contains_key(EXPECT), interim.status, interim.fields);
             }
         }
         if head.is_pending()
-            && !send_options.hold.is_held(cx)
+            && !delivery.hold.is_held(cx)
             && let Some(Poll::Ready(sent)) = pipe.as_mut().map(|pipe| pipe.poll_all(cx))
         {
             pipe = None;
@@ -150,7 +151,7 @@ async fn response(
     .await?;
     // A held body stays unread if the server has turned the request down.
     if let Some(pipe) = pipe
-        && (matches!(send_options.hold, Hold::No) || head.status.is_success())
+        && (matches!(delivery.hold, Hold::No) || head.status.is_success())
     {
         tokio::spawn(pipe);
     }

@@ -4,6 +4,7 @@
 pub mod browser;
 pub mod flags;
 pub mod forwarded;
+pub mod grpc_status;
 pub mod head;
 pub mod headers;
 pub(crate) mod host;

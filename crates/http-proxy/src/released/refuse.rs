@@ -2,6 +2,7 @@
 
 use super::reason::Reason;
 use crate::body::Body;
+use crate::protocol::cause::UNPROCESSED;
 use crate::server::refusal as current;
 use http::{Response, StatusCode};
 use policy::admit::Refused;
@@ -75,7 +76,7 @@ impl From<Refused> for Refusal {
 
 impl From<Refusal> for current::Refusal {
     fn from(Refusal { reason, text, retry_after, close, status }: Refusal) -> current::Refusal {
-        let is_unprocessed = text == current::UNPROCESSED;
+        let is_unprocessed = text == UNPROCESSED;
         current::Refusal { reason: reason.into(), text, retry_after, close, status, is_unprocessed }
     }
 }

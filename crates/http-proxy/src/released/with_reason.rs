@@ -1,10 +1,10 @@
 //! The released functions whose signatures name the frozen [`Reason`].
 
+use super::pool::SendError;
 use super::reason::Reason;
 use super::refuse::Refusal;
 use crate::body::deadline::Deadlines;
-use crate::client::SendError;
-use crate::server::grpc_status;
+use crate::message::grpc_status;
 use http::HeaderMap;
 use std::task::{Context, Poll};
 use tokio::time::Instant;

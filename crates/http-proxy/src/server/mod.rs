@@ -1,11 +1,11 @@
 //! Downstream connections, their workers, and the responses that we generate.
 
+pub mod abandoned;
 pub(crate) mod blocked_write;
 pub mod client_timeouts;
 pub(crate) mod close;
 pub mod downstream;
 pub mod graceful_close;
-pub mod grpc_status;
 pub mod probe;
 pub mod refusal;
 pub mod serve;

@@ -1,7 +1,11 @@
 //! Builds our error responses.
 
 use crate::body::Body;
+use crate::client::SendError;
+use crate::message::grpc_status;
+use crate::message::headers::{HANDBACK, REASON};
 use crate::message::reason_code::ReasonCode;
+use crate::protocol::cause::{Cause, UNPROCESSED};
 use crate::protocol::http2::RefuseStream;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
@@ -9,9 +13,6 @@ use http::{Response, StatusCode};
 use policy::admit::Refused;
 use std::borrow::Cow;
 use std::time::Duration;
-
-/// The text of [`Refusal::unprocessed`].
-pub(crate) const UNPROCESSED: &str = "the app did not process the request; it is safe to retry";
 
 /// The text of [`ReasonCode::HeldBytesFull`] when the codec refuses a head.
 pub(crate) const NO_MEMORY_FOR_HEAD: &str = "no memory left for large request heads";
@@ -62,6 +63,25 @@ impl Refusal {
             is_unprocessed: true,
             ..refusal
         }
+    }
+
+    /// The response to an upstream error that concerns only this request, and not the server's health: a refused
+    /// stream or an oversized head.
+    #[doc(hidden)]
+    pub fn for_request_error(error: &SendError) -> Option<Refusal> {
+        let SendError::Broken { cause, .. } = error else { return None };
+        match cause {
+            Cause::Unprocessed => Some(Refusal::unprocessed()),
+            Cause::RequestHeadTooLarge { .. } => Some(Refusal::request_head_too_large(cause.to_string())),
+            Cause::ResponseHeadTooLarge | Cause::TooManyResponseFields => {
+                Some(Refusal::because(ReasonCode::BadAnswer, cause.to_string()))
+            }
+            Cause::ConnectTimeout(_) | Cause::Other(_) => None,
+        }
+    }
+
+    pub(crate) fn request_head_too_large(text: String) -> Refusal {
+        Refusal::because(ReasonCode::Malformed, text).with_status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE)
     }
 
     /// With another status than the reason's own.
@@ -127,6 +147,27 @@ impl From<Refused> for Refusal {
     }
 }
 
+/// Converts an error response of ours to gRPC's trailers-only form: status 200, with the outcome in `grpc-status`.
+/// Handbacks and upstream responses are unchanged.
+pub fn as_grpc(response: Response<Body>) -> Response<Body> {
+    let fields = response.headers();
+    let Some(reason) = fields.get(REASON).and_then(|name| ReasonCode::from_name(name.as_bytes())) else {
+        return response;
+    };
+    if reason.grpc_status().is_none() || fields.contains_key(HANDBACK) || grpc_status::is_call(fields) {
+        return response;
+    }
+    let (mut head, body) = response.into_parts();
+    head.status = StatusCode::OK;
+    let fields = &mut head.headers;
+    for name in [CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS, CONNECTION] {
+        fields.remove(name);
+    }
+    fields.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    grpc_status::set(fields, reason);
+    Response::from_parts(head, body.emptied())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -139,5 +180,24 @@ mod tests {
             assert_eq!(response.status(), reason.status());
             assert_eq!(response.headers()[headers::REASON], reason.name());
         }
+    }
+
+    #[test]
+    fn each_reason_has_a_status_and_what_is_not_ours_stays() {
+        for &reason in ReasonCode::ALL {
+            let response = as_grpc(Refusal::new(reason).response());
+            if reason.grpc_status().is_none() {
+                assert!(response.status() == reason.status() && !response.headers().contains_key("grpc-status"));
+                continue;
+            }
+            assert_eq!(response.status(), StatusCode::OK);
+            assert!(response.headers()["grpc-status"] != "0" && response.headers()[REASON] == reason.name());
+        }
+        let mut app = Response::new(Body::empty());
+        *app.status_mut() = StatusCode::NOT_FOUND;
+        assert_eq!(as_grpc(app).status(), StatusCode::NOT_FOUND);
+        let mut back = Refusal::new(ReasonCode::QueueFull).response();
+        back.headers_mut().insert(HANDBACK, HeaderValue::from_static("n full"));
+        assert_eq!(as_grpc(back).status(), StatusCode::SERVICE_UNAVAILABLE);
     }
 }

@@ -54,33 +54,7 @@ const HALF_CLOSED: Duration = Duration::from_secs(60);
 /// The same for a WebSocket, which has no half-closed state.
 const HALF_CLOSED_WEBSOCKET: Duration = Duration::from_secs(1);
 
-/// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a
-/// stop drops it.
-pub fn open(
-    sides: (OnUpgrade, Upgraded),
-    is_websocket: bool,
-    limits: Limits,
-    worker: &Worker,
-    tunnels: &Shutdown,
-    guard: Guard,
-) {
-    open_expecting(sides, is_websocket, (limits, None), worker, tunnels, guard);
-}
-
-/// [`open`] with a timeout for the first byte that the pod sends after the handshake.
-pub fn open_expecting(
-    sides: (OnUpgrade, Upgraded),
-    is_websocket: bool,
-    (limits, first_byte): (Limits, Option<Duration>),
-    worker: &Worker,
-    tunnels: &Shutdown,
-    guard: Guard,
-) {
-    let options = TunnelOptions { is_websocket, limits, first_byte, stream: None, revision: None };
-    open_tunnel(sides, options, worker, tunnels, guard);
-}
-
-/// [`open`] with all options.
+/// Runs the tunnel as a task of `tunnels`. A drain ends it, for a WebSocket with a close frame; a stop drops it.
 #[doc(hidden)]
 pub fn open_tunnel(
     (client, pod): (OnUpgrade, Upgraded),

@@ -3,9 +3,9 @@
 use crate::clock::TIMEOUT;
 use crate::raw::{Ended, Raw, scripted};
 use crate::served::{Out, full, streamed, wheel};
-use http::{HeaderMap, Method, Request, StatusCode};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
-use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Options, Received, SendError};
+use http_proxy::protocol::h1::{BodyError, Break, Connection, Hold, Options, Outgoing, Received, SendError};
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::task::Poll;
@@ -16,6 +16,19 @@ async fn connect(address: SocketAddr) -> Connection<Out> {
     let socket = TcpStream::connect(address).await.unwrap();
     socket.set_nodelay(true).unwrap();
     Connection::new(socket)
+}
+
+/// Sends a request on a connection that no failure needs back.
+trait Exchange {
+    async fn exchange(self, request: impl Into<Outgoing<Out>>, options: Options<'_>) -> Sent;
+}
+
+type Sent = Result<Response<Received<Out>>, SendError<Out>>;
+
+impl Exchange for Connection<Out> {
+    async fn exchange(self, request: impl Into<Outgoing<Out>>, options: Options<'_>) -> Sent {
+        self.send_general(request.into(), options, &mut None).await.map_err(|failed| failed.error)
+    }
 }
 
 fn request(method: &str, body: Out) -> Request<Out> {
@@ -81,7 +94,7 @@ async fn answers_of_every_framing_are_read() {
         ("GET", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 OK\r\n\r\n", false, "ok", false),
     ] {
         let connection = connect(app(answer, close).await).await;
-        let response = connection.send(request(method, full("").into_body()), Options::default()).await;
+        let response = connection.exchange(request(method, full("").into_body()), Options::default()).await;
         let mut response = response.unwrap_or_else(|error| panic!("{answer:?}: {error:?}"));
         assert_eq!(read(response.body_mut()).await, Ok((text.to_owned(), idle)), "{answer:?}");
         if method == "HEAD" {
@@ -99,7 +112,7 @@ async fn broken_answers_are_errors() {
         ("HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n", Break::Answer),
         ("HTTP/1.1 100 Continue\r\n\r\n", Break::BeforeAnswer),
     ] {
-        let sent = connect(app(answer, true).await).await.send(get(), Options::default()).await;
+        let sent = connect(app(answer, true).await).await.exchange(get(), Options::default()).await;
         assert!(matches!(sent, Err(SendError::Broken { at: found, .. }) if found == at), "{answer:?}");
     }
     for (answer, error) in [
@@ -110,7 +123,7 @@ async fn broken_answers_are_errors() {
             BodyError::Malformed("invalid byte in chunk length"),
         ),
     ] {
-        let mut response = connect(app(answer, true).await).await.send(get(), Options::default()).await.unwrap();
+        let mut response = connect(app(answer, true).await).await.exchange(get(), Options::default()).await.unwrap();
         let first = response.body_mut().frame().await.unwrap().unwrap();
         assert_eq!(first.into_data().unwrap(), "part");
         assert_eq!(read(response.body_mut()).await, Err(error), "{answer:?}");
@@ -123,7 +136,7 @@ async fn broken_answers_are_errors() {
         }
         raw.rest().await;
     });
-    let sent = connect(endless.await).await.send(get(), Options::default()).await;
+    let sent = connect(endless.await).await.exchange(get(), Options::default()).await;
     assert!(matches!(sent, Err(SendError::Broken { at: Break::Answer, .. })));
 }
 
@@ -177,14 +190,14 @@ async fn requests_are_framed_as_their_bodies_are() {
         if let Some((name, value)) = extra {
             request.headers_mut().insert(name, value.parse().unwrap());
         }
-        let mut response = connect(address).await.send(request, Options::default()).await.unwrap();
+        let mut response = connect(address).await.exchange(request, Options::default()).await.unwrap();
         assert_eq!(read(response.body_mut()).await.unwrap().0, seen);
     }
     // A body that is not what its head says never looks whole.
     for (length, at) in [("9", Break::RequestBody), ("4", Break::RequestBody)] {
         let mut request = request("PUT", unknown());
         request.headers_mut().insert("content-length", length.parse().unwrap());
-        let sent = connect(address).await.send(request, Options::default()).await;
+        let sent = connect(address).await.exchange(request, Options::default()).await;
         assert!(matches!(sent, Err(SendError::Broken { at: found, .. }) if found == at), "{length}");
     }
 }
@@ -195,7 +208,7 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
     let mut connection = connect(address).await;
     for _ in 0..3 {
         assert!(!connection.is_stale());
-        let mut response = connection.send(get(), Options::default()).await.unwrap();
+        let mut response = connection.exchange(get(), Options::default()).await.unwrap();
         response.body_mut().frame().await.unwrap().unwrap();
         connection = response.body_mut().take_idle().unwrap();
     }
@@ -207,14 +220,14 @@ async fn a_connection_is_used_again_and_a_dead_one_is_noticed_before_anything_is
             app.until("\r\n\r\n").await;
             app.say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
         };
-        let (response, ()) = tokio::join!(connection.send(get(), Options::default()), respond);
+        let (response, ()) = tokio::join!(connection.exchange(get(), Options::default()), respond);
         let connection = response.unwrap().body_mut().take_idle().unwrap();
         app.say(closing).await;
         drop(app);
         let noticed = poll_fn(|cx| if connection.watch(cx.waker()) { Poll::Pending } else { Poll::Ready(()) });
         tokio::time::timeout(TIMEOUT, noticed).await.unwrap();
         assert!(connection.is_stale());
-        let sent = connection.send(request("POST", full("body").into_body()), Options::default()).await;
+        let sent = connection.exchange(request("POST", full("body").into_body()), Options::default()).await;
         let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
         let unsent = unsent.into_request().unwrap();
         assert_eq!((unsent.method(), unsent.headers()["host"].as_bytes()), (&Method::POST, &b"h"[..]));
@@ -242,7 +255,7 @@ async fn a_body_that_is_held_back_is_held_back_by_the_next_try_too() {
     let mut expecting = request("POST", full("body").into_body());
     expecting.headers_mut().insert("expect", "100-continue".parse().unwrap());
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
-    let sent = reset().await.send(expecting, options).await;
+    let sent = reset().await.exchange(expecting, options).await;
     let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
     let address = scripted(|mut raw: Raw| async move {
         raw.until("\r\n\r\n").await;
@@ -253,7 +266,7 @@ async fn a_body_that_is_held_back_is_held_back_by_the_next_try_too() {
     })
     .await;
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
-    connect(address).await.send(*unsent, options).await.unwrap();
+    connect(address).await.exchange(*unsent, options).await.unwrap();
 }
 
 #[tokio::test]
@@ -263,7 +276,7 @@ async fn a_request_that_cannot_be_written_comes_back_whole_although_its_body_was
     frames.data("begun");
     frames.data(" and ended");
     drop(frames);
-    let sent = connection.send(request("POST", body), Options::default()).await;
+    let sent = connection.exchange(request("POST", body), Options::default()).await;
     let Err(SendError::NotSent { unsent, .. }) = sent else { panic!("it was sent") };
     let unsent = unsent.into_request().unwrap_err();
     let address = scripted(|mut raw: Raw| async move {
@@ -272,7 +285,7 @@ async fn a_request_that_cannot_be_written_comes_back_whole_although_its_body_was
         raw.say(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len())).await;
     })
     .await;
-    let mut response = connect(address).await.send(*unsent, Options::default()).await.unwrap();
+    let mut response = connect(address).await.exchange(*unsent, Options::default()).await.unwrap();
     let text = read(response.body_mut()).await.unwrap().0;
     assert_eq!(text, "5\r\nbegun\r\na\r\n and ended\r\n0\r\n\r\n");
 }
@@ -289,7 +302,7 @@ async fn an_early_answer_is_seen_and_the_upload_goes_on_meanwhile() {
     .await;
     let (frames, body) = streamed();
     frames.data("abc");
-    let mut response = connect(address).await.send(request("POST", body), Options::default()).await.unwrap();
+    let mut response = connect(address).await.exchange(request("POST", body), Options::default()).await.unwrap();
     assert_eq!(response.body_mut().frame().await.unwrap().unwrap().into_data().unwrap(), "first");
     frames.data("def");
     drop(frames);
@@ -309,7 +322,7 @@ async fn an_answer_is_read_although_the_app_has_closed_on_the_upload() {
     for _ in 0..200 {
         frames.data(vec![b'x'; 65_536]);
     }
-    let mut response = connect(address).await.send(request("POST", body), Options::default()).await.unwrap();
+    let mut response = connect(address).await.exchange(request("POST", body), Options::default()).await.unwrap();
     assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE);
     // The connection itself cannot be used again.
     assert!(!matches!(read(response.body_mut()).await, Ok((_, true))));
@@ -325,7 +338,7 @@ async fn interim_answers_are_passed_on_in_order() {
     let mut seen = Vec::new();
     let mut note = |status: StatusCode, fields: HeaderMap| seen.push((status.as_u16(), fields.len()));
     let options = Options { on_interim: Some(&mut note), ..Options::default() };
-    let mut response = connect(address.await).await.send(get(), options).await.unwrap();
+    let mut response = connect(address.await).await.exchange(get(), options).await.unwrap();
     assert!(response.body_mut().take_idle().is_some());
     assert_eq!(seen, [(103, 1), (102, 0)]);
 }
@@ -349,7 +362,7 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     };
     let address = scripted(move |raw| answer(raw, true)).await;
     let options = Options { hold_body: Some(&mut Hold::UntilContinue), ..Options::default() };
-    let mut response = connect(address).await.send(expecting(full("body").into_body()), options).await.unwrap();
+    let mut response = connect(address).await.exchange(expecting(full("body").into_body()), options).await.unwrap();
     assert!(response.body_mut().take_idle().is_some());
     // An app that never asks: no longer than we wish.
     let address = scripted(move |raw| answer(raw, false)).await;
@@ -357,7 +370,7 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     let wish = Duration::from_millis(120);
     let mut hold = Hold::UntilContinueOr(wheel().sleep(wish));
     let options = Options { hold_body: Some(&mut hold), ..Options::default() };
-    let mut response = connect(address).await.send(expecting(full("body").into_body()), options).await.unwrap();
+    let mut response = connect(address).await.exchange(expecting(full("body").into_body()), options).await.unwrap();
     assert!(response.body_mut().take_idle().is_some());
     assert!(began.elapsed() >= wish);
     // One that refuses: the body is not touched, and the connection not kept.
@@ -368,7 +381,7 @@ async fn a_held_body_is_sent_once_it_is_asked_for() {
     })
     .await;
     let options = Options { hold_body: Some(&mut Hold::UntilContinue), ..Options::default() };
-    let mut response = connect(address).await.send(expecting(full("body").into_body()), options).await.unwrap();
+    let mut response = connect(address).await.exchange(expecting(full("body").into_body()), options).await.unwrap();
     assert_eq!(read(response.body_mut()).await, Ok(("no".to_owned(), false)));
 }
 
@@ -383,6 +396,6 @@ async fn a_request_whose_body_fails_is_broken_off() {
     let (frames, body) = streamed();
     frames.data("part");
     frames.fail();
-    let sent = connect(address).await.send(request("POST", body), Options::default()).await;
+    let sent = connect(address).await.exchange(request("POST", body), Options::default()).await;
     assert!(matches!(sent, Err(SendError::Broken { at: Break::RequestBody, .. })));
 }

@@ -13,6 +13,7 @@ use super::start::{Start, Started};
 use crate::admission::memory::Blocked;
 use crate::net::socket::Socket;
 use crate::net::unread;
+use crate::protocol::cause::Cause;
 use crate::protocol::http2;
 use bytes::Bytes;
 use http::{Method, Response, StatusCode, Version};
@@ -43,9 +44,9 @@ pub(super) struct Wire<B> {
     pub(super) hold: Hold,
 }
 
-/// A request that got no response, and the connection that it was sent on.
-pub(crate) struct Failed<B> {
-    pub(crate) error: SendError<B>,
+/// A request that got no response. Its connection may still prove that the upstream did not read it.
+pub struct Failed<B> {
+    pub error: SendError<B>,
     pub(crate) connection: Connection<B>,
 }
 
@@ -91,19 +92,10 @@ where
             || (!self.is_stale() && self.0.socket.tcp().poll_read_ready(&mut cx).is_pending())
     }
 
-    /// Sends a request and waits for the response head. The response body owns the connection and
-    /// keeps sending any remaining request body. Dropping the future closes the connection.
-    pub async fn send(
-        self,
-        request: impl Into<Outgoing<B>>,
-        options: Options<'_>,
-    ) -> Result<Response<Received<B>>, SendError<B>> {
-        self.try_send(request.into(), options, &mut None).await.map_err(|failed| failed.error)
-    }
-
-    /// [`Connection::send`], which after a failure returns the connection for [`Connection::proves_unread`].
-    /// Dropping the future leaves the connection in `place`.
-    pub(crate) async fn try_send(
+    /// Sends a request and waits for the response head. The response body owns the connection, and keeps sending the
+    /// rest of the request body. Dropping the future leaves the connection in `place`.
+    #[doc(hidden)]
+    pub async fn send_general(
         mut self,
         outgoing: Outgoing<B>,
         mut options: Options<'_>,
@@ -128,14 +120,14 @@ where
             match start.as_mut().map(|start| start.poll(wire, cx)) {
                 Some(Started::Sent) => sent = start.take(),
                 Some(Started::Waits) | None => {}
-                Some(Started::BodyFailed(error)) => return Poll::Ready(Err(broken(&error, Break::RequestBody))),
+                Some(Started::BodyFailed(error)) => return Poll::Ready(Err(broken(error, Break::RequestBody))),
                 Some(Started::Failed(error)) => {
                     let failed = start.take().map(|start| start.failed(wire, error));
                     return Poll::Ready(Err(failed.unwrap_or_else(|| broken("EOF", Break::BeforeAnswer))));
                 }
             }
             if start.is_none() {
-                wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+                wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
             }
             reader.poll(wire, &mut options, cx)
         })
@@ -143,8 +135,8 @@ where
         self = Connection::take_from(place);
         let error = match head {
             Ok(head) => return Ok(self.respond(head)),
-            Err(SendError::Broken { error, at, head: None }) => {
-                SendError::Broken { error, at, head: sent.or(start).map(|start| Box::new(start.into_parts())) }
+            Err(SendError::Broken { cause, at, head: None }) => {
+                SendError::Broken { cause, at, head: sent.or(start).map(|start| Box::new(start.into_parts())) }
             }
             Err(error) => error,
         };
@@ -159,13 +151,9 @@ where
         inbox.ended && socket.is_plain() && unread::is_proven(socket.tcp(), out.written, write_error).await
     }
 
-    /// Waits for the head of the response to a fast request that has been sent.
-    pub async fn answer(self, method: Method, options: Options<'_>) -> Result<Response<Received<B>>, SendError<B>> {
-        self.answer_in(method, options, &mut None).await
-    }
-
-    /// [`Connection::answer`]. Dropping the future leaves the connection in `place`.
-    pub(crate) async fn answer_in(
+    /// Waits for the head of the response to a fast request that has been sent. Dropping the future leaves the
+    /// connection in `place`.
+    pub(crate) async fn read_response(
         self,
         method: Method,
         mut options: Options<'_>,
@@ -174,7 +162,7 @@ where
         let mut reader = HeadReader { scan: Scan::default(), method, interims: 0 };
         let wire = self.leave_in(place);
         let head = poll_fn(|cx| {
-            wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+            wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
             reader.poll(wire, &mut options, cx)
         });
         let head = head.await;
@@ -240,7 +228,7 @@ where
         let mut encoder = encoder;
         let counted = begun.clone().map_or(Ok(()), |first| encoder.data(first, &mut self.out));
         let feed = counted.map_err(|error| error.to_string()).and_then(|()| Feed::new(body, encoder, &mut self.out));
-        self.feed = Some(feed.map_err(|error| broken(&error, Break::RequestBody))?);
+        self.feed = Some(feed.map_err(|error| broken(error, Break::RequestBody))?);
         Ok(Start::new(parts, begun))
     }
 
@@ -322,7 +310,7 @@ impl HeadReader {
                 Err(_) if http2::begins_with_settings(&wire.inbox.bytes) => {
                     return Poll::Ready(Err(broken("the server speaks HTTP/2", Break::Version)));
                 }
-                Err(what) => return Poll::Ready(Err(broken(what, Break::Answer))),
+                Err(cause) => return Poll::Ready(Err(broken(cause, Break::Answer))),
                 Ok(Some(head)) if head.is_interim() => {
                     self.interims += 1;
                     if self.interims > INTERIM_MAX {
@@ -330,7 +318,7 @@ impl HeadReader {
                     }
                     if head.status == StatusCode::CONTINUE && !matches!(wire.hold, Hold::No) {
                         wire.hold = Hold::No;
-                        wire.pump(cx).map_err(|error| broken(&error, Break::RequestBody))?;
+                        wire.pump(cx).map_err(|error| broken(error, Break::RequestBody))?;
                     }
                     if let Some(on_interim) = &mut options.on_interim {
                         on_interim(head.status, head.fields);
@@ -344,16 +332,16 @@ impl HeadReader {
                 Ok(0) if wire.inbox.bytes.is_empty() => return Poll::Ready(Err(broken("EOF", Break::BeforeAnswer))),
                 Ok(0) => return Poll::Ready(Err(broken("unexpected EOF", Break::Answer))),
                 Ok(_) => {}
-                Err(error) => return Poll::Ready(Err(broken(&error.to_string(), Break::BeforeAnswer))),
+                Err(error) => return Poll::Ready(Err(broken(error.to_string(), Break::BeforeAnswer))),
             }
         }
     }
 }
 
-fn not_sent<B>(unsent: Outgoing<B>, error: &str) -> SendError<B> {
-    SendError::NotSent { unsent: Box::new(unsent), error: error.to_owned() }
+fn not_sent<B>(unsent: Outgoing<B>, cause: &'static str) -> SendError<B> {
+    SendError::NotSent { unsent: Box::new(unsent), cause: cause.into() }
 }
 
-fn broken<B>(error: &str, at: Break) -> SendError<B> {
-    SendError::Broken { error: error.to_owned(), at, head: None }
+fn broken<B>(cause: impl Into<Cause>, at: Break) -> SendError<B> {
+    SendError::Broken { cause: cause.into(), at, head: None }
 }

@@ -8,9 +8,6 @@ pub const FIELDS_USUAL: usize = 64;
 pub const FIELDS_MAX: usize = 1024;
 /// Bytes of a response's head. (A request's: [`super::Settings::head_bytes_max`].)
 pub const ANSWER_HEAD_BYTES_MAX: usize = 1 << 20;
-/// The errors that name these two limits.
-pub(crate) const HEAD_TOO_LARGE: &str = "the response head exceeds the limit of 1 MiB";
-pub(crate) const TOO_MANY_FIELDS: &str = "the response head exceeds the limit of 1024 fields";
 /// Interim responses (1xx) before one final response.
 pub const INTERIM_MAX: usize = 64;
 

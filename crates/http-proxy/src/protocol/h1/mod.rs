@@ -48,8 +48,7 @@ mod start;
 mod upgrade;
 mod withheld;
 
-pub use client::Connection;
-pub(crate) use client::Failed;
+pub use client::{Connection, Failed};
 pub(crate) use date::now as date;
 pub use error::BodyError;
 pub use fast::{Answered, Answering, Called, FastRequest, Held, Relay, Rules, Source, Turn};

@@ -3,6 +3,7 @@
 use super::encode::{self, Encoder};
 use super::request::named_length;
 use crate::message::target;
+use crate::protocol::cause::Cause;
 use crate::scheduling::wheel::Sleep;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING};
@@ -61,11 +62,11 @@ pub enum SendError<B> {
     NotSent {
         /// The request, as it was.
         unsent: Box<Outgoing<B>>,
-        error: String,
+        cause: Cause,
     },
     /// It was sent, or may have been.
     Broken {
-        error: String,
+        cause: Cause,
         at: Break,
         /// The head, for retrying an idempotent request.
         head: Option<Box<request::Parts>>,

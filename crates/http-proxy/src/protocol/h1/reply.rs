@@ -4,10 +4,11 @@
 use super::chunk::Chunked;
 use super::decode::Decoder;
 use super::fields::Coding;
-use super::limits::{ANSWER_HEAD_BYTES_MAX, HEAD_TOO_LARGE, TOO_MANY_FIELDS};
+use super::limits::ANSWER_HEAD_BYTES_MAX;
 use super::lines::{Scan, empty_lines};
 use super::parse::{self, Kind, ParseError};
 use super::response::is_bodiless;
+use crate::protocol::cause::Cause;
 use bytes::{Buf, BytesMut};
 use http::header::{CONTENT_LENGTH, HeaderMap};
 use http::{Method, StatusCode};
@@ -30,12 +31,7 @@ impl Head {
 }
 
 /// Takes a complete response head of at most `most` bytes from `input`. `method` is the request's.
-pub(super) fn head(
-    input: &mut BytesMut,
-    scan: &mut Scan,
-    method: &Method,
-    most: usize,
-) -> Result<Option<Head>, &'static str> {
+pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, method: &Method, most: usize) -> Result<Option<Head>, Cause> {
     if !scan.unfinished {
         input.advance(empty_lines(input));
         // Half an empty line may be all that has come.
@@ -46,13 +42,13 @@ pub(super) fn head(
     let before = input.len();
     let raw = match parse::head(Kind::Answer, input, scan) {
         Ok(Some(raw)) => raw,
-        Ok(None) if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(HEAD_TOO_LARGE),
-        Ok(None) if before >= most => return Err("the head is too large"),
+        Ok(None) if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(Cause::ResponseHeadTooLarge),
+        Ok(None) if before >= most => return Err("the head is too large".into()),
         Ok(None) => return Ok(None),
-        Err(ParseError::Byte) => return Err("malformed HTTP response"),
-        Err(ParseError::FieldName) => return Err("invalid header name"),
-        Err(ParseError::Version) => return Err("malformed HTTP version"),
-        Err(ParseError::TooManyFields) => return Err(TOO_MANY_FIELDS),
+        Err(ParseError::Byte) => return Err("malformed HTTP response".into()),
+        Err(ParseError::FieldName) => return Err("invalid header name".into()),
+        Err(ParseError::Version) => return Err("malformed HTTP version".into()),
+        Err(ParseError::TooManyFields) => return Err(Cause::TooManyResponseFields),
     };
     let status = StatusCode::from_bytes(&raw.first).map_err(|_| "malformed HTTP status code")?;
     let mut fields = raw.fields;
@@ -70,8 +66,8 @@ pub(super) fn head(
                 fields.remove(CONTENT_LENGTH);
                 Decoder::Chunked(Chunked::Size)
             }
-            (Some(Coding::Other), _) if modern => return Err("unsupported transfer encoding"),
-            _ if framing.bad_length => return Err("bad Content-Length"),
+            (Some(Coding::Other), _) if modern => return Err("unsupported transfer encoding".into()),
+            _ if framing.bad_length => return Err("bad Content-Length".into()),
             (_, Some(length)) => Decoder::Length(length),
             _ => Decoder::UntilClose,
         }
@@ -86,12 +82,12 @@ pub(super) fn head(
 mod tests {
     use super::*;
 
-    fn parse(input: &str, method: Method) -> Result<(Head, usize), &'static str> {
-        let mut whole: Option<Result<(Head, usize), &str>> = None;
+    fn parse(input: &str, method: Method) -> Result<(Head, usize), Cause> {
+        let mut whole: Option<Result<(Head, usize), Cause>> = None;
         for step in [input.len(), 1, 2, 7] {
             let mut buffer = BytesMut::new();
             let mut scan = Scan::default();
-            let mut got = Err("more");
+            let mut got = Err("more".into());
             for piece in input.as_bytes().chunks(step) {
                 buffer.extend_from_slice(piece);
                 match head(&mut buffer, &mut scan, &method, 1 << 20) {
@@ -106,7 +102,7 @@ mod tests {
             }
             whole = whole.or(Some(got));
         }
-        whole.unwrap_or(Err("nothing"))
+        whole.unwrap_or(Err("nothing".into()))
     }
 
     #[test]
@@ -156,7 +152,7 @@ mod tests {
             "HTTP/1.1 200 OK\r\nX-A: a\rb\r\n\r\n",
             "HTTP/1.1 200 OK\r\n folded: first\r\n\r\n",
         ] {
-            assert!(matches!(parse(input, Method::GET), Err(what) if what != "more"), "{input:?}");
+            assert!(matches!(parse(input, Method::GET), Err(what) if what != "more".into()), "{input:?}");
         }
     }
 }

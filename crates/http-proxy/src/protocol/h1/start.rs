@@ -54,8 +54,10 @@ impl Start {
         if let Poll::Ready(Err(error)) = &flushed {
             wire.note_write_error(error);
         }
+        if wire.out.written > 0 {
+            return Started::Sent;
+        }
         match flushed {
-            _ if wire.out.written > 0 => Started::Sent,
             Poll::Pending => Started::Waits,
             Poll::Ready(Ok(())) => Started::Sent,
             Poll::Ready(Err(error)) => Started::Failed(error.to_string()),
@@ -75,9 +77,9 @@ impl Start {
         match wire.feed.take() {
             Some(feed) if !self.unrecoverable => {
                 let unsent = Outgoing { parts: self.parts, begun: self.begun, body: feed.into_body() };
-                SendError::NotSent { unsent: Box::new(unsent), error }
+                SendError::NotSent { unsent: Box::new(unsent), cause: error.into() }
             }
-            _ => SendError::Broken { error, at: Break::BeforeAnswer, head: Some(Box::new(self.parts)) },
+            _ => SendError::Broken { cause: error.into(), at: Break::BeforeAnswer, head: Some(Box::new(self.parts)) },
         }
     }
 }

@@ -25,14 +25,9 @@ pub enum Called {
 }
 
 impl Connection<Body> {
-    /// Sends a fast request on a connection that is not stale, and waits for
-    /// the head of its response. Dropping the future closes the connection.
-    pub async fn call(self, request: &mut FastRequest) -> Called {
-        self.call_in(request, &mut None).await
-    }
-
-    /// [`Connection::call`]. Dropping the future leaves the connection in `place`.
-    pub(crate) async fn call_in(mut self, request: &mut FastRequest, place: &mut Option<Connection<Body>>) -> Called {
+    /// Sends a fast request on a connection that is not stale, and waits for the head of its response. Dropping the
+    /// future leaves the connection in `place`.
+    pub(crate) async fn send_fast(mut self, request: &mut FastRequest, place: &mut Option<Connection<Body>>) -> Called {
         let mut calling = Calling { left: request.bytes(), request, written: 0, write_failed: false };
         let wire = self.leave_in(place);
         let outcome = poll_fn(|cx| calling.poll(wire, cx)).await;

@@ -180,12 +180,7 @@ impl FastRequest {
         self.rewritten.named.as_ref().map_or(("", ""), |named| (&named.namespace, &named.name))
     }
 
-    /// Addresses the request to a pod's sidecar. `held` means that the activator has counted it.
-    pub fn to_pod(&mut self, host: &str, offer: Option<&HeaderValue>, held: bool) {
-        self.address_sidecar(host, None, offer, held);
-    }
-
-    /// [`FastRequest::to_pod`] for a sidecar that may demand a secret.
+    /// Addresses the request to a pod's sidecar, which may demand a secret. `held` means that the activator has counted it.
     #[doc(hidden)]
     pub fn address_sidecar(&mut self, host: &str, secret: Option<&Secret>, offer: Option<&HeaderValue>, held: bool) {
         self.rewritten.address(|head| {
@@ -207,11 +202,6 @@ impl FastRequest {
     pub fn to_app(&mut self, counted: bool) {
         self.rewritten.name_host(false);
         self.rewritten.address(|head| head.extend_from_slice(if counted { PROXIED } else { b"" }));
-    }
-
-    /// True if it has no body and is [idempotent](crate::message::head::is_idempotent).
-    pub fn is_retryable(&self) -> bool {
-        self.repeat() != Repeat::Never && self.body_bytes() == 0
     }
 
     /// When it may be sent twice. Strict mode has no fast path.

@@ -269,7 +269,7 @@ async fn both_paths_send_the_same_request_to_each_pod() {
             let seen = whole_to_pod(&head, trust, offer, held);
             let (by_fields, by_host, whole) = seen.unwrap_or_else(|| panic!("the whole way refuses {head:?}"));
             assert_eq!((&named, &bare), (&by_fields, &by_host), "{head:?}");
-            request.to_pod(&APP.to_string(), offer, held);
+            request.address_sidecar(&APP.to_string(), None, offer, held);
             assert_eq!(sorted(request.pieces()[0]), sorted(&whole), "{head:?}");
         }
         // Converting it gives the request that the general path would have built.

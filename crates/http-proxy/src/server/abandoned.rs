@@ -3,8 +3,7 @@
 //! Many apps do not watch their sockets. If the request's slot were freed at once, they would get more work than their
 //! limit, and never catch up.
 
-use crate::body::Body;
-use crate::protocol::h1::Connection;
+use crate::client::delivery::Awaited;
 use crate::server::worker::Worker;
 use model::moment::Moment;
 use parking_lot::Mutex;
@@ -48,27 +47,24 @@ impl Abandoned {
     pub fn note_response(&self, sent: Moment, now: Moment) {
         let took = now.unix_nanos().abs_diff(sent.unix_nanos());
         if took >= self.0.negligible_nanos.load(Ordering::Relaxed).into() {
-            self.record_response(sent, now);
+            self.record_response(sent, now, false);
         }
     }
 
+    /// Responses to abandoned requests count too. Without them, the holds would stay too short for an app that has
+    /// become slower.
     #[cold]
-    fn record_response(&self, sent: Moment, now: Moment) {
+    fn record_response(&self, sent: Moment, now: Moment, was_abandoned: bool) {
+        let took = now.since(sent);
         let mut state = self.0.state.lock();
-        state.times.note(now.since(sent));
+        state.times.note(took);
+        if was_abandoned {
+            state.quickest_late = Some(state.quickest_late.map_or(took, |before| before.min(took)));
+        }
         // Requests whose clients had left before this one was sent have not blocked it.
         state.holds.retain(|hold| hold.left >= sent && !hold.end.is_closed());
         let negligible = if state.holds.is_empty() { state.times.negligible() } else { Duration::ZERO };
         self.0.negligible_nanos.store(negligible.subsec_nanos(), Ordering::Relaxed);
-    }
-
-    /// The pod has responded to an abandoned request. Without this, the holds would stay too short for an app that has
-    /// become slower.
-    fn note_late_response(&self, sent: Moment, now: Moment) {
-        self.record_response(sent, now);
-        let took = now.since(sent);
-        let quickest = &mut self.0.state.lock().quickest_late;
-        *quickest = Some(quickest.map_or(took, |before| before.min(took)));
     }
 
     /// The time of the quickest response to an abandoned request since the last call.
@@ -99,17 +95,6 @@ pub struct Call<'a> {
     pub deadline: Instant,
 }
 
-/// Holds an HTTP/1 connection while its response head is awaited. The caller owns it, so the connection is still here
-/// if the call is dropped.
-#[derive(Default)]
-pub struct Awaited(pub(super) Option<Connection<Body>>);
-
-impl AsMut<Awaited> for Awaited {
-    fn as_mut(&mut self) -> &mut Awaited {
-        self
-    }
-}
-
 impl Awaited {
     /// Half-closes the connection, which an app that watches it cannot tell from a close. What `keep` returns is then
     /// kept until the app sends anything, closes, or responds to a later request, or until the hold's time is up.
@@ -134,7 +119,7 @@ impl Awaited {
                 () = timeout => false,
             };
             if has_responded {
-                pod.note_late_response(sent, clock::now());
+                pod.record_response(sent, clock::now(), true);
             }
             // An app that finds out by writing needs the close before it gets the next request.
             drop(socket);

@@ -1,0 +1,57 @@
+//! Recognises gRPC calls, and reads and writes their `grpc-status`.
+
+use crate::message::reason_code::ReasonCode;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+/// The `grpc-status` of a cut call whose reason has none of its own.
+const UNKNOWN: &str = "2";
+
+/// True for the head of a gRPC call, and for that of its response.
+pub fn is_call(fields: &HeaderMap) -> bool {
+    let of_grpc = |value: &HeaderValue| {
+        let rest = value.as_bytes().strip_prefix(b"application/grpc");
+        rest.is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
+    };
+    fields.get(CONTENT_TYPE).is_some_and(of_grpc)
+}
+
+/// The `grpc-status` in these fields. Anything but the defined codes 0 to 16 is UNKNOWN (2).
+pub fn code(fields: &HeaderMap) -> Option<u8> {
+    let code = fields.get(GRPC_STATUS)?.to_str().ok().and_then(|text| text.parse().ok());
+    Some(code.filter(|code| *code <= 16).unwrap_or(2))
+}
+
+/// The trailers of a call that was cut after its response had begun.
+pub(crate) fn trailers_of_cut_call(reason: ReasonCode) -> HeaderMap {
+    let mut fields = HeaderMap::new();
+    reason.set_header(&mut fields);
+    set(&mut fields, reason);
+    fields
+}
+
+pub(crate) fn set(fields: &mut HeaderMap, reason: ReasonCode) {
+    fields.insert(GRPC_STATUS, HeaderValue::from_static(reason.grpc_status().unwrap_or(UNKNOWN)));
+    fields.insert(GRPC_MESSAGE, HeaderValue::from_static(reason.text()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_are_known_by_their_content_type() {
+        for (text, is) in [
+            ("application/grpc", true),
+            ("application/grpc+proto", true),
+            ("application/grpc;charset=utf-8", true),
+            ("application/grpc-web", false),
+            ("text/plain", false),
+        ] {
+            let fields = [(CONTENT_TYPE, HeaderValue::from_static(text))].into_iter().collect();
+            assert_eq!(is_call(&fields), is, "{text}");
+        }
+    }
+}
