@@ -1,34 +1,41 @@
-//! The bounds on requests that keep their slot after their client has left.
+//! Limits how long an abandoned request keeps its slot. That time is called the *hold*.
 //!
-//! An app that neither responds nor closes may still be working, or may only hold a long poll that costs it nothing.
-//! Its other responses tell the two apart. A held slot is no load: if the slot is missed, the requests that wait for it
-//! count.
+//! A request is abandoned if its client leaves while the app works on it. An app that then neither responds nor closes
+//! the connection may still be working, or may only keep a long poll open, which costs it nothing. The pod's other
+//! responses tell the two cases apart, so the hold follows their durations.
+//!
+//! A held slot does not count as load. If other requests need the slot, they wait, and they count as load instead.
 
 use std::time::Duration;
 
-/// The longest hold. gunicorn gives a request as long.
+/// The longest hold, which equals gunicorn's request timeout.
 pub const HOLD_MAX: Duration = Duration::from_secs(30);
+/// The shortest hold.
 pub const HOLD_MIN: Duration = Duration::from_secs(1);
 /// A hold lasts this many times the pod's longest recent response.
 const HOLD_FACTOR: u32 = 3;
-/// A response is recent until at least this many have followed it, and at most twice as many.
-const RECENT: u32 = 32;
+/// The number of responses in a batch. The current batch and the previous batch count as recent.
+const BATCH_SIZE: u32 = 32;
 
-/// The most at a pod without a concurrency limit. They have no slots, and only show how slowly the pod responds.
+/// The most abandoned requests that are held at a pod without a concurrency limit. Such a pod has no slots to protect,
+/// so the requests are held only to measure how slowly it responds.
 pub const UNLIMITED_MAX: usize = 32;
 
-/// How long one pod has lately taken to begin its responses.
+/// How long one pod has recently taken to begin its responses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ResponseTimes {
-    /// The longest of the current batch of [`RECENT`] responses, and of the one before.
+    /// The longest response time in the current batch.
     current: Option<Duration>,
+    /// The longest response time in the previous batch.
     previous: Option<Duration>,
+    /// The number of responses in the current batch.
     count: u32,
 }
 
 impl ResponseTimes {
+    /// Records how long the pod took to begin a response.
     pub fn note(&mut self, took: Duration) {
-        if self.count == RECENT {
+        if self.count == BATCH_SIZE {
             self.previous = self.current.take();
             self.count = 0;
         }
@@ -36,13 +43,13 @@ impl ResponseTimes {
         self.count += 1;
     }
 
-    /// How long an abandoned request may keep its slot.
+    /// Returns how long an abandoned request may keep its slot.
     pub fn hold(&self) -> Duration {
         let longest = self.current.max(self.previous).unwrap_or(HOLD_MAX);
         longest.saturating_mul(HOLD_FACTOR).clamp(HOLD_MIN, HOLD_MAX)
     }
 
-    /// Responses that are quicker than this would not change the hold, and need not be noted.
+    /// Returns the response time below which a response would not change the hold, and need not be recorded.
     pub fn negligible(&self) -> Duration {
         if self.hold() == HOLD_MIN { HOLD_MIN / HOLD_FACTOR } else { Duration::ZERO }
     }
@@ -61,7 +68,7 @@ mod tests {
             assert_eq!(times.hold(), Duration::from_secs(seconds), "after {millis} ms");
         }
         for hold in [HOLD_MAX, HOLD_MIN] {
-            (0..RECENT).for_each(|_| times.note(Duration::ZERO));
+            (0..BATCH_SIZE).for_each(|_| times.note(Duration::ZERO));
             assert_eq!(times.hold(), hold);
         }
         times.note(times.negligible());

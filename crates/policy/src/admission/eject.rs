@@ -1,15 +1,22 @@
 //! Pod ejection: which failing pods leave the load balancer, and for how long.
 //!
 //! An ejected pod returns only after it passes a probe. Every unreachable pod may be ejected, since
-//! it cannot serve anyway. A reset or timeout may be the request's fault, so these eject at most
-//! half of the pods; beyond that, a reset only pauses the pod briefly.
+//! it cannot serve anyway. A reset or a timeout may be the request's fault, so these failures eject
+//! at most half of the pods. Beyond that limit, a reset only pauses the pod briefly.
 
 use std::time::Duration;
 
 /// The name in release 0.1.
 #[doc(hidden)]
 pub use FailureKind as Sign;
+/// The name in earlier releases.
+#[doc(hidden)]
+pub use backoff as rest;
+/// The name in earlier releases.
+#[doc(hidden)]
+pub use pause as look;
 
+/// How an attempt at a pod failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
     /// The connection failed, or the pod handed the request back unserved.
@@ -20,44 +27,53 @@ pub enum FailureKind {
     Late,
 }
 
-/// Initial backoff after a repeated failure, and after a timeout. It doubles with each consecutive
-/// failure.
+/// The backoff after the second connection failure in a row.
 const BACKOFF_REPEATED: Duration = Duration::from_millis(100);
+/// The backoff after the first timeout.
 const BACKOFF_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// Longest pause of a pod that cannot be ejected.
+/// The longest pause of a pod that may not be ejected.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// Caps the exponent, so that the backoff cannot overflow.
+/// The limit on the exponent, which keeps the backoff from overflowing.
 const DOUBLINGS_MAX: u32 = 10;
 
-/// Whether another of `pods` may be ejected when `out` already are.
-pub fn may_eject(kind: FailureKind, pods: usize, out: usize) -> bool {
+/// Returns whether one more of `pods` pods may be ejected, when `ejected` of them already are.
+pub fn may_eject(kind: FailureKind, pods: usize, ejected: usize) -> bool {
     match kind {
         FailureKind::Unreachable => true,
-        FailureKind::Reset | FailureKind::Late => (out + 1) * 2 <= pods,
+        FailureKind::Reset | FailureKind::Late => (ejected + 1) * 2 <= pods,
     }
 }
 
-/// The backoff before an ejected pod is probed, after `failures` consecutive failures.
+/// Returns the delay before an ejected pod is probed, after `failures` consecutive failures.
 ///
-/// A first connection failure is probed at once, because the app may have restarted. Later ones
-/// back off, so that a pod that passes probes but fails fast does not attract all requests.
-pub fn rest(kind: FailureKind, failures: u32) -> Duration {
-    let (first, doublings) = match (kind, failures) {
-        (FailureKind::Late, n) => (BACKOFF_TIMEOUT, n.saturating_sub(1)),
-        (_, 0 | 1) => return Duration::ZERO,
-        (_, n) => (BACKOFF_REPEATED, n - 2),
-    };
-    (first * 2u32.pow(doublings.min(DOUBLINGS_MAX))).min(BACKOFF_MAX)
+/// After its first connection failure a pod is probed at once, because the app may have restarted.
+/// The delay then doubles with each failure, so that a pod that passes probes but fails fast does
+/// not attract all requests.
+pub fn backoff(kind: FailureKind, failures: u32) -> Duration {
+    if kind == FailureKind::Late {
+        return doubled(BACKOFF_TIMEOUT, failures.saturating_sub(1));
+    }
+    if failures <= 1 {
+        return Duration::ZERO;
+    }
+    doubled(BACKOFF_REPEATED, failures - 2)
 }
 
-/// The longest pause, pending a probe, for a pod that cannot be ejected.
+/// Returns how long at most to pause a pod that may not be ejected, or `None` if it keeps getting
+/// requests. The pause ends sooner if the pod passes a probe.
 ///
 /// A dying pod resets its connections just before its listener closes, and requests sent in that
 /// gap would be lost too. Only the first reset pauses the pod, so an app that resets often keeps
 /// serving.
-pub fn look(kind: FailureKind, failures: u32) -> Option<Duration> {
-    (kind == FailureKind::Reset && failures <= 1).then_some(PAUSE_MAX)
+pub fn pause(kind: FailureKind, failures: u32) -> Option<Duration> {
+    let is_first_reset = kind == FailureKind::Reset && failures <= 1;
+    is_first_reset.then_some(PAUSE_MAX)
+}
+
+/// Doubles a backoff `times` times, up to [`BACKOFF_MAX`].
+fn doubled(initial: Duration, times: u32) -> Duration {
+    (initial * 2u32.pow(times.min(DOUBLINGS_MAX))).min(BACKOFF_MAX)
 }
 
 #[cfg(test)]
@@ -66,9 +82,9 @@ mod tests {
 
     #[test]
     fn only_the_first_reset_pauses_a_pod() {
-        assert_eq!(look(FailureKind::Reset, 1), Some(PAUSE_MAX));
-        assert_eq!(look(FailureKind::Reset, 2), None);
-        assert!([FailureKind::Late, FailureKind::Unreachable].iter().all(|&kind| look(kind, 1).is_none()));
+        assert_eq!(pause(FailureKind::Reset, 1), Some(PAUSE_MAX));
+        assert_eq!(pause(FailureKind::Reset, 2), None);
+        assert!([FailureKind::Late, FailureKind::Unreachable].iter().all(|&kind| pause(kind, 1).is_none()));
     }
 
     #[test]
@@ -82,9 +98,9 @@ mod tests {
 
     #[test]
     fn a_first_failure_is_probed_at_once_and_later_ones_back_off() {
-        let rests = |kind| [1, 2, 3, 4, 99].map(|n| rest(kind, n).as_millis());
-        assert_eq!(rests(FailureKind::Reset), [0, 100, 200, 400, 10_000]);
-        assert_eq!(rests(FailureKind::Unreachable), rests(FailureKind::Reset));
-        assert_eq!(rests(FailureKind::Late), [1000, 2000, 4000, 8000, 10_000]);
+        let backoffs = |kind| [1, 2, 3, 4, 99].map(|n| backoff(kind, n).as_millis());
+        assert_eq!(backoffs(FailureKind::Reset), [0, 100, 200, 400, 10_000]);
+        assert_eq!(backoffs(FailureKind::Unreachable), backoffs(FailureKind::Reset));
+        assert_eq!(backoffs(FailureKind::Late), [1000, 2000, 4000, 8000, 10_000]);
     }
 }

@@ -4,7 +4,7 @@
 //! Cancelled requests and timers must leave the middle of a queue immediately; a `VecDeque` would
 //! keep tombstones.
 
-/// Names an entry of an [`Arena`]; stale once the entry is removed.
+/// The handle of an entry in an [`Arena`]. It becomes stale when the entry is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     index: u32,
@@ -18,13 +18,18 @@ impl Key {
     }
 }
 
+/// The index that stands for "no node".
 const NONE: u32 = u32::MAX;
+/// An arena that has grown beyond this many nodes frees them once it is empty.
+const RETAINED_NODES_MAX: usize = 1024;
 
 #[derive(Debug)]
 struct Node<T> {
+    /// A counter that grows with each removal, which makes the keys of earlier entries stale.
     generation: u32,
-    /// Neighbours in the list, or, in a free node, the next free one.
+    /// The previous node in the list.
     prev: u32,
+    /// The next node in the list. In a free node, it is the next free node.
     next: u32,
     linked: bool,
     value: Option<T>,
@@ -34,9 +39,10 @@ struct Node<T> {
 #[derive(Debug)]
 pub struct Arena<T> {
     nodes: Vec<Node<T>>,
+    /// The first free node.
     free: u32,
     len: usize,
-    /// Initial generation of new nodes. It exceeds those of any freed table, so that old keys stay stale.
+    /// The generation of new nodes. It exceeds the generations of all freed nodes, so that old keys stay stale.
     first_generation: u32,
 }
 
@@ -50,7 +56,7 @@ impl<T> Arena<T> {
     /// Adds an unlinked entry.
     ///
     /// # Panics
-    /// Beyond 2^32 - 1 entries; every caller has a bound far below.
+    /// If the arena would exceed 2^32 - 1 entries. Every caller has a far lower bound.
     pub fn insert(&mut self, value: T) -> Key {
         self.len += 1;
         if self.free == NONE {
@@ -76,8 +82,8 @@ impl<T> Arena<T> {
         node.next = free;
         self.free = key.index;
         self.len -= 1;
-        // A burst may have grown the table; do not keep its memory for ever.
-        if self.len == 0 && self.nodes.len() > 1024 {
+        // A burst may have grown the table, which should not keep that memory for ever.
+        if self.len == 0 && self.nodes.len() > RETAINED_NODES_MAX {
             let newest = self.nodes.iter().map(|node| node.generation).max().unwrap_or(0);
             self.first_generation = newest.wrapping_add(1);
             self.nodes = Vec::new();
@@ -86,13 +92,13 @@ impl<T> Arena<T> {
         value
     }
 
-    /// The entry, unless it was removed.
+    /// Returns the entry, unless it was removed.
     pub fn get(&self, key: Key) -> Option<&T> {
         let node = self.nodes.get(key.index as usize)?;
         if node.generation == key.generation { node.value.as_ref() } else { None }
     }
 
-    /// The entry, unless it was removed.
+    /// Returns the entry, unless it was removed.
     pub fn get_mut(&mut self, key: Key) -> Option<&mut T> {
         self.node_mut(key)?.value.as_mut()
     }
@@ -101,7 +107,7 @@ impl<T> Arena<T> {
         self.len
     }
 
-    /// True without entries.
+    /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -136,7 +142,7 @@ impl List {
         self.len
     }
 
-    /// True without entries.
+    /// Returns whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -162,7 +168,7 @@ impl List {
         self.link(arena, key, self.tail, NONE);
     }
 
-    /// Puts an entry before another, or at the end with `None`.
+    /// Puts an entry before `other`, or at the end if `other` is `None`.
     pub fn insert_before<T>(&mut self, arena: &mut Arena<T>, key: Key, other: Option<Key>) {
         match other {
             Some(other) => {

@@ -14,7 +14,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Knative's rule for a container concurrency; 0 = no limit.
+    /// Returns Knative's rule for a concurrency limit, where 0 means no limit.
     pub fn for_limit(container_concurrency: u32) -> Rule {
         match container_concurrency {
             0 => Rule::LeastOfTwo,
@@ -23,8 +23,10 @@ impl Rule {
         }
     }
 
-    /// The rule in a mode. A first pod that refuses requests at once is always free, so [`Rule::FirstFree`] would send
-    /// it all of them.
+    /// Returns the rule for a concurrency limit in the given mode.
+    ///
+    /// The default mode avoids [`Rule::FirstFree`]. A pod that refuses requests at once always has a free slot, so as
+    /// the first pod it would get all requests.
     #[doc(hidden)]
     pub fn in_mode(container_concurrency: u32, compat: Compat) -> Rule {
         match (Rule::for_limit(container_concurrency), compat) {
@@ -39,13 +41,14 @@ impl Rule {
 pub struct Candidate {
     /// Requests at the pod now.
     pub in_flight: u32,
-    /// True when it may take one more.
+    /// Whether the pod may take another request.
     pub free: bool,
 }
 
-/// The position of the pod to take, if any is free.
+/// Returns the index of the chosen pod, or `None` if no pod is free.
 ///
-/// `cursor` is the round-robin position. `draw` is 64 random bits that select two pods; the first wins a tie.
+/// `cursor` is the round-robin position. `draw` is 64 random bits that select two pods, of which the first wins a
+/// tie.
 pub fn pick(rule: Rule, pods: &[Candidate], cursor: &mut usize, draw: u64) -> Option<usize> {
     match rule {
         Rule::FirstFree => pods.iter().position(|pod| pod.free),
@@ -66,18 +69,24 @@ fn round_robin(pods: &[Candidate], cursor: &mut usize) -> Option<usize> {
 
 fn least_of_two(pods: &[Candidate], draw: u64) -> Option<usize> {
     let free = pods.iter().filter(|pod| pod.free).count();
-    let nth = |n: usize| (0..pods.len()).filter(|&at| pods[at].free).nth(n);
     match free {
         0 => None,
-        1 => nth(0),
+        1 => nth_free(pods, 0),
         _ => {
-            let first = (draw as u32) as usize % free;
-            let step = 1 + (draw >> 32) as usize % (free - 1);
-            let a = nth(first)?;
-            let b = nth((first + step) % free)?;
-            Some(if pods[b].in_flight < pods[a].in_flight { b } else { a })
+            // The draw's low half selects a free pod, and its high half the distance to a different one.
+            let start = (draw as u32) as usize % free;
+            let distance = 1 + (draw >> 32) as usize % (free - 1);
+            let first = nth_free(pods, start)?;
+            let second = nth_free(pods, (start + distance) % free)?;
+            Some(if pods[second].in_flight < pods[first].in_flight { second } else { first })
         }
     }
+}
+
+/// Returns the index of the `n`th free pod, counting from 0.
+#[inline]
+fn nth_free(pods: &[Candidate], n: usize) -> Option<usize> {
+    (0..pods.len()).filter(|&at| pods[at].free).nth(n)
 }
 
 #[cfg(test)]

@@ -1,9 +1,14 @@
 //! The waiting requests, and which of them gets the next free slot.
 //!
 //! The order is first in, first out, with two exceptions.
-//! - While most slots are wasted, requests whose clients are about to give up go last: see [`Waste`].
-//! - A client's requests beyond its first few join the heavy lane. The light lane may overtake them, for up to half
-//!   of the slots. A round robin among clients would undo the first exception, because most clients have one request.
+//!
+//! - While most slots are wasted on clients that give up, [`Waste`] provides a *band* of waiting times. A request
+//!   whose wait is in the band would probably waste its slot too, so it goes last.
+//! - The queue has two *lanes*. A client's first few waiting requests are in the light lane, and its further requests
+//!   are in the heavy lane. Light requests may overtake heavy ones, for up to half of the slots.
+//!
+//! A round robin among clients cannot replace the lanes. Most clients have only one request, so it would undo the first
+//! exception.
 
 use super::admit::{PodKey, Refused};
 use super::waste::Waste;
@@ -12,13 +17,13 @@ use model::moment::Moment;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The waiting requests that a client may have in the light lane.
+/// The most waiting requests that one client may have in the light lane.
 const LIGHT_MAX: u32 = 4;
-/// A burst that has stopped growing gets this many slots for each request that overtakes it. Arrival order may just
-/// serve it within its clients' timeout, so it must hardly be delayed.
+/// Once a burst in the heavy lane has stopped growing, it gets this many slots for each light request that overtakes
+/// it. In arrival order the burst may finish just within its clients' timeout, so it must hardly be delayed.
 const BURST_TURNS: u32 = 16;
 
-/// Stands for a client's address, in half the space.
+/// A client's IP address, hashed to 64 bits to save space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Client(u64);
 
@@ -43,11 +48,14 @@ pub(super) enum Lane {
 
 const LANES: [Lane; 2] = [Lane::Light, Lane::Heavy];
 
+/// A queued request.
 #[derive(Debug)]
 pub(super) struct Waiter {
+    /// The request's number in the order of arrival.
     pub(super) seq: u64,
+    /// When the request arrived.
     pub(super) since: Moment,
-    /// A pod returned the request unserved, so it may exceed the queue's bounds.
+    /// Whether a pod returned the request unserved. Such a request may exceed the queue's bounds.
     pub(super) handed_back: bool,
     pub(super) outcome: Outcome,
     pub(super) lane: Lane,
@@ -61,22 +69,24 @@ pub(super) enum Outcome {
     Refused(Refused),
 }
 
-/// A waiter keeps its entry after it has left its lane, until its outcome is claimed.
+/// The queue of one limiter. The arrays have one element for each [`Lane`].
 #[derive(Debug, Default)]
 #[repr(C)]
 pub(super) struct Queue {
+    /// The number of requests in the lanes.
     len: usize,
     pub(super) waste: Waste,
-    /// Each is ordered by arrival.
+    /// The waiting requests, in the order of arrival.
     lanes: [List; 2],
     /// Where each lane's last [`Queue::first_after`] ended. The next search ends nearby, however long the lane is.
     bookmarks: [Option<Key>; 2],
-    /// The slots in use that each lane was granted.
+    /// The number of slots that each lane was granted and that are still in use.
     slots: [u32; 2],
-    /// The grants to the heavy lane since the last one to the light lane.
+    /// The number of slots granted to the heavy lane since the light lane last got a slot.
     heavy_turns: u32,
-    /// The waiting requests of each client.
+    /// The number of each client's waiting requests.
     clients: BTreeMap<Client, u32>,
+    /// The waiting requests, and those that have left their lane but have not yet claimed their outcome.
     entries: Arena<Waiter>,
 }
 
@@ -93,13 +103,9 @@ impl Queue {
         self.entries.get(key)
     }
 
-    /// The waiting requests, lane by lane.
+    /// Returns the waiting requests, lane by lane.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Waiter> {
-        let after = |lane: &'_ List, key| lane.after(&self.entries, key);
-        let keys = self
-            .lanes
-            .iter()
-            .flat_map(move |lane| std::iter::successors(lane.front(&self.entries), move |&key| after(lane, key)));
+        let keys = self.lanes.iter().flat_map(|list| self.oldest_first(list));
         keys.filter_map(|key| self.get(key))
     }
 
@@ -112,10 +118,12 @@ impl Queue {
         key
     }
 
-    /// Names the client of a waiting request, which may move it to the heavy lane.
+    /// Records the client of a waiting request. If that client has many waiting, the request moves to the heavy lane.
     pub(super) fn identify(&mut self, key: Key, client: Client) {
-        let is_unnamed = |waiter: &&mut Waiter| matches!(waiter.outcome, Outcome::Waiting) && waiter.client.is_none();
-        let Some(waiter) = self.entries.get_mut(key).filter(is_unnamed) else { return };
+        let Some(waiter) = self.entries.get_mut(key) else { return };
+        if !matches!(waiter.outcome, Outcome::Waiting) || waiter.client.is_some() {
+            return;
+        }
         waiter.client = Some(client);
         let waiting = self.clients.entry(client).or_default();
         *waiting += 1;
@@ -127,7 +135,7 @@ impl Queue {
         }
     }
 
-    /// Ends a request's wait with `outcome`.
+    /// Ends a request's wait with `outcome`. Its entry stays until [`Queue::remove`].
     pub(super) fn settle(&mut self, key: Key, outcome: Outcome) {
         self.unlink(key);
         let Some(waiter) = self.entries.get_mut(key) else { return };
@@ -144,46 +152,62 @@ impl Queue {
         self.entries.remove(key)
     }
 
-    /// A slot that `lane` was granted is free again.
+    /// Records that a slot which was granted to `lane` is free again.
     pub(super) fn release(&mut self, lane: Lane) {
         self.slots[lane as usize] = self.slots[lane as usize].saturating_sub(1);
     }
 
-    /// The request that gets the next free slot: the oldest one outside of the band, or else the newest.
+    /// Returns the request that gets the next free slot.
+    ///
+    /// That is the oldest request, unless its wait is in the band. Then it is the oldest request that has not reached
+    /// the band, or the newest request if all have reached it.
     pub(super) fn next(&mut self, now: Moment) -> Option<Key> {
-        let lanes = if self.is_light_lanes_turn() { &LANES[..1] } else { &LANES[..] };
+        let lanes: &[Lane] = if self.is_light_lanes_turn() { &[Lane::Light] } else { &LANES };
         let oldest = self.oldest_of(lanes)?;
         let Some(band) = self.waste.band() else { return Some(oldest) };
-        if !(band.start..band.end).contains(&now.since(self.get(oldest)?.since)) {
+        let waited = now.since(self.get(oldest)?.since);
+        if !band.contains(waited) {
             return Some(oldest);
         }
-        let younger = LANES.map(|lane| self.first_after(lane, now - band.start));
-        let younger = lanes.iter().filter_map(|lane| younger[*lane as usize]).min_by_key(|key| self.seq(*key));
-        younger.or_else(|| self.newest_of(lanes))
+        // Both lanes are searched, whichever has the turn, so that both bookmarks follow the band.
+        let below_band = LANES.map(|lane| self.first_after(lane, now - band.start));
+        let candidates = lanes.iter().filter_map(|lane| below_band[*lane as usize]);
+        candidates.min_by_key(|key| self.seq(*key)).or_else(|| self.newest_of(lanes))
     }
 
     pub(super) fn oldest(&self) -> Option<Key> {
         self.oldest_of(&LANES)
     }
 
-    /// The request that must give up its place in a full queue to `client`: the newest of a client that has many.
+    /// Returns the request that must give up its place in a full queue to `client`.
+    ///
+    /// That is the newest heavy request, provided that its client has many waiting requests and `client` has few.
     pub(super) fn displaced_by(&self, client: Client) -> Option<Key> {
-        let waiting = |client| self.clients.get(&client).copied().unwrap_or(0);
         let newest = self.lanes[Lane::Heavy as usize].back(&self.entries)?;
-        (waiting(client) < LIGHT_MAX && waiting(self.get(newest)?.client?) > LIGHT_MAX).then_some(newest)
+        if self.waiting_from(client) >= LIGHT_MAX {
+            return None;
+        }
+        let heavy_client = self.get(newest)?.client?;
+        if self.waiting_from(heavy_client) > LIGHT_MAX { Some(newest) } else { None }
     }
 
-    /// The lane that holds fewer slots has the turn, and on a tie they alternate. A client that waits alone
-    /// overtakes nobody.
+    fn waiting_from(&self, client: Client) -> u32 {
+        self.clients.get(&client).copied().unwrap_or(0)
+    }
+
+    /// Returns whether the next slot goes to the light lane, even if a heavy request is older.
     fn is_light_lanes_turn(&self) -> bool {
-        let [light, heavy] = self.slots;
-        let is_due = light < heavy || light == heavy && self.heavy_turns > 0;
+        // The lane that holds fewer slots has the turn, and on a tie the lanes alternate.
+        let [light_slots, heavy_slots] = self.slots;
+        let is_due = light_slots < heavy_slots || (light_slots == heavy_slots && self.heavy_turns > 0);
+        // A client that waits alone would only overtake its own requests.
         if !is_due || self.clients.len() <= 1 {
             return false;
         }
         let Some(oldest_light) = self.oldest_of(&[Lane::Light]) else { return false };
-        let is_growing = self.newest_of(&[Lane::Heavy]).is_some_and(|key| self.seq(key) > self.seq(oldest_light));
-        is_growing || self.heavy_turns >= BURST_TURNS
+        let newest_heavy = self.newest_of(&[Lane::Heavy]);
+        let is_burst_growing = newest_heavy.is_some_and(|key| self.seq(key) > self.seq(oldest_light));
+        is_burst_growing || self.heavy_turns >= BURST_TURNS
     }
 
     fn oldest_of(&self, lanes: &[Lane]) -> Option<Key> {
@@ -196,45 +220,58 @@ impl Queue {
         backs.max_by_key(|key| self.seq(*key))
     }
 
-    /// The oldest request in `lane` that arrived after `time`.
+    /// Returns the oldest request in `lane` that arrived after `time`. The search starts at the lane's bookmark.
     fn first_after(&mut self, lane: Lane, time: Moment) -> Option<Key> {
         let list = &self.lanes[lane as usize];
-        let is_after = |key: &Key| self.entries.get(*key).is_some_and(|waiter| waiter.since > time);
         let mut key = self.bookmarks[lane as usize].or_else(|| list.back(&self.entries))?;
-        while let Some(earlier) = list.before(&self.entries, key).filter(is_after) {
+        while let Some(earlier) = list.before(&self.entries, key)
+            && self.arrived_after(earlier, time)
+        {
             key = earlier;
         }
-        while !is_after(&key)
+        while !self.arrived_after(key, time)
             && let Some(later) = list.after(&self.entries, key)
         {
             key = later;
         }
         self.bookmarks[lane as usize] = Some(key);
-        Some(key).filter(is_after)
+        if self.arrived_after(key, time) { Some(key) } else { None }
+    }
+
+    fn arrived_after(&self, key: Key, time: Moment) -> bool {
+        self.get(key).is_some_and(|waiter| waiter.since > time)
     }
 
     fn seq(&self, key: Key) -> u64 {
         self.get(key).map_or(0, |waiter| waiter.seq)
     }
 
+    /// Inserts a request into `lane`, at its place in the order of arrival.
     fn link(&mut self, key: Key, seq: u64, lane: Lane) {
         let successor = self.successor(&self.lanes[lane as usize], seq);
         self.lanes[lane as usize].insert_before(&mut self.entries, key, successor);
     }
 
-    /// The first request in `lane` that arrived after `seq`. Requests return to the end that they were taken from, so
-    /// the search starts at the nearer one.
-    fn successor(&self, lane: &List, seq: u64) -> Option<Key> {
-        let front = lane.front(&self.entries)?;
-        let back = lane.back(&self.entries)?;
-        let is_later = |key: &Key| self.seq(*key) > seq;
-        if seq.saturating_sub(self.seq(front)) < self.seq(back).saturating_sub(seq) {
-            std::iter::successors(Some(front), |&key| lane.after(&self.entries, key)).find(is_later)
-        } else {
-            std::iter::successors(Some(back), |&key| lane.before(&self.entries, key)).take_while(is_later).last()
+    /// Returns the first request in `list` whose number is above `seq`.
+    ///
+    /// A request that is handed back belongs near the end that it was taken from, so the search starts at the nearer
+    /// end.
+    fn successor(&self, list: &List, seq: u64) -> Option<Key> {
+        let front = list.front(&self.entries)?;
+        let back = list.back(&self.entries)?;
+        let is_front_nearer = seq.saturating_sub(self.seq(front)) < self.seq(back).saturating_sub(seq);
+        if is_front_nearer {
+            return self.oldest_first(list).find(|key| self.seq(*key) > seq);
         }
+        let newest_first = std::iter::successors(Some(back), |&key| list.before(&self.entries, key));
+        newest_first.take_while(|key| self.seq(*key) > seq).last()
     }
 
+    fn oldest_first(&self, list: &List) -> impl Iterator<Item = Key> {
+        std::iter::successors(list.front(&self.entries), |&key| list.after(&self.entries, key))
+    }
+
+    /// Takes a request out of `lane`. A bookmark at the request moves to a neighbour.
     fn leave_lane(&mut self, key: Key, lane: Lane) {
         let list = &mut self.lanes[lane as usize];
         let bookmark = &mut self.bookmarks[lane as usize];
@@ -244,6 +281,7 @@ impl Queue {
         list.unlink(&mut self.entries, key);
     }
 
+    /// Takes a request out of its lane and out of the counts, if it is still waiting.
     fn unlink(&mut self, key: Key) {
         let Some(&Waiter { outcome: Outcome::Waiting, lane, client, .. }) = self.get(key) else { return };
         self.leave_lane(key, lane);
@@ -252,9 +290,11 @@ impl Queue {
             self.waste.note_empty_queue();
         }
         let Some(client) = client else { return };
-        match self.clients.get_mut(&client) {
-            Some(waiting) if *waiting > 1 => *waiting -= 1,
-            _ => _ = self.clients.remove(&client),
+        let Some(waiting) = self.clients.get_mut(&client) else { return };
+        if *waiting > 1 {
+            *waiting -= 1;
+        } else {
+            self.clients.remove(&client);
         }
     }
 }

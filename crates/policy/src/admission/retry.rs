@@ -1,7 +1,7 @@
 //! The retry rule for a request that got no response, in both proxies and both HTTP versions.
 //!
 //! - A buffered request is retried on proof that the upstream did not read it.
-//! - An idempotent one is also retried once without proof, on a new connection.
+//! - An idempotent request is also retried once without proof, on a new connection.
 //! - Nothing else is retried. A response is final, whatever its status, and so is a timeout.
 
 use model::compat::Compat;
@@ -10,9 +10,9 @@ use model::compat::Compat;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idempotence {
     None,
-    /// It has an `Idempotency-Key` header.
+    /// The request has an `Idempotency-Key` header.
     Key,
-    /// Its method is idempotent.
+    /// The request's method is idempotent.
     Method,
 }
 
@@ -26,6 +26,7 @@ pub enum Repeat {
 }
 
 impl Repeat {
+    /// Returns the rule for a request in the given mode.
     pub fn of(idempotence: Idempotence, has_body: bool, compat: Compat) -> Repeat {
         match (compat, idempotence) {
             (Compat::Better, Idempotence::Method) => Repeat::Once,
@@ -49,12 +50,14 @@ pub enum Failure {
 /// The failed attempts of one request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attempts {
-    /// Those that the upstream may have read.
+    /// The number of attempts that the upstream may have read.
     dropped: u8,
 }
 
 impl Attempts {
-    /// Counts a failed attempt, and returns whether another may follow. `is_buffered`: the whole body can be sent again.
+    /// Counts a failed attempt, and returns whether another may follow.
+    ///
+    /// `is_buffered` means that the whole body can be sent again.
     pub fn may_retry(&mut self, failure: Failure, repeat: Repeat, is_buffered: bool) -> bool {
         let Failure::Dropped { was_reused } = failure else { return is_buffered };
         self.dropped = self.dropped.saturating_add(1);
@@ -66,8 +69,8 @@ impl Attempts {
         is_buffered && may_repeat && self.dropped == 1
     }
 
-    /// True once an upstream may have read the request. The next attempt then needs a new connection, because the
-    /// other pooled ones may be as stale as the one that failed.
+    /// Returns whether an upstream may have read the request. The next attempt then needs a new connection, because
+    /// the pool's other connections may be as stale as the one that failed.
     pub fn may_have_been_read(self) -> bool {
         self.dropped > 0
     }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Number of cold starts kept.
-const REMEMBERED: usize = 16;
+/// The number of cold starts that are kept.
+const HISTORY_MAX: usize = 16;
 /// Bounds of `Retry-After`.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
@@ -12,45 +12,46 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 /// The recent cold-start times of one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WakeHistory {
-    took: VecDeque<Duration>,
+    durations: VecDeque<Duration>,
 }
 
 impl WakeHistory {
     /// Records a cold start's duration, from the first request to a ready pod.
     pub fn note(&mut self, took: Duration) {
-        if self.took.len() == REMEMBERED {
-            self.took.pop_front();
+        if self.durations.len() == HISTORY_MAX {
+            self.durations.pop_front();
         }
-        self.took.push_back(took);
+        self.durations.push_back(took);
     }
 
-    /// The expected duration of the next cold start: the 75th percentile.
+    /// Returns the expected duration of the next cold start: the 75th percentile.
     pub fn expected(&self) -> Option<Duration> {
-        let mut sorted: Vec<Duration> = self.took.iter().copied().collect();
+        let mut sorted: Vec<Duration> = self.durations.iter().copied().collect();
         sorted.sort_unstable();
-        sorted.get((sorted.len() * 3).div_ceil(4).checked_sub(1)?).copied()
+        let rank = (sorted.len() * 3).div_ceil(4);
+        sorted.get(rank.checked_sub(1)?).copied()
     }
 
-    /// `Retry-After` during a cold start that has lasted `waking`: the expected remainder, or `waking` again if the
-    /// start is overdue.
-    pub fn retry_while_waking(&self, waking: Duration) -> Duration {
-        let left = match self.expected() {
-            Some(expected) if expected > waking => expected - waking,
-            _ => waking,
+    /// Returns `Retry-After` for a cold start that has lasted `elapsed`. That is the expected remaining time, or
+    /// `elapsed` itself if the start is overdue or there is no history.
+    pub fn retry_while_waking(&self, elapsed: Duration) -> Duration {
+        let remaining = match self.expected() {
+            Some(expected) if expected > elapsed => expected - elapsed,
+            _ => elapsed,
         };
-        bounded(left)
+        retry_after(remaining)
     }
 }
 
-/// `Retry-After` while all pods are busy: the age of the oldest queued request, which estimates the queue's delay.
-pub fn retry_while_busy(oldest_waits: Duration) -> Duration {
-    bounded(oldest_waits)
+/// Returns `Retry-After` while all pods are busy. The wait of the oldest queued request estimates the queue's delay.
+pub fn retry_while_busy(oldest_wait: Duration) -> Duration {
+    retry_after(oldest_wait)
 }
 
-/// Whole seconds, rounded up, within the bounds.
-fn bounded(span: Duration) -> Duration {
-    let up = u64::from(span.subsec_nanos() > 0);
-    Duration::from_secs(span.as_secs() + up).clamp(RETRY_MIN, RETRY_MAX)
+/// Rounds a delay up to whole seconds, within the bounds of `Retry-After`.
+fn retry_after(delay: Duration) -> Duration {
+    let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
+    Duration::from_secs(seconds).clamp(RETRY_MIN, RETRY_MAX)
 }
 
 #[cfg(test)]

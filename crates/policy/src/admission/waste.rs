@@ -1,36 +1,49 @@
-//! Finds out when arrival order is failing, and which requests it fails.
+//! Detects when serving requests in arrival order wastes the slots, and which requests would waste them.
 //!
-//! A slot is *wasted* if its client leaves before the response ends, having waited longer than it ran. Under overload,
-//! arrival order wastes every slot, because the oldest request's client is the next to give up. Nothing else counts as
-//! evidence: clients of a healthy service leave the queue too, and cancel long requests.
+//! A slot is *wasted* if its client leaves before the response ends, and the request waited longer than it ran. Under
+//! overload, arrival order wastes every slot, because the oldest request's client is the next to give up. Nothing else
+//! counts as evidence: the clients of a healthy service also leave the queue, and cancel long requests.
+//!
+//! Once most recent slots were wasted, the last wasted slot defines a [`Band`] of waiting times, and the queue serves
+//! the requests in that band last. The band is derived from the client's *patience*: the time from its request's
+//! arrival until it left.
 
 use model::moment::Moment;
 use std::time::Duration;
 
-/// Arrival order is failing if this many of the last eight slots that were waited for were wasted.
+/// Arrival order is failing if at least this many of the last eight queued requests wasted their slots.
 const WASTED_MIN: u32 = 5;
-/// A wasted slot is evidence for this many times its client's stay. Easier renewals starve closed loops.
-const REMEMBERED_FOR: u32 = 10;
-/// A request that has waited this many times that stay has a more patient client, which must not starve.
-const PATIENT: f64 = 1.25;
-/// A band begins at this share of the wasted wait, or earlier. In a long queue clients leave just after they get their
-/// slot, and finding the start from that short time alone would waste many more slots.
-const START_MAX: f64 = 0.875;
+/// A wasted slot counts as evidence for this many times its client's patience.
+const EVIDENCE_FACTOR: u32 = 10;
+/// A band ends at this multiple of the patience. A request that has waited longer has a more patient client, which
+/// must not starve.
+const END_FACTOR: f64 = 1.25;
+/// A band starts at this fraction of the wasted request's wait, or earlier. In a long queue, clients leave just after
+/// they get their slot. A start that moved only by that short run time would waste many more slots before it settled.
+const START_FACTOR_MAX: f64 = 0.875;
 
-/// The waits after which a request would probably waste its slot.
+/// The range of waiting times after which a request would probably waste its slot.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Band {
     pub(super) start: Duration,
-    pub(super) end: Duration,
-    until: Moment,
+    end: Duration,
+    expires: Moment,
 }
 
+impl Band {
+    pub(super) fn contains(&self, waited: Duration) -> bool {
+        (self.start..self.end).contains(&waited)
+    }
+}
+
+/// The recent history of wasted slots at one queue.
 #[derive(Debug, Default)]
 pub(super) struct Waste {
-    /// Set while arrival order is failing.
+    /// The band, while arrival order is failing.
     band: Option<Band>,
-    /// The latest outcome is the lowest bit, which is set for a wasted slot.
+    /// One bit for each of the last eight queued requests, set if it wasted its slot. The lowest bit is the latest.
     outcomes: u8,
+    /// When `outcomes` stops counting as evidence.
     outcomes_expire: Moment,
 }
 
@@ -39,11 +52,12 @@ impl Waste {
         self.band
     }
 
+    /// Records that a queued request got its whole response.
     pub(super) fn note_served(&mut self) {
         self.outcomes <<= 1;
     }
 
-    /// A client has left before the end of its response.
+    /// Records that a client left before the end of its response. Its request had `waited` for a slot, and then `ran`.
     pub(super) fn note_departure(&mut self, waited: Duration, ran: Duration, now: Moment) {
         self.outcomes <<= 1;
         if waited <= ran {
@@ -52,22 +66,31 @@ impl Waste {
         if now >= self.outcomes_expire {
             self.outcomes = 0;
         }
-        let stay = waited + ran;
+        let patience = waited + ran;
         self.outcomes |= 1;
-        self.outcomes_expire = now + stay.saturating_mul(REMEMBERED_FOR);
+        self.outcomes_expire = now + patience.saturating_mul(EVIDENCE_FACTOR);
+
         let is_failing = self.outcomes.count_ones() >= WASTED_MIN;
-        let until = if is_failing { Some(self.outcomes_expire) } else { self.band.map(|band| band.until) };
-        let start = (waited - ran).min(waited.mul_f64(START_MAX));
-        self.band = until.map(|until| Band { start, end: stay.mul_f64(PATIENT), until });
+        let expires = if is_failing {
+            self.outcomes_expire
+        } else if let Some(band) = self.band {
+            // Weaker evidence moves the band but does not renew it. Easier renewals would starve closed-loop clients,
+            // which wait for each response before they send their next request.
+            band.expires
+        } else {
+            return;
+        };
+        let start = (waited - ran).min(waited.mul_f64(START_FACTOR_MAX));
+        self.band = Some(Band { start, end: patience.mul_f64(END_FACTOR), expires });
     }
 
-    /// The pods have caught up, so the next burst may well be served in its order.
+    /// Ends the band. The pods have caught up, so arrival order may well serve the next burst in time.
     pub(super) fn note_empty_queue(&mut self) {
         self.band = None;
     }
 
     /// Ends the band if its time is up.
     pub(super) fn expire(&mut self, now: Moment) {
-        self.band.take_if(|band| now >= band.until);
+        self.band.take_if(|band| now >= band.expires);
     }
 }

@@ -1,8 +1,11 @@
 //! Admission control: a queue in front of pods with concurrency limits.
 //!
 //! The sidecar uses it with a single pod (its app), the activator with all pods of a revision. A freed slot goes
-//! straight to a waiter, so there are no spurious wake-ups. The caller keeps one waker per ticket. The order is first
-//! in, first out, unless the caller names clients or reports that they leave.
+//! straight to a waiter, so there are no spurious wake-ups. The order is first in, first out, unless the caller
+//! identifies clients or reports that they leave.
+//!
+//! A queued request has a [`Ticket`], for which the caller keeps a waker. A method that can end a request's wait
+//! appends the ticket to its parameter `woken`. The caller then wakes the request, which calls [`Admission::claim`].
 //!
 //! Invariants (see [`Admission::check`]):
 //! - a pod has at most its capacity in flight, except just after the capacity is lowered;
@@ -12,28 +15,27 @@
 mod balance;
 #[cfg(test)]
 mod overload_tests;
+mod pods;
 #[cfg(test)]
 mod tests;
 
 use super::queue::{Lane, Outcome, Queue, Waiter};
-use super::server_errors::Streak;
-use crate::eject::{FailureKind, may_eject};
 use crate::list::{Arena, Key};
 use crate::pick::{Candidate, Rule};
 use model::moment::Moment;
-use std::collections::BTreeMap;
+use pods::Pod;
 use std::net::IpAddr;
 
 /// Limits on the number of admitted requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Most queued requests.
+    /// The most requests that may be queued.
     pub waiting_max: usize,
-    /// Most running and queued requests together. The sidecar allows 11 times its concurrency limit.
+    /// The most requests that may be running or queued. The sidecar allows 11 times its concurrency limit.
     pub places_max: usize,
 }
 
-/// Names a pod of an [`Admission`].
+/// The handle of a pod in an [`Admission`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodKey(Key);
 
@@ -41,8 +43,9 @@ pub struct PodKey(Key);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
     pub pod: PodKey,
-    /// Arrival order and time, which restore the queue position after a handback.
+    /// The request's number in the order of arrival, which restores its queue position after a handback.
     seq: u64,
+    /// When the request arrived.
     since: Moment,
     /// The lane that was granted the slot, if the request had to wait.
     lane: Option<Lane>,
@@ -53,7 +56,7 @@ pub struct Slot {
 pub struct Ticket(Key);
 
 impl Ticket {
-    /// A small index, unique among live tickets and reused afterwards.
+    /// Returns a small index, which is unique among live tickets and reused afterwards.
     pub fn number(self) -> usize {
         self.0.index()
     }
@@ -93,47 +96,13 @@ pub enum Claim {
 }
 
 impl Claim {
-    fn of(&Waiter { seq, since, ref outcome, lane, .. }: &Waiter) -> Claim {
-        match *outcome {
+    fn of(waiter: &Waiter) -> Claim {
+        let Waiter { seq, since, lane, .. } = *waiter;
+        match waiter.outcome {
             Outcome::Waiting => Claim::Pending,
             Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, since, lane: Some(lane) }),
             Outcome::Refused(why) => Claim::Refused(why),
         }
-    }
-}
-
-#[derive(Debug)]
-struct Pod {
-    /// Concurrency limit; `None` is unlimited.
-    capacity: Option<u32>,
-    in_flight: u32,
-    /// This process's share of a pod that other activators have filled; `None` is the whole capacity.
-    share: Option<u32>,
-    /// The pod is ejected and gets no new requests.
-    suspended: bool,
-    /// The pod was removed, and is kept until its last request ends.
-    removed: bool,
-    /// Its server errors since its last good response.
-    streak: Option<Box<Streak>>,
-}
-
-impl Pod {
-    fn new(capacity: Option<u32>, in_flight: u32) -> Pod {
-        Pod { capacity, in_flight, share: None, suspended: false, removed: false, streak: None }
-    }
-
-    fn is_free(&self) -> bool {
-        let has_slot = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_full_by_others();
-        has_slot && !self.suspended && !self.removed
-    }
-
-    fn is_full_by_others(&self) -> bool {
-        self.share.is_some_and(|share| self.in_flight >= share)
-    }
-
-    /// Whether it is ejected for server errors.
-    fn is_ejected(&self) -> bool {
-        self.streak.as_ref().is_some_and(|streak| streak.is_ejected())
     }
 }
 
@@ -143,22 +112,27 @@ impl Pod {
 #[derive(Debug)]
 #[repr(C)]
 pub struct Admission {
+    /// The number of slots in use.
     running: usize,
+    /// The number that the next request gets in the order of arrival.
     next_seq: u64,
     bounds: Bounds,
-    /// Pods that were not removed, in the order in which they were added.
+    /// The pods that were not removed, in the order in which they were added or arranged.
     order: Vec<PodKey>,
     pods: Arena<Pod>,
     rule: Rule,
-    /// Some pod may have a streak of server errors.
+    /// Whether some pod may have a streak of server errors.
     has_streaks: bool,
+    /// Whether a streak or the queue's band may be active. Every request reads this, and one flag is cheaper to test.
     depends_on_time: bool,
     /// The latest time that a caller has given.
     now: Moment,
     queue: Queue,
+    /// The round-robin position in `order`.
     cursor: usize,
-    /// The good responses less the server errors, counted while some pod has a streak.
+    /// The good responses of all pods minus their server errors, counted while some pod has a streak.
     balance: i64,
+    /// A buffer for choosing a pod, kept to avoid an allocation per request.
     candidates: Vec<Candidate>,
 }
 
@@ -182,115 +156,7 @@ impl Admission {
         }
     }
 
-    /// Adds a pod with a concurrency limit (`None` is unlimited). Appends granted tickets to `woken`.
-    pub fn add_pod(&mut self, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> PodKey {
-        let key = PodKey(self.pods.insert(Pod::new(capacity, 0)));
-        self.order.push(key);
-        self.hand_out(woken);
-        key
-    }
-
-    /// Stops routing to a pod; its requests continue. Returns true if it has none and is dropped immediately.
-    pub fn remove_pod(&mut self, pod: PodKey) -> bool {
-        self.order.retain(|&other| other != pod);
-        match self.pods.get_mut(pod.0) {
-            Some(state) if state.in_flight > 0 => {
-                state.removed = true;
-                false
-            }
-            Some(_) => self.pods.remove(pod.0).is_some(),
-            None => true,
-        }
-    }
-
-    /// Undoes a removal, keeping the pod's requests and clearing its ejection. Returns false if it was dropped.
-    pub fn restore_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> bool {
-        let Some(state) = self.pods.get_mut(pod.0).filter(|state| state.removed) else { return false };
-        *state = Pod::new(capacity, state.in_flight);
-        self.order.push(pod);
-        self.hand_out(woken);
-        true
-    }
-
-    /// Sets the order in which pods are picked. Pods missing from `first` come last.
-    pub fn arrange(&mut self, first: &[PodKey]) {
-        let places: BTreeMap<PodKey, usize> = first.iter().copied().zip(0..).collect();
-        self.order.sort_by_key(|pod| places.get(pod).copied().unwrap_or(usize::MAX));
-    }
-
-    /// Changes a pod's capacity. Requests above a lowered limit continue.
-    pub fn resize_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.capacity = capacity;
-            state.share = None;
-        }
-        self.hand_out(woken);
-    }
-
-    /// Gives a pod no new work until [`Admission::resume_pod`].
-    pub fn suspend_pod(&mut self, pod: PodKey) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.suspended = true;
-        }
-    }
-
-    /// Suspends a pod if [`may_eject`] allows it. Returns false otherwise, or if the pod is already suspended.
-    pub fn eject_pod(&mut self, pod: PodKey, kind: FailureKind) -> bool {
-        let out = self.listed().filter(|(_, pod)| pod.suspended).count();
-        let may = may_eject(kind, self.order.len(), out);
-        match self.pods.get_mut(pod.0) {
-            Some(state) if may && !state.suspended => {
-                state.suspended = true;
-                true
-            }
-            _ => false,
-        }
-    }
-
-    /// True while a pod gets no new work.
-    pub fn is_suspended(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some_and(|pod| pod.suspended)
-    }
-
-    /// True while a pod gets no new work because of its server errors.
-    #[doc(hidden)]
-    pub fn is_ejected(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some_and(Pod::is_ejected)
-    }
-
-    /// Ends [`Admission::suspend_pod`].
-    pub fn resume_pod(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.suspended = false;
-        }
-        self.hand_out(woken);
-    }
-
-    /// Records that other activators have filled the pod. Call it before handing back the rejected request.
-    ///
-    /// The pod's share becomes our remaining requests there, so each one that ends admits the next.
-    pub fn note_full(&mut self, pod: PodKey) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.share = Some(state.in_flight.saturating_sub(1));
-        }
-    }
-
-    /// Records that a full pod now has `free` slots.
-    pub fn note_free(&mut self, pod: PodKey, free: u32, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            let share = state.in_flight.saturating_add(free);
-            state.share = Some(share).filter(|share| state.capacity.is_some_and(|capacity| *share < capacity));
-        }
-        self.hand_out(woken);
-    }
-
-    /// Whether to poll a pod for free slots: requests are queued, and other activators have filled it.
-    pub fn is_worth_asking(&self, pod: PodKey) -> bool {
-        let full = |pod: &Pod| !pod.removed && !pod.suspended && pod.is_full_by_others();
-        !self.queue.is_empty() && self.pods.get(pod.0).is_some_and(full)
-    }
-
-    /// Slots available to a new request; `None` is unlimited.
+    /// Returns the number of slots that are available to a new request; `None` is unlimited.
     pub fn free(&self) -> Option<u64> {
         if !self.queue.is_empty() {
             return Some(0);
@@ -310,12 +176,13 @@ impl Admission {
         Verdict::Wait(Ticket(self.queue.push(seq, now, false)))
     }
 
-    /// [`Admission::ask`] for a known client. If the queue is full, a client with few waiting requests takes the place
-    /// of one with many.
+    /// Like [`Admission::ask`], for a known client. If the queue is full, a request from a client with few waiting
+    /// requests displaces one from a client with many.
     #[doc(hidden)]
     pub fn ask_for(&mut self, client: IpAddr, now: Moment, draw: u64, woken: &mut Vec<Ticket>) -> Verdict {
-        let is_just_full = !self.has_room_for(1) && self.has_room_for(0);
-        if is_just_full && let Some(key) = self.queue.displaced_by(client.into()) {
+        // Displacing one request makes no room if handbacks have put the queue over its bounds.
+        let is_exactly_full = !self.has_room_for(1) && self.has_room_for(0);
+        if is_exactly_full && let Some(key) = self.queue.displaced_by(client.into()) {
             self.queue.settle(key, Outcome::Refused(Refused::QueueFull));
             woken.push(Ticket(key));
         }
@@ -326,7 +193,7 @@ impl Admission {
         verdict
     }
 
-    /// Names the client of a queued request, so that its many requests do not starve another's few.
+    /// Records the client of a queued request, so that a client with many requests does not starve the others.
     #[doc(hidden)]
     pub fn identify(&mut self, ticket: Ticket, client: IpAddr) {
         self.queue.identify(ticket.0, client.into());
@@ -338,18 +205,21 @@ impl Admission {
         self.queue.waste.note_served();
     }
 
-    /// Records that the client of a request which had to wait for its slot has left before the end of its response. A
-    /// timeout of ours is no departure, and neither is leaving the queue.
+    /// Records that a client left before the end of its response, after its request had to wait for its slot.
+    ///
+    /// Do not call this for a request that met one of the proxy's timeouts, or whose client left while it was queued.
     #[doc(hidden)]
     pub fn note_departure(&mut self, arrived: Moment, granted: Moment, now: Moment) {
-        self.queue.waste.note_departure(granted.since(arrived), now.since(granted), now);
+        let waited = granted.since(arrived);
+        let ran = now.since(granted);
+        self.queue.waste.note_departure(waited, ran, now);
         if self.queue.is_empty() {
             self.queue.waste.note_empty_queue();
         }
         self.depends_on_time |= self.queue.waste.band().is_some();
     }
 
-    /// True while the queue is reordered, or server errors are remembered. The caller must then call
+    /// Returns true while the queue is reordered or a pod has a streak of server errors. The caller must then call
     /// [`Admission::advance`] before and after each change.
     #[doc(hidden)]
     #[inline]
@@ -357,7 +227,7 @@ impl Admission {
         self.depends_on_time
     }
 
-    /// Sets the time, and ends what has expired.
+    /// Sets the time, and ends the ejections and the reordering of the queue if their time is up.
     #[doc(hidden)]
     pub fn advance(&mut self, now: Moment, woken: &mut Vec<Ticket>) {
         self.now = self.now.max(now);
@@ -381,7 +251,7 @@ impl Admission {
     }
 
     /// Takes a slot regardless of capacity, for the direct path, where pods enforce their own limits. The request is
-    /// still counted, so that its pod is not stopped under it. `None` if no pod is available.
+    /// still counted, so that its pod is not stopped while it runs. Returns `None` if no pod is available.
     pub fn take_beyond_limit(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         self.now = self.now.max(now);
         let pod = self.pick(Rule::LeastOfTwo, draw, |pod| !pod.suspended && !pod.is_ejected())?;
@@ -389,10 +259,15 @@ impl Admission {
         Some(self.take(pod, seq, now))
     }
 
-    /// A second slot, at `pod`, for the request that has `slot`; `None` unless that pod has a free one. Server errors
-    /// do not count here, or one client could move the sessions of others.
+    /// Takes a second slot, at `pod`, for the request that holds `slot`. Returns `None` if that pod has no free slot.
+    ///
+    /// This serves session affinity. It ignores an ejection for server errors, because otherwise one client's failing
+    /// requests could move the sessions of other clients.
     pub fn take_at(&mut self, pod: PodKey, slot: Slot) -> Option<Slot> {
-        self.pods.get(pod.0)?.is_free().then(|| self.take(pod, slot.seq, slot.since))
+        if !self.pods.get(pod.0)?.is_free() {
+            return None;
+        }
+        Some(self.take(pod, slot.seq, slot.since))
     }
 
     /// Polls a ticket. Any result but `Pending` consumes it.
@@ -404,10 +279,13 @@ impl Admission {
         claim
     }
 
-    /// Cancels a ticket and passes on any slot it was granted. Returns the pod if this drops a removed one.
+    /// Cancels a ticket, and releases any slot that it was granted. If that was the last slot in use at a removed pod,
+    /// the pod is dropped and returned.
     pub fn abandon(&mut self, ticket: Ticket, woken: &mut Vec<Ticket>) -> Option<PodKey> {
-        let Claim::Go(slot) = Claim::of(&self.queue.remove(ticket.0)?) else { return None };
-        self.release(slot, woken).then_some(slot.pod)
+        let waiter = self.queue.remove(ticket.0)?;
+        let Claim::Go(slot) = Claim::of(&waiter) else { return None };
+        let is_pod_dropped = self.release(slot, woken);
+        is_pod_dropped.then_some(slot.pod)
     }
 
     /// Frees a slot. Returns true if this was the last request of a removed pod, which is then dropped.
@@ -455,7 +333,8 @@ impl Admission {
 
     /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
-        Some(self.queue.get(self.queue.oldest()?)?.since)
+        let oldest = self.queue.oldest()?;
+        Some(self.queue.get(oldest)?.since)
     }
 
     /// The number of slots in use.
@@ -463,55 +342,26 @@ impl Admission {
         self.running
     }
 
-    /// False once a removed pod's last request has ended.
-    pub fn holds(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some()
-    }
-
-    /// Requests at one pod.
-    pub fn in_flight(&self, pod: PodKey) -> u32 {
-        self.pods.get(pod.0).map_or(0, |pod| pod.in_flight)
-    }
-
-    /// Total slots of all pods that were not removed; `None` is unlimited.
-    pub fn capacity(&self) -> Option<u64> {
-        let mut sum = 0u64;
-        for (_, pod) in self.listed() {
-            sum += u64::from(pod.capacity?);
-        }
-        Some(sum)
-    }
-
-    /// Pods that may be chosen, suspended ones included.
-    pub fn pod_count(&self) -> usize {
-        self.order.len()
-    }
-
     /// Checks the module's invariants, for tests and simulation.
     ///
     /// # Errors
     /// Describes the violated invariant.
     pub fn check(&self) -> Result<(), String> {
-        if !self.queue.is_empty() && self.listed().any(|(_, pod)| pod.is_free() && !pod.is_ejected()) {
+        if !self.queue.is_empty() && self.current_pods().any(|pod| pod.is_free() && !pod.is_ejected()) {
             return Err(format!("{} wait while a slot is free", self.queue.len()));
         }
         let newcomers = self.queue.iter().filter(|waiter| !waiter.handed_back).count();
         if newcomers > self.bounds.waiting_max {
             return Err(format!("{newcomers} newcomers wait, {} may", self.bounds.waiting_max));
         }
-        let on_listed: usize = self.listed().map(|(_, pod)| pod.in_flight as usize).sum();
-        if on_listed > self.running {
-            return Err(format!("{on_listed} at listed pods, but {} run in all", self.running));
+        let at_pods: usize = self.current_pods().map(|pod| pod.in_flight as usize).sum();
+        if at_pods > self.running {
+            return Err(format!("{at_pods} at listed pods, but {} run in all", self.running));
         }
         Ok(())
     }
 
-    /// The pods that were not removed.
-    fn listed(&self) -> impl Iterator<Item = (PodKey, &Pod)> {
-        self.order.iter().filter_map(|key| Some((*key, self.pods.get(key.0)?)))
-    }
-
-    /// Whether the queue would be within its bounds with `more` requests.
+    /// Returns whether the queue would be within its bounds with `more` additional requests.
     fn has_room_for(&self, more: usize) -> bool {
         let waiting = self.queue.len() + more;
         waiting <= self.bounds.waiting_max && self.running + waiting <= self.bounds.places_max
@@ -522,6 +372,7 @@ impl Admission {
         self.next_seq - 1
     }
 
+    /// Occupies a slot at `pod`.
     fn take(&mut self, pod: PodKey, seq: u64, since: Moment) -> Slot {
         if let Some(state) = self.pods.get_mut(pod.0) {
             state.in_flight += 1;
@@ -530,12 +381,13 @@ impl Admission {
         Slot { pod, seq, since, lane: None }
     }
 
+    /// Grants free slots to waiting requests, while there are both.
     #[inline]
     fn hand_out(&mut self, woken: &mut Vec<Ticket>) {
         while !self.queue.is_empty() && self.grant(woken).is_some() {}
     }
 
-    /// Gives a free slot to the next waiter.
+    /// Grants a free slot to the next waiting request. Returns `None` if there is no slot for it.
     fn grant(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
         // The sequence number stands in for a random draw, which spreads consecutive waiters over the pods.
         let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
