@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// `host:port`, an IPv6 address in brackets.
+/// An upstream address as `host:port`, with an IPv6 host in brackets.
 ///
 /// Pods sort by this text, so `10.0.0.10:8012` precedes `10.0.0.2:8012`. All activators, including Knative's, must
 /// agree on the order.
@@ -31,6 +31,7 @@ impl Default for Backends {
 }
 
 impl Backends {
+    /// Returns the number of pods that take requests.
     pub fn count(&self) -> usize {
         match self {
             Backends::Pods(pods) => pods.len(),

@@ -1,5 +1,5 @@
-//! Interprets a revision's Endpoints: the private object lists its pods, and the public one the
-//! activators in its path.
+//! Interprets a revision's Endpoints: the private object lists its pods, and the public object
+//! lists the activators in its request path.
 
 use crate::backends::Destination;
 use model::compat::Compat;
@@ -28,7 +28,7 @@ pub struct Port {
 }
 
 impl Subset {
-    /// The first port of that name.
+    /// Returns the number of the first port that is named `protocol`.
     fn port(&self, protocol: &str) -> Option<u16> {
         self.ports.iter().find(|port| &*port.name == protocol).map(|port| port.number)
     }
@@ -53,12 +53,12 @@ impl Listed {
         listed
     }
 
-    /// True when no pod is listed.
+    /// Returns whether no pod is listed.
     pub fn is_empty(&self) -> bool {
         self.ready.is_empty() && self.not_ready.is_empty()
     }
 
-    /// All pods, each once.
+    /// Returns all pods, ready or not.
     pub fn all(&self) -> BTreeSet<Destination> {
         self.ready.union(&self.not_ready).cloned().collect()
     }
@@ -72,16 +72,16 @@ pub fn destination(host: &str, port: u16) -> Destination {
 /// An activator's position among those in a revision's request path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
-    /// Activators in the path; 0 = not known yet.
+    /// The number of activators in the path; 0 = not known yet.
     pub activators: u32,
     /// This activator's index, with addresses sorted as text; `None` if unknown.
     pub index: Option<u32>,
-    /// This activator has left the path, and serves only late requests.
+    /// Whether this activator has left the path, and serves only late requests.
     pub left: bool,
 }
 
-/// How long an activator keeps its position after its address is unlisted. By then the others have their new shares,
-/// and most requests in transit have arrived.
+/// How long an activator keeps its position after its address is unlisted. By then the other activators have their
+/// new shares of the pods, and most requests in transit have arrived.
 pub const LEFT_AFTER: Duration = Duration::from_secs(10);
 
 /// Tracks this activator's position in a revision's path, from the public Endpoints.
@@ -90,51 +90,52 @@ pub const LEFT_AFTER: Duration = Duration::from_secs(10);
 /// of every pod after [`LEFT_AFTER`].
 #[derive(Clone, Debug)]
 pub struct Seat {
-    own: Arc<str>,
+    /// This activator's IP address.
+    address: Arc<str>,
     compat: Compat,
     place: Place,
     /// When this activator's address was unlisted.
-    missing: Option<Moment>,
+    unlisted_since: Option<Moment>,
 }
 
 impl Seat {
-    /// Starts tracking the activator with IP address `own`, at an unknown position.
-    pub fn new(own: Arc<str>, compat: Compat) -> Seat {
-        Seat { own, compat, place: Place::default(), missing: None }
+    /// Starts tracking the activator with this IP address, at an unknown position.
+    pub fn new(address: Arc<str>, compat: Compat) -> Seat {
+        Seat { address, compat, place: Place::default(), unlisted_since: None }
     }
 
-    /// Applies a change to the public Endpoints. In serve mode they list the revision's pods instead of activators.
+    /// Applies a change to the public Endpoints. On the direct path they list pods instead of activators.
     pub fn observe(&mut self, subsets: &[Subset], protocol: &str, now: Moment) {
-        let in_path = subsets.iter().filter(|subset| subset.port(protocol).is_some());
-        self.listed(in_path.flat_map(|subset| subset.ready.iter().map(|ip| &**ip)), now);
+        let serving = subsets.iter().filter(|subset| subset.port(protocol).is_some());
+        let addresses = serving.flat_map(|subset| &subset.ready).map(|ip| &**ip);
+        self.listed(addresses, now);
     }
 
     /// Like [`Seat::observe`], given the activators' addresses.
     pub fn listed<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>, now: Moment) {
         let addresses: BTreeSet<&str> = addresses.into_iter().collect();
-        match addresses.iter().position(|&address| address == &*self.own) {
-            Some(index) => {
-                let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-                self.place = Place { activators: count(addresses.len()), index: Some(count(index)), left: false };
-                self.missing = None;
-            }
-            None if self.place.index.is_some() => self.missing = self.missing.or(Some(now)),
-            None => {}
+        if let Some(index) = addresses.iter().position(|&address| address == &*self.address) {
+            let activators = u32::try_from(addresses.len()).unwrap_or(u32::MAX);
+            let index = u32::try_from(index).unwrap_or(u32::MAX);
+            self.place = Place { activators, index: Some(index), left: false };
+            self.unlisted_since = None;
+        } else if self.place.index.is_some() {
+            self.unlisted_since.get_or_insert(now);
         }
     }
 
-    /// The current position.
+    /// Returns the current position.
     pub fn place(&self, now: Moment) -> Place {
-        match self.leaves_at() {
-            Some(at) if now >= at => Place { index: None, left: true, ..self.place },
-            _ => self.place,
-        }
+        let has_left = self.leaves_at().is_some_and(|at| now >= at);
+        if has_left { Place { index: None, left: true, ..self.place } } else { self.place }
     }
 
-    /// When an unlisted activator gives up its position, if it does.
+    /// Returns when this activator gives up its position. That is `None` while it is listed, and in strict mode.
     pub fn leaves_at(&self) -> Option<Moment> {
-        let missing = self.missing?;
-        (self.compat == Compat::Better).then(|| missing + LEFT_AFTER)
+        match self.compat {
+            Compat::Strict => None,
+            Compat::Better => Some(self.unlisted_since? + LEFT_AFTER),
+        }
     }
 }
 

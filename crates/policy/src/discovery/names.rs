@@ -2,23 +2,25 @@
 
 use md5::{Digest, Md5};
 
-/// Longest Service name, which is a DNS label.
-const LONGEST: usize = 63;
+/// The longest name of a Service, and the longest that Kubernetes generates for a pod. It is the limit of a DNS label.
+const NAME_LEN_MAX: usize = 63;
+/// The length of an MD5 digest in hexadecimal.
+const DIGEST_LEN: usize = 32;
+/// The number of random characters at the end of a pod's name.
+const RANDOM_LEN: usize = 5;
 
-const PRIVATE: &str = "-private";
-
-/// Name of the Service that selects a revision's pods. As in Knative, a name that would be too long
-/// is truncated and made unique with its MD5 digest.
+/// Returns the name of the Service that selects a revision's pods. As in Knative, a name that would
+/// be too long is truncated and made unique with its MD5 digest.
 pub fn private_service(revision: &str) -> String {
-    child(revision, PRIVATE)
+    child(revision, "-private")
 }
 
+/// Returns the name of an object that belongs to a revision: the revision's name, shortened if needed, and `suffix`.
 fn child(revision: &str, suffix: &str) -> String {
-    const DIGEST: usize = 32;
-    if revision.len() + suffix.len() <= LONGEST {
+    if revision.len() + suffix.len() <= NAME_LEN_MAX {
         return format!("{revision}{suffix}");
     }
-    let mut kept = LONGEST - suffix.len() - DIGEST;
+    let mut kept = NAME_LEN_MAX - suffix.len() - DIGEST_LEN;
     while !revision.is_char_boundary(kept) {
         kept -= 1;
     }
@@ -26,20 +28,23 @@ fn child(revision: &str, suffix: &str) -> String {
     format!("{}{digest:032x}{suffix}", &revision[..kept])
 }
 
-/// Whether Kubernetes could have given this name to a pod of the revision's Deployment:
-/// `DEPLOYMENT-HASH-`, cut off after 58 characters, and five random ones.
+/// Returns whether Kubernetes could have given this name to a pod of the revision's Deployment.
+///
+/// Such a name is `DEPLOYMENT-HASH-`, truncated to 58 characters, followed by five random characters.
 pub fn is_pod_of(pod: &str, revision: &str) -> bool {
-    const RANDOM: usize = 5;
-    let Some(base) = pod.get(..pod.len().saturating_sub(RANDOM)) else { return false };
+    let Some(base) = pod.get(..pod.len().saturating_sub(RANDOM_LEN)) else { return false };
     let prefix = child(revision, "-deployment") + "-";
-    let is_cut = pod.len() == LONGEST;
-    match base.strip_prefix(&prefix) {
-        Some(hash) => hash.strip_suffix('-').or(is_cut.then_some(hash)).is_some_and(|hash| !hash.contains('-')),
-        None => is_cut && prefix.starts_with(base),
+    let may_be_truncated = pod.len() == NAME_LEN_MAX;
+    let Some(after_prefix) = base.strip_prefix(&prefix) else {
+        return may_be_truncated && prefix.starts_with(base);
+    };
+    match after_prefix.strip_suffix('-') {
+        Some(hash) => !hash.contains('-'),
+        None => may_be_truncated && !after_prefix.contains('-'),
     }
 }
 
-/// The `Host` of direct requests to pods when the mesh routes them (`enable-mesh-pod-addressability`).
+/// Returns the `Host` of direct requests to pods when the mesh routes them (`enable-mesh-pod-addressability`).
 pub fn passthrough_host(revision: &str, namespace: &str) -> String {
     format!("{}.{namespace}", private_service(revision))
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 /// This many pods can be probed at the full rate.
 const FULL_RATE_PODS: usize = 8;
 
-/// The probe interval for a pod that has been polled for `polled_for`. Fast starts are detected within a millisecond,
-/// and slow ones cost little.
+/// Returns the probe interval for a pod that has been polled for `polled_for`. A fast start is detected within a
+/// millisecond, and a slow start costs few probes.
 pub fn step(polled_for: Duration) -> Duration {
     let millis = match polled_for.as_secs() {
         0..2 => 1,
@@ -16,12 +16,14 @@ pub fn step(polled_for: Duration) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Like [`step`], but stretched to bound the total probe rate over `polled` pods. At most `every`.
-pub(super) fn shared_step(polled_for: Duration, polled: usize, every: Duration) -> Duration {
-    let times = u32::try_from(polled.div_ceil(FULL_RATE_PODS)).unwrap_or(u32::MAX).max(1);
-    let every = every.max(Duration::from_millis(1));
-    let slow = if polled_for.as_secs() < 10 { step(polled_for) } else { every };
-    slow.saturating_mul(times).min(every)
+/// Like [`step`], but stretches the interval to bound the total probe rate over `polled_pods` pods.
+///
+/// The result is at most `interval_max`, which it reaches after 10 s at the latest.
+pub(super) fn shared_step(polled_for: Duration, polled_pods: usize, interval_max: Duration) -> Duration {
+    let stretch = u32::try_from(polled_pods.div_ceil(FULL_RATE_PODS)).unwrap_or(u32::MAX).max(1);
+    let interval_max = interval_max.max(Duration::from_millis(1));
+    let interval = if polled_for.as_secs() < 10 { step(polled_for) } else { interval_max };
+    interval.saturating_mul(stretch).min(interval_max)
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@
 //! Pods are probed before Kubernetes marks them ready, which shortens cold starts. If a mesh
 //! prevents direct access to pods, requests use the cluster IP.
 //!
-//! Strict mode probes in `rounds`, as Knative does. The default mode schedules probes `per_pod`.
+//! Strict mode probes all pods together in rounds, as Knative does (`rounds.rs`). The default mode
+//! gives each pod its own schedule (`per_pod.rs`).
 
 mod backoff;
 mod in_flight;
@@ -30,10 +31,10 @@ use std::time::Duration;
 pub struct Settings {
     /// Whether pods may be behind a mesh.
     pub mesh: MeshMode,
-    /// The mesh routes to individual pods (`enable-mesh-pod-addressability`), so the cluster IP is never used.
+    /// Whether the mesh routes to individual pods (`enable-mesh-pod-addressability`). If so, the cluster IP is unused.
     pub passthrough: bool,
-    /// A pod that passes is used before Kubernetes marks it ready. False if the sidecar cannot determine readiness: the
-    /// main container has an exec readiness probe, or any container has a startup probe.
+    /// Whether a pod that passes a probe is used before Kubernetes marks it ready. This is false if the sidecar cannot
+    /// determine readiness: the main container has an exec readiness probe, or any container has a startup probe.
     pub trust_probe: bool,
     /// Probe interval (`PROBE_FREQUENCY`).
     pub every: Duration,
@@ -54,13 +55,14 @@ impl Default for Settings {
     }
 }
 
-/// Names a probe of a [`Watch`].
+/// Identifies a probe of a [`Watch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProbeId(u64);
 
+/// A probe for the caller to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// Passed to [`Watch::answered`] with the result.
+    /// The ID to pass to [`Watch::answered`] with the result.
     pub id: ProbeId,
     pub to: Destination,
     /// Whether the address is a pod or the cluster IP.
@@ -84,23 +86,23 @@ pub enum Answer {
     Passed,
     /// The sidecar reports not ready.
     Unready,
-    /// A 502 or 503 that may come from a mesh.
+    /// A 502 or 503 that may come from a mesh proxy between the activator and the sidecar.
     Between,
-    /// Any other response: not a pass, and not from a mesh.
+    /// Any other response. It comes neither from a ready sidecar nor from a mesh.
     Odd,
     /// No response: refused, reset or timed out.
     Failed,
 }
 
 impl Answer {
-    /// Classifies a response. `ours` means that it has the `x-zeroscale-proxy` header.
+    /// Classifies a response. `from_zeroscale` means that it has the `x-zeroscale-proxy` header.
     ///
     /// A 503 from Knative's sidecar has an empty body or `shutting down`, whereas a mesh names the unreachable
     /// upstream.
-    pub fn new(status: u16, body: &[u8], ours: bool) -> Answer {
+    pub fn new(status: u16, body: &[u8], from_zeroscale: bool) -> Answer {
         match status {
             200 if body == b"queue" => Answer::Passed,
-            503 if ours || body.is_empty() || body.starts_with(b"shutting down") => Answer::Unready,
+            503 if from_zeroscale || body.is_empty() || body.starts_with(b"shutting down") => Answer::Unready,
             502 | 503 => Answer::Between,
             _ => Answer::Odd,
         }
@@ -132,7 +134,7 @@ impl Watch {
     /// Sets the private service's cluster IP and serving port, if it has one.
     pub fn service(&mut self, address: Option<Destination>, now: Moment) {
         match &mut self.strategy {
-            Strategy::Rounds(strategy) => strategy.service = address,
+            Strategy::Rounds(strategy) => strategy.cluster_ip = address,
             Strategy::PerPod(strategy) => strategy.set_service(address, now),
         }
     }
@@ -161,7 +163,7 @@ impl Watch {
         }
     }
 
-    /// Probes all unconfirmed pods immediately, for example when a request starts to wait.
+    /// Probes all pods that have not passed yet immediately, for example when a request starts to wait.
     pub fn check_now(&mut self, now: Moment) {
         match &mut self.strategy {
             Strategy::Rounds(strategy) => strategy.check(now),
@@ -169,11 +171,12 @@ impl Watch {
         }
     }
 
-    /// Ejects an unreachable destination until it passes a probe, first sent after `rest`. Strict mode ignores this.
-    pub fn doubt(&mut self, destination: &Destination, rest: Duration, now: Moment) {
+    /// Ejects an unreachable destination until it passes a probe. The first probe is sent after `backoff`. Strict mode
+    /// ignores this call.
+    pub fn doubt(&mut self, destination: &Destination, backoff: Duration, now: Moment) {
         match &mut self.strategy {
             Strategy::Rounds(_) => {}
-            Strategy::PerPod(strategy) => strategy.eject(destination, rest, now),
+            Strategy::PerPod(strategy) => strategy.eject(destination, backoff, now),
         }
     }
 
@@ -193,7 +196,7 @@ impl Watch {
         }
     }
 
-    /// When to call [`Watch::wake`]; `None` if no timer is pending.
+    /// Returns when to call [`Watch::wake`], or `None` if no timer is pending.
     pub fn wake_at(&self) -> Option<Moment> {
         match &self.strategy {
             Strategy::Rounds(strategy) => strategy.wake_at(),
@@ -209,7 +212,7 @@ impl Watch {
         }
     }
 
-    /// Whether a probe is waiting to be sent.
+    /// Returns whether a probe is waiting to be sent.
     pub fn has_probe(&self) -> bool {
         match &self.strategy {
             Strategy::Rounds(strategy) => strategy.in_flight.has_next(),
@@ -217,22 +220,22 @@ impl Watch {
         }
     }
 
-    /// The number of pods that are being polled because they have not passed yet.
+    /// Returns the number of pods that are being polled because they have not passed yet.
     pub fn asked(&self) -> usize {
         match &self.strategy {
-            Strategy::Rounds(strategy) => strategy.missing(),
-            Strategy::PerPod(strategy) => strategy.missing(),
+            Strategy::Rounds(strategy) => strategy.polled_pods(),
+            Strategy::PerPod(strategy) => strategy.polled_pods(),
         }
     }
 
     /// Sets how many pods this process polls across all revisions. The default mode slows down as the number grows.
     pub fn set_crowd(&mut self, pods: usize) {
         if let Strategy::PerPod(strategy) = &mut self.strategy {
-            strategy.polled = pods;
+            strategy.polled_by_process = pods;
         }
     }
 
-    /// The healthy backends, if they changed since the last call.
+    /// Returns the healthy backends, if they changed since the last call.
     pub fn update(&mut self) -> Option<Backends> {
         match &mut self.strategy {
             Strategy::Rounds(strategy) => strategy.update.take(),
@@ -240,7 +243,7 @@ impl Watch {
         }
     }
 
-    /// The healthy pods that are addressed directly.
+    /// Returns the healthy pods that are addressed directly.
     pub fn healthy(&self) -> BTreeSet<Destination> {
         match &self.strategy {
             Strategy::Rounds(strategy) => strategy.healthy.clone(),
@@ -248,19 +251,20 @@ impl Watch {
         }
     }
 
-    /// Whether requests go through the cluster IP.
+    /// Returns whether requests go through the cluster IP.
     pub fn cluster_ip_healthy(&self) -> bool {
         match &self.strategy {
             Strategy::Rounds(strategy) => strategy.cluster_ip_healthy,
-            Strategy::PerPod(strategy) => strategy.by_cluster_ip(),
+            Strategy::PerPod(strategy) => strategy.uses_cluster_ip(),
         }
     }
 
-    /// Whether pods are considered directly reachable. In strict mode, using the cluster IP clears this for good.
+    /// Returns whether pods are considered directly reachable. In strict mode they never are again, once the cluster IP
+    /// has been used.
     pub fn pods_addressable(&self) -> bool {
         match &self.strategy {
             Strategy::Rounds(strategy) => strategy.pods_addressable,
-            Strategy::PerPod(strategy) => !strategy.by_cluster_ip(),
+            Strategy::PerPod(strategy) => !strategy.uses_cluster_ip(),
         }
     }
 }

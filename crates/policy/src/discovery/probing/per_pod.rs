@@ -1,11 +1,16 @@
 //! Default mode: probes each pod on its own schedule and applies each result immediately.
 //!
-//! Differences from Knative's rounds:
+//! Every event only sets when probes are due, and then calls `start_due_probes`.
+//!
+//! A mesh may block direct access to the pods. Requests then fall back to the cluster IP, in these steps:
+//! 1. If the ready pods are unreachable and no sidecar responds directly, the cluster IP is probed.
+//! 2. Once the cluster IP passes, requests use it. One pod at a time is still probed now and then.
+//! 3. If that pod passes, the other ready pods are probed too. With their results, direct routing resumes.
+//!
+//! Knative's rounds never end the fallback. The other differences from them are:
 //! - a pod is added or removed without waiting for the others;
 //! - probes back off per pod, and the number in flight is bounded;
 //! - a pod that turns unready is checked once, and unchanged state is not reported again;
-//! - the cluster IP is used only if a ready pod is unreachable and no sidecar responds directly;
-//!   pods are retried periodically, so the fallback can end;
 //! - with mesh pod addressability, pods are probed even in mesh mode, because there is no other
 //!   route to them.
 
@@ -19,40 +24,58 @@ use model::moment::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Most probes in flight per revision.
+/// The most probes in flight per revision.
 pub(super) const PROBES_MAX: usize = 64;
 /// How often a pod is probed directly while the cluster IP is in use.
 pub(super) const RETRY_PODS_EVERY: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pod {
-    /// Kubernetes marks the pod ready.
+    /// Whether Kubernetes marks the pod ready.
     ready: bool,
-    /// The pod may receive requests.
+    /// Whether the pod may receive requests.
     healthy: bool,
     /// When the next probe is due.
     due: Option<Moment>,
-    /// The probe in flight.
-    open: Option<ProbeId>,
+    /// The probe in flight. The result of any other probe is ignored.
+    probe: Option<ProbeId>,
     /// The time of the first failure since the last pass.
     failing_since: Option<Moment>,
-    last: Option<Answer>,
+    last_result: Option<Answer>,
 }
 
+impl Pod {
+    /// Returns whether the last probe got a response from the pod itself, rather than from a mesh or none at all.
+    fn responded_directly(&self) -> bool {
+        matches!(self.last_result, Some(Answer::Passed | Answer::Unready | Answer::Odd))
+    }
+}
+
+/// The state of the fallback to the cluster IP.
 #[derive(Debug, Default)]
 struct ClusterIp {
     address: Option<Destination>,
+    /// Whether requests go through the cluster IP.
     in_use: bool,
-    open: Option<ProbeId>,
+    /// The probe in flight. The result of any other probe is ignored.
+    probe: Option<ProbeId>,
     /// The earliest time for the next probe.
     due: Option<Moment>,
     /// The time of the first failure since the last pass.
     failing_since: Option<Moment>,
     /// When to probe a pod directly, while the cluster IP is in use.
-    try_pod: Option<Moment>,
-    tries: usize,
-    /// Pods whose results are awaited before switching back to direct routing.
-    leaving: BTreeSet<Destination>,
+    retry_pod_at: Option<Moment>,
+    /// The index, among the ready pods, of the pod to probe then.
+    retry_pod_index: usize,
+    /// The pods whose results are awaited before direct routing resumes.
+    awaited_pods: BTreeSet<Destination>,
+}
+
+impl ClusterIp {
+    /// Forgets everything but the address.
+    fn reset(&mut self) {
+        *self = ClusterIp { address: self.address.take(), ..ClusterIp::default() };
+    }
 }
 
 #[derive(Debug)]
@@ -61,10 +84,12 @@ pub(super) struct PerPod {
     pub(super) in_flight: InFlight,
     pods: BTreeMap<Destination, Pod>,
     cluster_ip: ClusterIp,
+    /// The backends that [`PerPod::update`] last returned.
     published: Backends,
+    /// The state of the random generator for jitter.
     random: u64,
-    /// Pods that the whole process is polling.
-    pub(super) polled: usize,
+    /// The number of pods that the whole process is polling.
+    pub(super) polled_by_process: usize,
 }
 
 impl PerPod {
@@ -76,62 +101,37 @@ impl PerPod {
             cluster_ip: ClusterIp::default(),
             published: Backends::default(),
             random: seed,
-            polled: 0,
+            polled_by_process: 0,
         }
     }
 
     pub(super) fn set_service(&mut self, address: Option<Destination>, now: Moment) {
         if self.cluster_ip.address != address {
             self.cluster_ip.address = address;
-            self.stop_cluster_ip(now);
+            self.end_fallback(now);
         }
-        self.settle(now);
+        self.start_due_probes(now);
     }
 
     pub(super) fn endpoints(&mut self, listed: &Listed, now: Moment) {
         let all = listed.all();
         self.pods.retain(|name, _| all.contains(name));
-        self.cluster_ip.leaving.retain(|name| all.contains(name));
-        let trusted = self.settings.mesh == MeshMode::Disabled;
-        let probes = self.probes_pods();
+        self.cluster_ip.awaited_pods.retain(|name| all.contains(name));
         for name in all {
             let ready = listed.ready.contains(&name);
-            let awaited = self.cluster_ip.leaving.contains(&name);
-            let new = Pod { ready, healthy: false, due: None, open: None, failing_since: None, last: None };
-            let is_new = !self.pods.contains_key(&name);
-            let pod = self.pods.entry(name).or_insert(new);
-            if pod.ready && !ready {
-                // A probe in flight may predate the change.
-                pod.open = None;
-                pod.due = Some(now);
-                pod.healthy &= self.settings.trust_probe && probes;
-            } else if ready && (is_new || !pod.ready) {
-                pod.failing_since = None;
-                if trusted {
-                    pod.healthy = true;
-                    pod.due = None;
-                    pod.open = None;
-                }
-            }
-            pod.ready = ready;
-            if !pod.healthy {
-                pod.due = Some(now);
-            }
-            if !probes && !awaited {
-                pod.due = None;
-            }
+            self.set_readiness(name, ready, now);
         }
         if self.pods.is_empty() {
-            self.stop_cluster_ip(now);
+            self.end_fallback(now);
         }
-        self.leave_cluster_ip(now);
-        self.settle(now);
+        self.end_fallback_if_pods_pass(now);
+        self.start_due_probes(now);
     }
 
     pub(super) fn end(&mut self) {
         self.in_flight.clear();
         self.pods.clear();
-        self.cluster_ip = ClusterIp { address: self.cluster_ip.address.take(), ..ClusterIp::default() };
+        self.cluster_ip.reset();
     }
 
     pub(super) fn check_now(&mut self, now: Moment) {
@@ -141,54 +141,55 @@ impl PerPod {
             }
         }
         self.cluster_ip.due = None;
-        self.settle(now);
+        self.start_due_probes(now);
     }
 
-    pub(super) fn eject(&mut self, destination: &Destination, rest: Duration, now: Moment) {
+    pub(super) fn eject(&mut self, destination: &Destination, backoff: Duration, now: Moment) {
         if let Some(pod) = self.pods.get_mut(destination).filter(|pod| pod.healthy) {
             pod.healthy = false;
             pod.failing_since = None;
-            pod.open = None;
-            pod.due = Some(now + rest);
+            pod.probe = None;
+            pod.due = Some(now + backoff);
         } else if self.cluster_ip.in_use && self.cluster_ip.address.as_ref() == Some(destination) {
-            self.stop_cluster_ip(now);
+            self.end_fallback(now);
         }
-        self.settle(now);
+        self.start_due_probes(now);
     }
 
     pub(super) fn wake(&mut self, now: Moment) {
         for probe in self.in_flight.expired(now) {
             self.on_result(probe, Answer::Failed, now);
         }
-        if self.cluster_ip.try_pod.is_some_and(|at| at <= now) {
-            self.try_pod(now);
+        if self.cluster_ip.retry_pod_at.is_some_and(|at| at <= now) {
+            self.retry_one_pod(now);
         }
-        self.settle(now);
+        self.start_due_probes(now);
     }
 
     pub(super) fn wake_at(&self) -> Option<Moment> {
-        let times = self.pods.values().filter(|pod| pod.open.is_none()).filter_map(|pod| pod.due);
+        let due_times = self.pods.values().filter(|pod| pod.probe.is_none()).filter_map(|pod| pod.due);
         // At the probe limit, the next probe waits for a result instead of a timer.
-        let next_pod = if self.in_flight.len() < PROBES_MAX { times.min() } else { None };
-        let cluster_ip = if self.wants_cluster_ip() { self.cluster_ip.due } else { None };
-        [self.in_flight.first_deadline(), next_pod, cluster_ip, self.cluster_ip.try_pod].into_iter().flatten().min()
+        let pod_due = if self.in_flight.len() < PROBES_MAX { due_times.min() } else { None };
+        let cluster_ip_due = if self.needs_fallback() { self.cluster_ip.due } else { None };
+        let timers = [self.in_flight.first_deadline(), pod_due, cluster_ip_due, self.cluster_ip.retry_pod_at];
+        timers.into_iter().flatten().min()
     }
 
     pub(super) fn on_result(&mut self, id: ProbeId, result: Answer, now: Moment) {
         let Some((to, subject)) = self.in_flight.take(id) else { return };
         match subject {
             Subject::Pod => self.on_pod_result(&to, id, result, now),
-            Subject::ClusterIp if self.cluster_ip.open == Some(id) => self.on_cluster_ip_result(result, now),
-            Subject::ClusterIp => {}
+            Subject::ClusterIp => self.on_cluster_ip_result(id, result, now),
         }
-        self.settle(now);
+        self.start_due_probes(now);
     }
 
-    /// The healthy backends, if they changed since the last call.
+    /// Returns the healthy backends, if they changed since the last call.
     pub(super) fn update(&mut self) -> Option<Backends> {
-        // Detects the common case, no change, without allocating.
-        if let (Backends::Pods(published), false) = (&self.published, self.cluster_ip.in_use)
-            && published.iter().eq(self.pods.iter().filter(|(_, pod)| pod.healthy).map(|(name, _)| name))
+        // Usually nothing has changed, and this test finds that out without allocating.
+        if !self.cluster_ip.in_use
+            && let Backends::Pods(published) = &self.published
+            && published.iter().eq(self.healthy_names())
         {
             return None;
         }
@@ -206,59 +207,107 @@ impl PerPod {
         Some(backends)
     }
 
+    /// Returns the healthy pods that are addressed directly.
     pub(super) fn healthy(&self) -> BTreeSet<Destination> {
         if self.cluster_ip.in_use {
             return BTreeSet::new();
         }
-        self.pods.iter().filter(|(_, pod)| pod.healthy).map(|(name, _)| name.clone()).collect()
+        self.healthy_names().cloned().collect()
     }
 
-    pub(super) fn by_cluster_ip(&self) -> bool {
+    pub(super) fn uses_cluster_ip(&self) -> bool {
         self.cluster_ip.in_use
     }
 
-    fn on_pod_result(&mut self, name: &Destination, id: ProbeId, result: Answer, now: Moment) {
-        let by_cluster_ip = self.cluster_ip.in_use;
-        let trust_probe = self.settings.trust_probe;
-        let Some(pod) = self.pods.get_mut(name).filter(|pod| pod.open == Some(id)) else { return };
-        pod.open = None;
-        pod.due = None;
-        pod.last = Some(result);
-        pod.healthy = result == Answer::Passed && (pod.ready || trust_probe);
-        pod.failing_since = if pod.healthy { None } else { pod.failing_since.or(Some(now)) };
-        if by_cluster_ip {
-            let awaited = self.cluster_ip.leaving.remove(name);
-            if pod.healthy && !awaited && self.cluster_ip.leaving.is_empty() {
-                self.probe_remaining_pods(now);
+    /// Counts the pods with a probe in flight or scheduled.
+    pub(super) fn polled_pods(&self) -> usize {
+        self.pods.values().filter(|pod| pod.probe.is_some() || pod.due.is_some()).count()
+    }
+
+    fn healthy_names(&self) -> impl Iterator<Item = &Destination> {
+        self.pods.iter().filter(|(_, pod)| pod.healthy).map(|(name, _)| name)
+    }
+
+    /// Applies a pod's readiness in Kubernetes, and adds the pod if it is new.
+    fn set_readiness(&mut self, name: Destination, ready: bool, now: Moment) {
+        let probes_pods = self.probes_pods();
+        let is_awaited = self.cluster_ip.awaited_pods.contains(&name);
+        let pod = self.pods.entry(name).or_default();
+        if pod.ready && !ready {
+            // A probe in flight may predate the change.
+            pod.probe = None;
+            pod.due = Some(now);
+            // The pod keeps its requests for now only if a probe can overrule Kubernetes.
+            pod.healthy &= self.settings.trust_probe && probes_pods;
+        } else if ready && !pod.ready {
+            pod.failing_since = None;
+            // Without a mesh, a pod that Kubernetes marks ready needs no probe.
+            if self.settings.mesh == MeshMode::Disabled {
+                pod.healthy = true;
+                pod.due = None;
+                pod.probe = None;
             }
-            self.leave_cluster_ip(now);
-        } else if !pod.healthy {
-            let failing_since = pod.failing_since;
-            let mut again = now + self.pause(failing_since, now);
-            if result == Answer::Odd {
-                // No sidecar responds this strategy, so each probe costs an app a request.
-                again = again.max(now + crate::probe::backoff(now.since(failing_since.unwrap_or(now))));
-            }
-            if let Some(pod) = self.pods.get_mut(name) {
-                pod.due = Some(again);
-            }
+        }
+        pod.ready = ready;
+        if !pod.healthy {
+            pod.due = Some(now);
+        }
+        if !probes_pods && !is_awaited {
+            pod.due = None;
         }
     }
 
-    fn on_cluster_ip_result(&mut self, result: Answer, now: Moment) {
-        self.cluster_ip.open = None;
+    fn on_pod_result(&mut self, name: &Destination, id: ProbeId, result: Answer, now: Moment) {
+        let Some(pod) = self.pods.get_mut(name).filter(|pod| pod.probe == Some(id)) else { return };
+        pod.probe = None;
+        pod.due = None;
+        pod.last_result = Some(result);
+        pod.healthy = result == Answer::Passed && (pod.ready || self.settings.trust_probe);
+        let failing_since = pod.failing_since.unwrap_or(now);
+        pod.failing_since = if pod.healthy { None } else { Some(failing_since) };
+
+        if self.cluster_ip.in_use {
+            let was_awaited = self.cluster_ip.awaited_pods.remove(name);
+            let is_first_to_pass = pod.healthy && !was_awaited && self.cluster_ip.awaited_pods.is_empty();
+            if is_first_to_pass {
+                self.probe_remaining_pods(now);
+            }
+            self.end_fallback_if_pods_pass(now);
+        } else if !pod.healthy {
+            self.schedule_next_probe(name, result, now.since(failing_since), now);
+        }
+    }
+
+    /// Schedules another probe of a pod that has not been healthy for `failing_for`.
+    fn schedule_next_probe(&mut self, name: &Destination, result: Answer, failing_for: Duration, now: Moment) {
+        let mut delay = self.next_delay(failing_for);
+        if result == Answer::Odd {
+            // No sidecar responds this way, so the probes reach an app, and each one costs it a request.
+            delay = delay.max(crate::probe::backoff(failing_for));
+        }
+        if let Some(pod) = self.pods.get_mut(name) {
+            pod.due = Some(now + delay);
+        }
+    }
+
+    fn on_cluster_ip_result(&mut self, id: ProbeId, result: Answer, now: Moment) {
+        if self.cluster_ip.probe != Some(id) {
+            return;
+        }
+        self.cluster_ip.probe = None;
         if result != Answer::Passed {
-            self.cluster_ip.failing_since = self.cluster_ip.failing_since.or(Some(now));
-            self.cluster_ip.due = Some(now + self.pause(self.cluster_ip.failing_since, now));
+            let failing_since = *self.cluster_ip.failing_since.get_or_insert(now);
+            let delay = self.next_delay(now.since(failing_since));
+            self.cluster_ip.due = Some(now + delay);
             return;
         }
         // A pod may have passed meanwhile, and direct routing is preferred.
-        if !self.wants_cluster_ip() {
+        if !self.needs_fallback() {
             return;
         }
         self.cluster_ip.in_use = true;
         self.cluster_ip.failing_since = None;
-        self.cluster_ip.try_pod = self.may_probe_pods().then(|| now + RETRY_PODS_EVERY);
+        self.cluster_ip.retry_pod_at = self.may_probe_pods().then_some(now + RETRY_PODS_EVERY);
         for pod in self.pods.values_mut() {
             pod.healthy = false;
             pod.due = None;
@@ -266,110 +315,122 @@ impl PerPod {
     }
 
     /// Probes one ready pod, in rotation, while the cluster IP is in use.
-    fn try_pod(&mut self, now: Moment) {
-        self.cluster_ip.try_pod = Some(now + RETRY_PODS_EVERY);
-        let ready = self.pods.values().filter(|pod| pod.ready).count();
-        let turn = self.cluster_ip.tries % ready.max(1);
-        self.cluster_ip.tries = turn + 1;
-        if let Some(pod) = self.pods.values_mut().filter(|pod| pod.ready).nth(turn) {
+    fn retry_one_pod(&mut self, now: Moment) {
+        self.cluster_ip.retry_pod_at = Some(now + RETRY_PODS_EVERY);
+        let ready_pods = self.pods.values().filter(|pod| pod.ready).count();
+        let index = self.cluster_ip.retry_pod_index % ready_pods.max(1);
+        self.cluster_ip.retry_pod_index = index + 1;
+        if let Some(pod) = self.pods.values_mut().filter(|pod| pod.ready).nth(index) {
             pod.due = Some(now);
         }
     }
 
-    /// Probes the remaining ready pods once one has been reached directly.
+    /// Probes the remaining ready pods, after one pod has been reached directly.
     fn probe_remaining_pods(&mut self, now: Moment) {
         for (name, pod) in self.pods.iter_mut().filter(|(_, pod)| pod.ready && !pod.healthy) {
             pod.due = Some(now);
-            self.cluster_ip.leaving.insert(name.clone());
+            self.cluster_ip.awaited_pods.insert(name.clone());
         }
     }
 
-    /// Returns to direct routing once a pod has passed and all awaited results are in.
-    fn leave_cluster_ip(&mut self, now: Moment) {
-        let reached = self.pods.values().any(|pod| pod.healthy);
-        if self.cluster_ip.in_use && reached && self.cluster_ip.leaving.is_empty() {
-            self.stop_cluster_ip(now);
+    /// Resumes direct routing if a pod has passed and all awaited results are in.
+    fn end_fallback_if_pods_pass(&mut self, now: Moment) {
+        let has_healthy_pod = self.pods.values().any(|pod| pod.healthy);
+        if self.cluster_ip.in_use && has_healthy_pod && self.cluster_ip.awaited_pods.is_empty() {
+            self.end_fallback(now);
         }
     }
 
-    fn stop_cluster_ip(&mut self, now: Moment) {
-        self.cluster_ip = ClusterIp { address: self.cluster_ip.address.take(), ..ClusterIp::default() };
+    /// Stops using the cluster IP, and probes the pods that are not healthy afresh.
+    fn end_fallback(&mut self, now: Moment) {
+        self.cluster_ip.reset();
         if self.may_probe_pods() {
             for pod in self.pods.values_mut().filter(|pod| !pod.healthy) {
-                // Results from before the switch are stale.
                 pod.due = Some(now);
-                pod.last = None;
+                // Results from before the switch are stale.
+                pod.last_result = None;
             }
         }
     }
 
-    /// The number of pods with a probe in flight or scheduled.
-    pub(super) fn missing(&self) -> usize {
-        self.pods.values().filter(|pod| pod.open.is_some() || pod.due.is_some()).count()
+    fn start_due_probes(&mut self, now: Moment) {
+        self.start_pod_probes(now);
+        self.start_cluster_ip_probe(now);
     }
 
-    /// Starts the probes that are due.
-    fn settle(&mut self, now: Moment) {
-        let mut due: Vec<(Moment, Destination)> = self
-            .pods
-            .iter()
-            .filter(|(_, pod)| pod.open.is_none())
-            .filter_map(|(name, pod)| Some((pod.due.filter(|&at| at <= now)?, name.clone())))
-            .collect();
-        // Most overdue first, so that dead pods do not starve the others.
-        due.sort();
-        for (_, name) in due.into_iter().take(PROBES_MAX.saturating_sub(self.in_flight.len())) {
+    fn start_pod_probes(&mut self, now: Moment) {
+        let mut due_pods = Vec::new();
+        for (name, pod) in self.pods.iter().filter(|(_, pod)| pod.probe.is_none()) {
+            if let Some(due) = pod.due.filter(|&due| due <= now) {
+                due_pods.push((due, name.clone()));
+            }
+        }
+        // The most overdue pods go first, so that dead pods do not starve the others.
+        due_pods.sort();
+        due_pods.truncate(PROBES_MAX.saturating_sub(self.in_flight.len()));
+        for (_, name) in due_pods {
             let id = self.in_flight.start(name.clone(), Subject::Pod);
             if let Some(pod) = self.pods.get_mut(&name) {
-                pod.open = Some(id);
+                pod.probe = Some(id);
             }
-        }
-        let time = self.cluster_ip.due.is_none_or(|at| at <= now);
-        if time
-            && self.cluster_ip.open.is_none()
-            && self.wants_cluster_ip()
-            && let Some(address) = self.cluster_ip.address.clone()
-        {
-            self.cluster_ip.open = Some(self.in_flight.start(address, Subject::ClusterIp));
-            self.cluster_ip.due = None;
         }
     }
 
-    /// Whether the mesh settings allow direct probes.
+    fn start_cluster_ip_probe(&mut self, now: Moment) {
+        let is_due = self.cluster_ip.due.is_none_or(|at| at <= now);
+        if !is_due || self.cluster_ip.probe.is_some() || !self.needs_fallback() {
+            return;
+        }
+        let Some(address) = self.cluster_ip.address.clone() else { return };
+        self.cluster_ip.probe = Some(self.in_flight.start(address, Subject::ClusterIp));
+        self.cluster_ip.due = None;
+    }
+
+    /// Returns whether the mesh settings allow direct probes.
     fn may_probe_pods(&self) -> bool {
         self.settings.mesh != MeshMode::Enabled || self.settings.passthrough
     }
 
-    /// Whether every pod is currently probed directly.
+    /// Returns whether every pod is currently probed directly.
     fn probes_pods(&self) -> bool {
         self.may_probe_pods() && !self.cluster_ip.in_use
     }
 
-    fn wants_cluster_ip(&self) -> bool {
-        let ip = &self.cluster_ip;
-        if ip.in_use || ip.address.is_none() || self.settings.passthrough || self.pods.is_empty() {
+    /// Returns whether requests should switch to the cluster IP, provided that it passes a probe.
+    fn needs_fallback(&self) -> bool {
+        let can_switch = !self.cluster_ip.in_use && self.cluster_ip.address.is_some() && !self.settings.passthrough;
+        if !can_switch || self.pods.is_empty() {
             return false;
         }
         match self.settings.mesh {
             MeshMode::Enabled => true,
             MeshMode::Disabled => false,
-            MeshMode::Auto => {
-                let direct = |pod: &Pod| matches!(pod.last, Some(Answer::Passed | Answer::Unready | Answer::Odd));
-                // Every ready pod has a result.
-                let ready = || self.pods.values().filter(|pod| pod.ready);
-                self.pods.values().all(|pod| !pod.healthy && !direct(pod))
-                    && ready().count() > 0
-                    && ready().all(|pod| pod.last.is_some())
-            }
+            MeshMode::Auto => self.are_pods_unreachable(),
         }
     }
 
-    /// The delay before the next probe, with up to 25 % jitter to desynchronize activators.
-    fn pause(&mut self, failing_since: Option<Moment>, now: Moment) -> Duration {
-        let polled = self.polled.max(self.missing());
-        let step = shared_step(now.since(failing_since.unwrap_or(now)), polled, self.settings.every);
+    /// Returns whether some pods are ready, and each of them has been probed, yet no pod responds directly.
+    fn are_pods_unreachable(&self) -> bool {
+        if self.pods.values().any(|pod| pod.healthy || pod.responded_directly()) {
+            return false;
+        }
+        let has_ready_pod = self.pods.values().any(|pod| pod.ready);
+        has_ready_pod && self.pods.values().filter(|pod| pod.ready).all(|pod| pod.last_result.is_some())
+    }
+
+    /// Returns the delay before the next probe of a target that has been failing for `failing_for`.
+    ///
+    /// Jitter shortens the delay by up to 25 %, so that the activators do not probe in step.
+    fn next_delay(&mut self, failing_for: Duration) -> Duration {
+        let polled_pods = self.polled_by_process.max(self.polled_pods());
+        let interval = shared_step(failing_for, polled_pods, self.settings.every);
+        let jitter = (interval / 4).mul_f64(self.next_random());
+        interval - jitter
+    }
+
+    /// Returns a number in `0.0..1.0`, from the top 24 bits of a linear congruential generator.
+    fn next_random(&mut self) -> f64 {
         self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let quarter = step / 4;
-        step - quarter.mul_f64((self.random >> 40) as f64 / f64::from(1 << 24))
+        (self.random >> 40) as f64 / f64::from(1 << 24)
     }
 }

@@ -1,4 +1,8 @@
-//! Strict mode: probes all unconfirmed pods together and waits for the slowest, as Knative does.
+//! Strict mode: probes all pods that have not passed yet together and waits for the slowest, as Knative does.
+//!
+//! A *check* starts when the Endpoints change, and on each tick while some pod is not healthy. It
+//! probes the pods in one *round*. If no pod is healthy and every result may be due to a mesh, the
+//! check goes on to probe the cluster IP.
 //!
 //! Knative's flaws are kept: updates wait for the round, the fallback to the cluster IP is
 //! permanent, and unready pods are probed and reported again on every tick.
@@ -16,7 +20,9 @@ use std::time::Duration;
 pub(super) struct Rounds {
     pub(super) settings: Settings,
     pub(super) in_flight: InFlight,
-    pub(super) service: Option<Destination>,
+    /// The address of the private service.
+    pub(super) cluster_ip: Option<Destination>,
+    /// The Endpoints before their last change.
     previous: Listed,
     current: Listed,
     /// An Endpoints update that arrived during a check, applied afterwards.
@@ -25,9 +31,11 @@ pub(super) struct Rounds {
     pub(super) cluster_ip_healthy: bool,
     pub(super) pods_addressable: bool,
     stage: Stage,
+    /// The backends that the caller has yet to take.
     pub(super) update: Option<Backends>,
     /// The ticker's origin. Like Go's ticker, it runs even while no tick is consumed.
-    began: Moment,
+    ticker_start: Moment,
+    /// When a tick was last consumed.
     last_tick: Moment,
 }
 
@@ -43,10 +51,10 @@ enum Stage {
 struct Round {
     /// The previously healthy pods, plus those that passed.
     healthy: BTreeSet<Destination>,
-    /// Some response cannot have come from a mesh.
-    not_mesh: bool,
-    /// A healthy pod became unready, so an update is published whatever the results.
-    lost_some: bool,
+    /// Whether some response cannot have come from a mesh.
+    has_direct_response: bool,
+    /// Whether a ready pod became unready. An update is then published whatever the results.
+    has_lost_pods: bool,
 }
 
 impl Rounds {
@@ -54,7 +62,7 @@ impl Rounds {
         Rounds {
             settings,
             in_flight: InFlight::default(),
-            service: None,
+            cluster_ip: None,
             previous: Listed::default(),
             current: Listed::default(),
             next: None,
@@ -63,7 +71,7 @@ impl Rounds {
             pods_addressable: true,
             stage: Stage::Idle,
             update: None,
-            began: now,
+            ticker_start: now,
             last_tick: now,
         }
     }
@@ -88,18 +96,21 @@ impl Rounds {
         for probe in self.in_flight.expired(now) {
             self.on_result(probe, Answer::Failed, now);
         }
-        if self.is_idle() && self.is_armed() && self.next_tick() <= now {
+        if self.is_idle() && self.needs_checks() && self.next_tick() <= now {
             self.last_tick = now;
             self.check(now);
         }
     }
 
     pub(super) fn wake_at(&self) -> Option<Moment> {
-        if self.is_idle() { self.is_armed().then(|| self.next_tick()) } else { self.in_flight.first_deadline() }
+        if !self.is_idle() {
+            return self.in_flight.first_deadline();
+        }
+        if self.needs_checks() { Some(self.next_tick()) } else { None }
     }
 
-    /// Pods that are listed and not healthy.
-    pub(super) fn missing(&self) -> usize {
+    /// Counts the pods that are listed and not healthy.
+    pub(super) fn polled_pods(&self) -> usize {
         self.current.all().difference(&self.healthy).count()
     }
 
@@ -124,9 +135,9 @@ impl Rounds {
         match &mut self.stage {
             Stage::Idle => {}
             Stage::Pods(round) => {
-                round.not_mesh |= matches!(result, Answer::Passed | Answer::Odd);
-                let counts = self.settings.trust_probe || self.current.ready.contains(&to);
-                if result == Answer::Passed && counts {
+                round.has_direct_response |= matches!(result, Answer::Passed | Answer::Odd);
+                let may_be_used = self.settings.trust_probe || self.current.ready.contains(&to);
+                if result == Answer::Passed && may_be_used {
                     round.healthy.insert(to);
                 }
                 if self.in_flight.is_empty() {
@@ -145,13 +156,16 @@ impl Rounds {
         }
     }
 
+    /// Starts a round.
     fn probe_pods(&mut self, now: Moment) {
         let lost: Vec<&Destination> = self.previous.ready.intersection(&self.current.not_ready).collect();
         self.healthy.retain(|pod| !lost.contains(&pod));
-        let mut round = Round { healthy: self.healthy.clone(), not_mesh: false, lost_some: !lost.is_empty() };
+        let mut round =
+            Round { healthy: self.healthy.clone(), has_direct_response: false, has_lost_pods: !lost.is_empty() };
         let all = self.current.all();
         if self.healthy != all {
             if self.settings.mesh == MeshMode::Disabled {
+                // Without a mesh, a pod that Kubernetes marks ready needs no probe.
                 round.healthy.extend(self.current.ready.iter().cloned());
             }
             for pod in all.difference(&round.healthy) {
@@ -164,33 +178,35 @@ impl Rounds {
         }
     }
 
+    /// Publishes a round's changes, or tries the cluster IP if the round reached no pod.
     fn end_round(&mut self, now: Moment) {
         let Stage::Pods(mut round) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         let all = self.current.all();
         round.healthy.retain(|pod| all.contains(pod));
-        if round.lost_some || round.healthy != self.healthy {
+        if round.has_lost_pods || round.healthy != self.healthy {
             self.healthy = round.healthy;
             self.update = Some(Backends::Pods(self.healthy.clone()));
             self.end_check(now);
-        } else if !self.healthy.is_empty() || round.not_mesh {
+        } else if !self.healthy.is_empty() || round.has_direct_response {
             self.end_check(now);
         } else {
             self.try_cluster_ip(now);
         }
     }
 
+    /// Continues the check with the cluster IP, or ends the check if the cluster IP cannot be used.
     fn try_cluster_ip(&mut self, now: Moment) {
-        let never = self.settings.passthrough || self.settings.mesh == MeshMode::Disabled;
-        match self.service.clone() {
-            Some(address) if !never && self.cluster_ip_healthy => {
-                self.publish_cluster_ip(address);
-                self.end_check(now);
-            }
-            Some(address) if !never => {
-                self.stage = Stage::ClusterIp;
-                self.in_flight.start(address, Subject::ClusterIp);
-            }
-            _ => self.end_check(now),
+        let is_allowed = !self.settings.passthrough && self.settings.mesh != MeshMode::Disabled;
+        if !is_allowed {
+            return self.end_check(now);
+        }
+        let Some(address) = self.cluster_ip.clone() else { return self.end_check(now) };
+        if self.cluster_ip_healthy {
+            self.publish_cluster_ip(address);
+            self.end_check(now);
+        } else {
+            self.stage = Stage::ClusterIp;
+            self.in_flight.start(address, Subject::ClusterIp);
         }
     }
 
@@ -209,15 +225,16 @@ impl Rounds {
         matches!(self.stage, Stage::Idle)
     }
 
-    /// Whether ticks start a check.
-    fn is_armed(&self) -> bool {
+    /// Returns whether a tick should start a check, because some listed pod is not known to be healthy.
+    fn needs_checks(&self) -> bool {
         !self.current.is_empty() && !self.cluster_ip_healthy && self.current.all() != self.healthy
     }
 
-    /// The first tick after the last consumed one. As in Go, one missed tick is buffered and the rest are dropped.
+    /// Returns the first tick after the last one that was consumed. As in Go, one missed tick is buffered and the rest
+    /// are dropped.
     fn next_tick(&self) -> Moment {
         let every = self.settings.every.max(Duration::from_millis(1));
-        let ticks = self.last_tick.since(self.began).as_nanos() / every.as_nanos() + 1;
-        self.began + Duration::from_nanos_u128(every.as_nanos() * ticks)
+        let ticks = self.last_tick.since(self.ticker_start).as_nanos() / every.as_nanos() + 1;
+        self.ticker_start + Duration::from_nanos_u128(every.as_nanos() * ticks)
     }
 }
