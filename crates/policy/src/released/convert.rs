@@ -11,8 +11,8 @@ impl From<&RevisionSpec> for ServiceSpec {
         let RevisionSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds } =
             spec.clone();
         // The released type always states its target.
-        let rest = ServiceSpec { has_target: true, ..ServiceSpec::named("") };
-        ServiceSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds, ..rest }
+        let defaults = ServiceSpec { has_target: true, ..ServiceSpec::named("") };
+        ServiceSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds, ..defaults }
     }
 }
 
@@ -20,6 +20,7 @@ impl From<&ServiceSpec> for RevisionSpec {
     fn from(spec: &ServiceSpec) -> RevisionSpec {
         let ServiceSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds, .. } =
             spec.clone();
+        // The released type has no progress timeout, and its idle timeout is the closest match.
         let timeouts = Timeouts { idle: timeouts.idle.or(spec.progress_timeout), ..timeouts };
         RevisionSpec { service, configuration, container_concurrency, timeouts, scale, windows, bounds }
     }
@@ -41,10 +42,12 @@ impl From<&Pod> for current::Pod {
 
 impl From<&current::Pod> for Pod {
     fn from(pod: &current::Pod) -> Pod {
-        let phase = match pod {
-            _ if pod.takes_requests() => PodPhase::Ready,
-            _ if pod.is_leaving() => PodPhase::Terminating,
-            _ => PodPhase::Starting,
+        let phase = if pod.takes_requests() {
+            PodPhase::Ready
+        } else if pod.is_leaving() {
+            PodPhase::Terminating
+        } else {
+            PodPhase::Starting
         };
         Pod { name: pod.name.clone(), address: pod.address, phase, since: pod.since, start_took: pod.start_took }
     }
@@ -72,25 +75,34 @@ impl From<current::Order> for Order {
     }
 }
 
-/// Readers compare specs by their `Arc`.
-fn shared<T: PartialEq>(new: T, old: Option<&Arc<T>>) -> Arc<T> {
-    old.filter(|old| ***old == new).cloned().unwrap_or_else(|| Arc::new(new))
+/// Returns the `old` `Arc` if its value equals `new`, because readers detect a changed spec by its pointer.
+fn reuse_if_equal<T: PartialEq>(new: T, old: Option<&Arc<T>>) -> Arc<T> {
+    match old {
+        Some(old) if **old == new => old.clone(),
+        _ => Arc::new(new),
+    }
 }
 
-fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&ServiceView>) -> ServiceView {
-    let wait_limit = frontend.map(|it| it.wait_limit);
-    let protocol = frontend.and_then(|it| it.protocol);
-    let has_sidecar = |pod: &Pod| frontend.map(|it| !it.without_sidecar.contains(&pod.name));
+fn import_pod(pod: &Pod, frontend: Option<&Frontend>) -> current::Pod {
+    let has_sidecar = frontend.map(|frontend| !frontend.without_sidecar.contains(&pod.name));
+    current::Pod { has_sidecar, ..pod.into() }
+}
+
+/// Converts a released view to the current model. `old` is the result of the revision's previous conversion.
+fn import_view(view: &RevisionView, frontend: Option<&Frontend>, old: Option<&ServiceView>) -> ServiceView {
+    let wait_limit = frontend.map(|frontend| frontend.wait_limit);
+    let protocol = frontend.and_then(|frontend| frontend.protocol);
     let RevisionView { spec, pods, path, path_since, trouble, without_room, network } = view.clone();
+    let spec = ServiceSpec { wait_limit, protocol, ..ServiceSpec::from(&*spec) };
     ServiceView {
-        spec: shared(ServiceSpec { wait_limit, protocol, ..ServiceSpec::from(&*spec) }, old.map(|old| &old.spec)),
-        pods: pods.iter().map(|pod| current::Pod { has_sidecar: has_sidecar(pod), ..pod.into() }).collect(),
+        spec: reuse_if_equal(spec, old.map(|old| &old.spec)),
+        pods: pods.iter().map(|pod| import_pod(pod, frontend)).collect(),
         path,
         path_since,
         trouble,
         over_limit: without_room,
         network,
-        port: frontend.map(|it| OwnPort { uid: it.uid.clone(), number: it.port }),
+        port: frontend.map(|frontend| OwnPort { uid: frontend.uid.clone(), number: frontend.port }),
         additional_ports: Vec::new(),
         paused: false,
         needs: Arc::default(),
@@ -100,59 +112,80 @@ fn import(view: &RevisionView, frontend: Option<&Arc<Frontend>>, old: Option<&Se
     }
 }
 
-fn export(view: &ServiceView, old: Option<&RevisionView>) -> RevisionView {
+/// Converts a current view to the released type. `old` is the result of the revision's previous conversion.
+fn export_view(view: &ServiceView, old: Option<&RevisionView>) -> RevisionView {
     let ServiceView { spec, pods, path, path_since, trouble, over_limit, network, .. } = view.clone();
-    let spec = shared(RevisionSpec::from(&*spec), old.map(|old| &old.spec));
+    let spec = reuse_if_equal(RevisionSpec::from(&*spec), old.map(|old| &old.spec));
     let pods = pods.iter().map(Pod::from).collect();
     RevisionView { spec, pods, path, path_since, trouble, without_room: over_limit, network }
 }
 
-/// The released form of the revisions' own ports.
+/// Returns the revisions' own ports in their released form.
 pub fn frontends(snapshot: &current::Snapshot) -> Frontends {
-    let frontend = |view: &ServiceView| {
-        let (OwnPort { uid, number: port }, wait_limit) = view.port.clone().zip(view.spec.wait_limit)?;
-        let bare = view.pods.iter().filter(|pod| pod.has_sidecar == Some(false) && !pod.is_leaving());
-        let without_sidecar = bare.map(|pod| pod.name.clone()).collect();
-        Some(Arc::new(Frontend { uid, port, wait_limit, protocol: view.spec.protocol, without_sidecar }))
-    };
-    snapshot.revisions.iter().filter_map(|(id, view)| Some((id.clone(), frontend(view)?))).collect()
+    let mut frontends = Frontends::new();
+    for (id, view) in &snapshot.revisions {
+        if let Some(frontend) = export_frontend(view) {
+            frontends.insert(id.clone(), Arc::new(frontend));
+        }
+    }
+    frontends
 }
 
-/// Converts a series of snapshots. A view that keeps its `Arc` in the input does so in the output.
+fn export_frontend(view: &ServiceView) -> Option<Frontend> {
+    let OwnPort { uid, number: port } = view.port.clone()?;
+    let wait_limit = view.spec.wait_limit?;
+    let bare_pods = view.pods.iter().filter(|pod| pod.has_sidecar == Some(false) && !pod.is_leaving());
+    let without_sidecar = bare_pods.map(|pod| pod.name.clone()).collect();
+    Some(Frontend { uid, port, wait_limit, protocol: view.spec.protocol, without_sidecar })
+}
+
+/// Converts a series of snapshots. If a view keeps its `Arc` from one input to the next, so does the converted view.
 #[derive(Debug, Default)]
 pub struct Converter {
+    /// The views of the last snapshot, as released types.
     released: Views<RevisionView>,
+    /// The same views in the current model.
     current: Views<ServiceView>,
 }
 
 type Views<T> = BTreeMap<RevisionId, Arc<T>>;
 
 impl Converter {
+    /// Converts a released snapshot to the current model.
     pub fn import(&mut self, snapshot: &Snapshot, frontends: &Frontends) -> current::Snapshot {
-        let convert =
-            |id: &RevisionId, view: &RevisionView, old: Option<&ServiceView>| import(view, frontends.get(id), old);
-        let revisions = convert_changed(&snapshot.revisions, &mut self.released, &mut self.current, convert);
+        let revisions = convert_changed(&snapshot.revisions, &mut self.released, &mut self.current, |id, view, old| {
+            import_view(view, frontends.get(id).map(Arc::as_ref), old)
+        });
         current::Snapshot { version: snapshot.version, revisions, routes: snapshot.routes.clone() }
     }
 
+    /// Converts a current snapshot to the released type.
     pub fn export(&mut self, snapshot: &current::Snapshot) -> Snapshot {
-        let revisions =
-            convert_changed(&snapshot.revisions, &mut self.current, &mut self.released, |_, it, old| export(it, old));
+        let revisions = convert_changed(&snapshot.revisions, &mut self.current, &mut self.released, |_, view, old| {
+            export_view(view, old)
+        });
         Snapshot { version: snapshot.version, revisions, routes: snapshot.routes.clone() }
     }
 }
 
+/// Converts the views that differ from `last_input`, and takes the others from `last_output`. Updates both maps for
+/// the next call.
 fn convert_changed<A, B>(
     input: &Views<A>,
     last_input: &mut Views<A>,
     last_output: &mut Views<B>,
     convert: impl Fn(&RevisionId, &A, Option<&B>) -> B,
 ) -> Views<B> {
-    let output = input.iter().map(|(id, view)| match last_input.get(id).zip(last_output.get(id)) {
-        Some((before, converted)) if Arc::ptr_eq(before, view) => (id.clone(), converted.clone()),
-        last => (id.clone(), Arc::new(convert(id, view, last.map(|(_, converted)| &**converted)))),
-    });
-    *last_output = output.collect();
+    let mut output = Views::new();
+    for (id, view) in input {
+        let converted = match (last_input.get(id), last_output.get(id)) {
+            (Some(old_view), Some(old)) if Arc::ptr_eq(old_view, view) => old.clone(),
+            (Some(_), Some(old)) => Arc::new(convert(id, view, Some(old))),
+            _ => Arc::new(convert(id, view, None)),
+        };
+        output.insert(id.clone(), converted);
+    }
+    *last_output = output.clone();
     *last_input = input.clone();
-    last_output.clone()
+    output
 }

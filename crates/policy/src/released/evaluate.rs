@@ -1,4 +1,4 @@
-//! One evaluation of a revision: its load, the desired pods, then bounds and scale-to-zero.
+//! Evaluates a revision: measures its load, computes the desired pods, then applies the bounds and scale-to-zero.
 
 pub use crate::scaling::evaluate::{Evaluation, ScaleInputs};
 
@@ -33,7 +33,8 @@ pub struct ScalerState<'a> {
 }
 
 impl<'a> ScalerState<'a> {
-    fn current(self, spec: &RevisionSpec) -> current::ScalerState<'a> {
+    /// Converts to the current state, whose backlog is stored inside `overload`.
+    fn into_current(self, spec: &RevisionSpec) -> current::ScalerState<'a> {
         let ScalerState { collection, overload, memory, status, zero, .. } = self;
         let backlog = overload.backlog.get_or_insert_with(|| Backlog::new(&spec.windows).into());
         backlog.resize(&spec.windows);
@@ -49,7 +50,7 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    current::evaluate(&spec.into(), inputs, state.current(spec), compat, now)
+    current::evaluate(&spec.into(), inputs, state.into_current(spec), compat, now)
 }
 
 /// Like [`evaluate`], for a revision with signals. `ordered` is the last order's pod count.
@@ -64,7 +65,7 @@ pub fn evaluate_with_signals(
     current::evaluate_with_signals(
         &spec.into(),
         inputs,
-        state.current(spec),
+        state.into_current(spec),
         signals,
         ordered,
         &NeedState::default(),

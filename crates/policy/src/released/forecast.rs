@@ -49,11 +49,15 @@ pub fn forecast<F>(course: &Course<'_>, beat: Beat, floor: F, now: Moment) -> Fo
 where
     F: FnMut(Moment) -> Option<i32> + Clone,
 {
+    let backlog = match course.overload.backlog.as_deref() {
+        Some(backlog) => backlog.clone(),
+        None => Backlog::new(&course.spec.windows),
+    };
     let course = current::Course {
         spec: &course.spec.into(),
         compat: course.compat,
         collection: course.collection.clone(),
-        backlog: course.overload.backlog.clone().map_or_else(|| Backlog::new(&course.spec.windows), |own| *own),
+        backlog,
         memory: course.memory.clone(),
         status: course.status,
         zero: course.zero,

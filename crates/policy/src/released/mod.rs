@@ -1,4 +1,4 @@
-//! What releases made public and the product no longer uses. It converts to the current model.
+//! Items that earlier releases made public and the programs no longer use. They convert to the current model.
 
 #[doc(hidden)]
 pub mod convert;
@@ -26,21 +26,24 @@ pub mod world {
     pub use ::model::world::*;
 }
 
-/// Now [`evaluate`].
+/// The earlier names of the items in [`evaluate`].
 #[doc(hidden)]
 pub mod judge {
     pub use super::evaluate::{Evaluation as Judged, ScaleInputs as Sight, ScalerState as Mind, evaluate as judge};
 }
 
 impl Reporters {
-    /// Forgets the pods of `before` that are not `there`.
-    pub fn follow(&mut self, before: &[Pod], there: &[Pod], now: Moment) {
-        let [before, there] = [before, there].map(|pods| Vec::from_iter(pods.iter().map(Into::into)));
-        self.set_pods(&before, &there, now);
+    /// Forgets the pods of `before` that are not in `after`.
+    pub fn follow(&mut self, before: &[Pod], after: &[Pod], now: Moment) {
+        self.set_pods(&import_pods(before), &import_pods(after), now);
     }
 
     /// Chooses `excess` pods to remove: starting ones, then those with the fewest requests, then the youngest.
     pub fn go_first(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
-        self.surplus(&Vec::from_iter(pods.iter().map(Into::into)), excess, now)
+        self.surplus(&import_pods(pods), excess, now)
     }
+}
+
+fn import_pods(pods: &[Pod]) -> Vec<::model::service::Pod> {
+    pods.iter().map(Into::into).collect()
 }

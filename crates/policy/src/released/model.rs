@@ -1,4 +1,4 @@
-//! The released counterparts of `model::service`, which can never gain a field or a variant.
+//! The released counterparts of the types in `model::service`. The types here can never gain a field or a variant.
 
 use model::moment::Moment;
 use model::revision::{Bounds, RevisionId, ScaleSpec, Timeouts, WindowSpec};
@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// A revision's limits and scaling settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionSpec {
     /// Name of the service that owns the revision.
     pub service: Arc<str>,
     /// Name of the configuration that created the revision.
     pub configuration: Arc<str>,
-    /// Requests at one pod at a time (`containerConcurrency`); 0 = no limit.
+    /// The most requests at one pod at a time (`containerConcurrency`); 0 = no limit.
     pub container_concurrency: u32,
     /// The app's limits for one request.
     pub timeouts: Timeouts,
@@ -28,7 +29,7 @@ pub struct RevisionSpec {
 /// A platform's state at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
-    /// Grows by one with each snapshot that a platform publishes.
+    /// A counter that grows by one with each snapshot that a platform publishes.
     pub version: u64,
     pub revisions: BTreeMap<RevisionId, Arc<RevisionView>>,
     /// Which revision a request is for.
@@ -42,7 +43,7 @@ pub struct RevisionView {
     pub spec: Arc<RevisionSpec>,
     /// Existing pods, in creation order.
     pub pods: Vec<Pod>,
-    /// How requests reach it now.
+    /// How requests reach the revision now.
     pub path: Path,
     /// When `path` last changed.
     pub path_since: Moment,
@@ -79,9 +80,9 @@ pub struct Pod {
 pub enum PodPhase {
     /// The readiness probe has not passed yet, or is failing.
     Starting,
-    /// Takes new requests.
+    /// The pod takes new requests.
     Ready,
-    /// Gets no new requests, and exits after the last one completes.
+    /// The pod gets no new requests, and exits after its last request completes.
     Terminating,
 }
 
@@ -105,7 +106,7 @@ pub struct Order {
 pub struct Frontend {
     /// Distinguishes a recreated revision from a deleted one of the same name.
     pub uid: Arc<str>,
-    /// Every request on this activator port is for the revision.
+    /// The activator port, on which every request is for this revision.
     pub port: u16,
     /// How long a request may wait for a pod.
     pub wait_limit: std::time::Duration,

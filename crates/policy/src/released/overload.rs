@@ -1,5 +1,12 @@
-//! The cap of earlier releases on scale-up after a step in the arrival rate: that rate times the
-//! service time, plus a margin. An evaluation now sizes for the backlog instead, and keeps that state here.
+//! The cap that earlier releases put on scaling up after a *jump* in the arrival rate.
+//!
+//! After a jump, requests queue until new pods are ready. Counting that queue as load would order far too many pods.
+//! The queue is therefore *discounted*: the load is capped at the arrival rate times the service time, plus a margin.
+//! A queue that is *stuck*, because it does not shrink, counts as load again.
+//!
+//! Evaluations now size for the backlog instead. They use an [`Overload`] only to store their state.
+
+pub use crate::scaling::wish_bounds::WishBounds;
 
 use crate::scaling::backlog::Backlog;
 use crate::window::DelayWindow;
@@ -9,21 +16,21 @@ use std::time::Duration;
 /// Headroom over the capacity that arrivals need, which drains the queue.
 const MARGIN: f64 = 1.2;
 /// The arrival rate has jumped if it was below this fraction of its value in either of the last two seconds.
-const JUMP: f64 = 0.6;
+const JUMP_FRACTION: f64 = 0.6;
 /// Rates within this factor of each other count as unchanged.
-const SAME: f64 = 1.25;
+const SAME_RATE: f64 = 1.25;
 /// Half-life of the service-time estimate, in seconds.
 const HALF_LIFE: f64 = 60.0;
-/// The service time is sampled only this many seconds after a queue was last discounted.
-const UNDISTURBED: i64 = 5;
+/// The service time is not sampled for this many seconds after a queue was discounted.
+const SETTLING_SECONDS: i64 = 5;
 /// Completed requests needed for a service-time estimate.
 const ENDED_MIN: f64 = 1.0;
 /// A queue that does not shrink for this many seconds, with no pod starting, counts as load.
-const STUCK: u32 = 10;
-/// Replaces [`STUCK`] once the arrival rate has fallen again.
-const STUCK_AFTER: u32 = 3;
+const STUCK_SECONDS: u32 = 10;
+/// The same limit once the arrival rate has fallen again. It applies even while pods start.
+const STUCK_SECONDS_AFTER_BURST: u32 = 3;
 /// A gap of more seconds than this resets the jump detection.
-const PAUSE_MAX: i64 = 10;
+const GAP_MAX: i64 = 10;
 
 /// One second of a revision, as it was reported.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -43,12 +50,11 @@ pub struct Capacity {
     pub slots: f64,
     /// The total target load of the ready pods.
     pub carried: f64,
+    /// The number of pods that are starting.
     pub starting: u32,
     /// Load that one pod should carry.
     pub target: f64,
 }
-
-pub use crate::scaling::wish_bounds::WishBounds;
 
 /// A step up in the arrival rate, in requests per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -74,9 +80,10 @@ pub struct SavedOverload {
     pub stuck: u32,
     /// The last second whose queue was discounted.
     pub left_out: Option<i64>,
-    /// The stable window's candidates for the maximum: a second, and its pod count without the queue.
+    /// The values that may yet be the stable window's maximum. Each is a Unix second, and the pods that it needed with
+    /// the queue discounted.
     pub stable: Vec<(i64, i32)>,
-    /// The panic window's candidates.
+    /// The same for the panic window.
     pub panic: Vec<(i64, i32)>,
 }
 
@@ -91,56 +98,56 @@ pub struct Overload {
     stable: DelayWindow,
     panic: DelayWindow,
     left_out: Option<i64>,
+    /// The length of the stable window.
     window: Duration,
+    /// The state of the current evaluation, which has replaced all of the above.
     pub(super) backlog: Option<Box<Backlog>>,
 }
 
 impl Overload {
     /// Starts without history, for windows of these lengths.
     pub fn new(stable: Duration, panic: Duration) -> Overload {
-        let of = |window| DelayWindow::new(window, Duration::from_secs(1));
         Overload {
             last: [None; 2],
             served: 0.0,
             ended: 0.0,
             jump: None,
             stuck: 0,
-            stable: of(stable),
-            panic: of(panic),
+            stable: DelayWindow::new(stable, Duration::from_secs(1)),
+            panic: DelayWindow::new(panic, Duration::from_secs(1)),
             left_out: None,
             window: stable,
             backlog: None,
         }
     }
 
+    /// Returns the state to persist.
     pub fn save(&self) -> SavedOverload {
-        let Overload { last, served, ended, jump, stuck, stable, panic, left_out, .. } = self;
         SavedOverload {
-            last: *last,
-            served: *served,
-            ended: *ended,
-            jump: *jump,
-            stuck: *stuck,
-            left_out: *left_out,
-            stable: stable.values(),
-            panic: panic.values(),
+            last: self.last,
+            served: self.served,
+            ended: self.ended,
+            jump: self.jump,
+            stuck: self.stuck,
+            left_out: self.left_out,
+            stable: self.stable.values(),
+            panic: self.panic.values(),
         }
     }
 
     /// Restores saved state for windows of these lengths.
     pub fn restore(stable: Duration, panic: Duration, saved: &SavedOverload) -> Overload {
-        let Overload { stable: by_stable, panic: by_panic, window, .. } = Overload::new(stable, panic);
-        let SavedOverload { last, served, ended, jump, stuck, left_out, stable, panic } = saved;
+        let empty = Overload::new(stable, panic);
         Overload {
-            last: *last,
-            served: *served,
-            ended: *ended,
-            jump: *jump,
-            stuck: *stuck,
-            left_out: *left_out,
-            stable: by_stable.with_values(stable),
-            panic: by_panic.with_values(panic),
-            window,
+            last: saved.last,
+            served: saved.served,
+            ended: saved.ended,
+            jump: saved.jump,
+            stuck: saved.stuck,
+            left_out: saved.left_out,
+            stable: empty.stable.with_values(&saved.stable),
+            panic: empty.panic.with_values(&saved.panic),
+            window: stable,
             backlog: None,
         }
     }
@@ -162,7 +169,7 @@ impl Overload {
         self.stable.heap_bytes() + self.panic.heap_bytes()
     }
 
-    /// The next second to record.
+    /// Returns the next second to record.
     pub fn next(&self) -> Option<i64> {
         self.last[1].map(|last| last.index + 1)
     }
@@ -172,88 +179,118 @@ impl Overload {
         if self.next().is_some_and(|next| second.index < next) {
             return;
         }
-        if self.next().is_some_and(|next| second.index - next > PAUSE_MAX) {
+        if self.next().is_some_and(|next| second.index - next > GAP_MAX) {
             self.last = [None; 2];
             self.jump = None;
             self.stuck = 0;
         }
-        self.learn(&second, capacity);
-        self.follow(second.arrived);
-        let waits = second.inside > capacity.slots;
-        let shorter = self.last[1].is_some_and(|last| second.inside < last.inside);
-        // A burst's queue shrinks afterwards. Closed-loop clients, which wait for each response, keep theirs.
-        let over = self.jump.is_some_and(|jump| second.arrived * SAME < jump.first);
-        self.stuck = if waits && !shorter && (over || capacity.starting == 0) { self.stuck + 1 } else { 0 };
-        if self.stuck > if over { STUCK_AFTER } else { STUCK } {
-            self.jump = None;
-        }
-        let load = self.load(second.index, second.inside, capacity);
+        self.learn_service_time(&second, capacity);
+        self.track_jump(second.arrived);
+        self.end_jump_if_stuck(&second, capacity);
+
+        let has_queue = second.inside > capacity.slots;
+        let load = self.discounted_load(second.index, second.inside, capacity);
         if load < second.inside {
             self.left_out = Some(second.index);
-        } else if !waits && self.jump.is_some_and(|jump| second.arrived * SAME < jump.first) {
-            // The burst and its queue are both over.
+        } else if !has_queue && self.is_burst_over(&second) {
             self.jump = None;
         }
         let at = Moment::from_unix_millis(second.index.saturating_mul(1000));
-        let pods = pods(load, capacity);
+        let pods = pods_for(load, capacity);
         self.stable.record(at, pods);
         self.panic.record(at, pods);
         self.last = [self.last[1], Some(second)];
     }
 
-    /// The caps for the current second, given its concurrency so far; `None` if uncapped.
-    pub fn bounds(&self, index: i64, inside: f64, capacity: &Capacity) -> Option<WishBounds> {
+    /// Returns the caps for the Unix second `index`, given its `concurrency` so far.
+    ///
+    /// There are no caps unless a queue was discounted within the stable window.
+    pub fn bounds(&self, index: i64, concurrency: f64, capacity: &Capacity) -> Option<WishBounds> {
         let window = i64::try_from(self.window.as_secs()).unwrap_or(i64::MAX);
-        self.left_out.filter(|&last| index.saturating_sub(last) <= window)?;
-        let now = pods(self.load(index, inside, capacity), capacity);
-        Some(WishBounds { stable: now.max(self.stable.largest()?), panic: now.max(self.panic.largest()?) })
-    }
-
-    /// Concurrency with the queue discounted, if requests are queued or were a second ago.
-    fn load(&self, index: i64, inside: f64, capacity: &Capacity) -> f64 {
-        let queue = inside > capacity.slots || self.left_out == Some(index.saturating_sub(1));
-        match (self.jump, self.service()) {
-            (Some(jump), Some(service)) if queue => inside.min((jump.most * service * MARGIN).max(capacity.carried)),
-            _ => inside,
+        let last_discounted = self.left_out?;
+        if index.saturating_sub(last_discounted) > window {
+            return None;
         }
+        let pods = pods_for(self.discounted_load(index, concurrency, capacity), capacity);
+        Some(WishBounds { stable: pods.max(self.stable.largest()?), panic: pods.max(self.panic.largest()?) })
     }
 
-    /// The mean service time in seconds.
-    fn service(&self) -> Option<f64> {
-        (self.ended >= ENDED_MIN).then(|| self.served / self.ended)
+    /// Returns `concurrency`, with the queue discounted if requests are queued after a jump, or were a second ago.
+    fn discounted_load(&self, index: i64, concurrency: f64, capacity: &Capacity) -> f64 {
+        let has_queue = concurrency > capacity.slots || self.left_out == Some(index.saturating_sub(1));
+        if has_queue
+            && let Some(jump) = self.jump
+            && let Some(service_time) = self.service_time()
+        {
+            let needed = jump.most * service_time * MARGIN;
+            return concurrency.min(needed.max(capacity.carried));
+        }
+        concurrency
+    }
+
+    /// Returns the mean service time in seconds, once enough requests have completed.
+    fn service_time(&self) -> Option<f64> {
+        if self.ended >= ENDED_MIN { Some(self.served / self.ended) } else { None }
     }
 
     /// Updates the service-time estimate from a second without a queue.
-    fn learn(&mut self, second: &Second, capacity: &Capacity) {
+    fn learn_service_time(&mut self, second: &Second, capacity: &Capacity) {
         // Samples taken while a queue grows or drains are unreliable.
-        let disturbed = self.left_out.is_some_and(|last| second.index - last < UNDISTURBED);
-        if disturbed || second.inside > capacity.slots {
+        let is_settling = self.left_out.is_some_and(|last| second.index - last < SETTLING_SECONDS);
+        if is_settling || second.inside > capacity.slots {
             return;
         }
-        let fading = 0.5_f64.powf(1.0 / HALF_LIFE);
-        self.served *= fading;
-        self.ended *= fading;
-        let [Some(before), Some(last)] = self.last else { return };
-        // Extrapolates the concurrency at the end of a second from per-second averages.
-        let end = |before: f64, now: f64| now + (now - before) / 2.0;
-        let grown = end(last.inside, second.inside) - end(before.inside, last.inside);
+        let decay = 0.5_f64.powf(1.0 / HALF_LIFE);
+        self.served *= decay;
+        self.ended *= decay;
+        let [Some(before_last), Some(last)] = self.last else { return };
+        let growth = concurrency_at_end(&last, second) - concurrency_at_end(&before_last, &last);
         self.served += second.inside.max(0.0);
-        // Not clamped, so that the errors of adjacent seconds cancel.
-        self.ended += second.arrived - grown;
+        // The difference may be negative. It is not clamped, so that the errors of adjacent seconds cancel.
+        self.ended += second.arrived - growth;
     }
 
-    fn follow(&mut self, arrived: f64) {
-        if let Some(jump) = self.jump.as_mut().filter(|jump| arrived <= jump.first * SAME) {
+    /// Continues the current jump, unless the arrival rate has risen above it. Otherwise tests for a new jump.
+    fn track_jump(&mut self, arrived: f64) {
+        if let Some(jump) = &mut self.jump
+            && arrived <= jump.first * SAME_RATE
+        {
             jump.most = jump.most.max(arrived);
             return;
         }
-        let known = self.last.iter().flatten().map(|last| last.arrived);
-        let before = known.fold(f64::INFINITY, f64::min);
-        self.jump = (arrived > 0.0 && before < arrived * JUMP).then_some(Jump { first: arrived, most: arrived });
+        let recent_rates = self.last.iter().flatten().map(|last| last.arrived);
+        let lowest = recent_rates.fold(f64::INFINITY, f64::min);
+        let has_jumped = arrived > 0.0 && lowest < arrived * JUMP_FRACTION;
+        self.jump = has_jumped.then_some(Jump { first: arrived, most: arrived });
+    }
+
+    /// Counts the seconds for which the queue has been stuck, and ends the jump after too many.
+    ///
+    /// A burst's queue shrinks afterwards. Closed-loop clients wait for each response, so their queue stays.
+    fn end_jump_if_stuck(&mut self, second: &Second, capacity: &Capacity) {
+        let has_queue = second.inside > capacity.slots;
+        let has_shrunk = self.last[1].is_some_and(|last| second.inside < last.inside);
+        let is_burst_over = self.is_burst_over(second);
+        let should_shrink = is_burst_over || capacity.starting == 0;
+        self.stuck = if has_queue && should_shrink && !has_shrunk { self.stuck + 1 } else { 0 };
+        let limit = if is_burst_over { STUCK_SECONDS_AFTER_BURST } else { STUCK_SECONDS };
+        if self.stuck > limit {
+            self.jump = None;
+        }
+    }
+
+    /// Returns whether the arrival rate has fallen again since the jump.
+    fn is_burst_over(&self, second: &Second) -> bool {
+        self.jump.is_some_and(|jump| second.arrived * SAME_RATE < jump.first)
     }
 }
 
-fn pods(load: f64, capacity: &Capacity) -> i32 {
+/// Extrapolates the concurrency at the end of `second` from its average and that of the `previous` second.
+fn concurrency_at_end(previous: &Second, second: &Second) -> f64 {
+    second.inside + (second.inside - previous.inside) / 2.0
+}
+
+fn pods_for(load: f64, capacity: &Capacity) -> i32 {
     // `as` saturates, and maps NaN to 0.
     (load / capacity.target).ceil() as i32
 }
