@@ -15,7 +15,7 @@ pub enum Compat {
 impl std::str::FromStr for Compat {
     type Err = String;
 
-    /// Recordings and the manual call the mode `better` the default mode, so that word is accepted too.
+    /// Also accepts `default` for `better`, because recordings and the manual use that name.
     fn from_str(text: &str) -> Result<Compat, String> {
         match text.to_ascii_lowercase().as_str() {
             "strict" => Ok(Compat::Strict),

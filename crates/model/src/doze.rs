@@ -1,4 +1,4 @@
-//! What a platform reports of a dozing pod.
+//! What a platform reports about a dozing pod.
 
 use crate::moment::Moment;
 use std::collections::BTreeMap;
@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 /// The state of a dozing pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Doze {
+    /// When the pod began to doze.
     pub since: Moment,
-    /// Bytes in memory before the reclaim and after the warm-up, once both are measured.
+    /// The pod's memory in bytes before it was paged out and after its warm-up, once both are measured.
     pub memory: Option<(u64, u64)>,
     pub problems: Problems,
 }
 
-/// Why less came back than could have: a message for each reason code.
+/// The reasons why a doze freed less memory than it could have, as a message for each reason code.
 pub type Problems = BTreeMap<String, String>;

@@ -1,8 +1,10 @@
-//! Durations as Knative's settings write them: `60s`, `1m30s`, `1.5h`, `500ms`. Days, as in `7d`, are ours.
+//! Durations as Knative's settings write them: `60s`, `1m30s`, `1.5h`, `500ms`.
+//!
+//! This is Go's syntax, to which Zeroscale adds days, as in `7d`.
 
 use std::time::Duration;
 
-/// Units, in nanoseconds. The two spellings of micro are different letters.
+/// The units, with their lengths in nanoseconds. The two spellings of micro are the micro sign and the Greek mu.
 const UNITS: [(&str, u64); 9] = [
     ("ns", 1),
     ("us", 1_000),
@@ -14,11 +16,11 @@ const UNITS: [(&str, u64); 9] = [
     ("h", 3_600_000_000_000),
     ("d", 86_400_000_000_000),
 ];
-/// Go has no days.
+/// The units that Go accepts, which are all but days.
 #[doc(hidden)]
 pub const GO_UNITS: &[(&str, u64)] = UNITS.split_at(8).0;
 
-/// Longest duration that is accepted: 100 years, far from any overflow.
+/// The longest duration that is accepted: 100 years, far from any overflow.
 const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
 
 /// What is wrong with a duration.
@@ -26,10 +28,11 @@ const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
 pub enum ParseError<'a> {
     /// A part has no number.
     Invalid,
+    /// A number has no unit.
     NoUnit,
     /// This unit is unknown.
     Unit(&'a str),
-    /// It exceeds 292 years.
+    /// The duration exceeds Go's limit of 292 years.
     TooLong,
 }
 
@@ -48,87 +51,116 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Like [`parse`], and also takes spaces and spelt-out units, as in `10 min` and `1h 30m`.
+/// Like [`parse`], but also accepts spaces and spelt-out units, as in `10 min` and `1h 30m`.
 ///
 /// # Errors
 /// A message that quotes the invalid text.
 #[doc(hidden)]
 pub fn parse_typed(text: &str) -> Result<Duration, String> {
-    parse(text).or_else(|error| respelt(text).and_then(|short| parse(&short).ok()).ok_or(error))
+    let error = match parse(text) {
+        Ok(span) => return Ok(span),
+        Err(error) => error,
+    };
+    let Some(abbreviated) = abbreviate(text) else { return Err(error) };
+    // The first error quotes the text as it was typed.
+    parse(&abbreviated).map_err(|_| error)
 }
 
-/// `None` unless each number has one unit that we know.
-fn respelt(text: &str) -> Option<String> {
-    let mut short = String::new();
+/// Rewrites `1 hour 30 min` as `1h30m`. Returns `None` unless each number has one known unit.
+fn abbreviate(text: &str) -> Option<String> {
+    let mut abbreviated = String::new();
     let mut rest = text.trim();
     while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c: char| c != '.' && !c.is_ascii_digit())?);
-        let after = after.trim_start();
-        let (unit, after) = after.split_at(after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len()));
-        // A capital M may mean months.
-        let unit = match &*unit.to_lowercase() {
-            _ if number.is_empty() || unit == "M" => return None,
-            "ms" | "msec" | "millisecond" | "milliseconds" => "ms",
-            "s" | "sec" | "secs" | "second" | "seconds" => "s",
-            "m" | "min" | "mins" | "minute" | "minutes" => "m",
-            "h" | "hr" | "hrs" | "hour" | "hours" => "h",
-            "d" | "day" | "days" => "d",
-            _ => return None,
-        };
-        short.extend([number, unit]);
-        rest = after.trim_start();
+        let (number, after_number) = split_while(rest, is_in_number);
+        if number.is_empty() {
+            return None;
+        }
+        let (unit, after_unit) = split_while(after_number.trim_start(), char::is_alphabetic);
+        abbreviated.push_str(number);
+        abbreviated.push_str(abbreviate_unit(unit)?);
+        rest = after_unit.trim_start();
     }
-    Some(short)
+    Some(abbreviated)
 }
 
-/// Adds up the parts of a duration without a sign, as Go does.
+fn abbreviate_unit(unit: &str) -> Option<&'static str> {
+    // A capital M may mean months.
+    if unit == "M" {
+        return None;
+    }
+    match unit.to_lowercase().as_str() {
+        "ms" | "msec" | "millisecond" | "milliseconds" => Some("ms"),
+        "s" | "sec" | "secs" | "second" | "seconds" => Some("s"),
+        "m" | "min" | "mins" | "minute" | "minutes" => Some("m"),
+        "h" | "hr" | "hrs" | "hour" | "hours" => Some("h"),
+        "d" | "day" | "days" => Some("d"),
+        _ => None,
+    }
+}
+
+/// Parses a duration without a sign into nanoseconds. As in Go, its parts are added up, such as `1m` and `30s`.
 ///
 /// # Errors
-/// At the first part that is wrong.
+/// The error of the first part that is wrong.
 #[doc(hidden)]
 pub fn nanos<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<u64, ParseError<'a>> {
-    const FARTHEST: u64 = i64::MIN.unsigned_abs();
+    /// The magnitude of Go's most negative duration.
+    const NANOS_MAX: u64 = i64::MIN.unsigned_abs();
     if text.is_empty() {
         return Err(ParseError::Invalid);
     }
     let mut rest = text;
     let mut sum = 0_u64;
     while !rest.is_empty() {
-        let (whole, after) = digits(rest);
-        let (fraction, after) = match after.strip_prefix('.') {
-            Some(after) => digits(after),
-            None => ("", after),
-        };
-        if whole.is_empty() && fraction.is_empty() {
-            return Err(ParseError::Invalid);
+        let (part, after_part) = first_part(rest, units)?;
+        sum = sum.checked_add(part).ok_or(ParseError::TooLong)?;
+        if sum > NANOS_MAX {
+            return Err(ParseError::TooLong);
         }
-        let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
-        let (name, after) = after.split_at(end);
-        if name.is_empty() {
-            return Err(ParseError::NoUnit);
-        }
-        let (_, unit) = units.iter().find(|(unit, _)| *unit == name).ok_or(ParseError::Unit(name))?;
-        let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::TooLong)? };
-        let part = whole.checked_mul(*unit).and_then(|part| part.checked_add(of_fraction(fraction, *unit)));
-        sum = part.and_then(|part| sum.checked_add(part)).filter(|&sum| sum <= FARTHEST).ok_or(ParseError::TooLong)?;
-        rest = after;
+        rest = after_part;
     }
     Ok(sum)
 }
 
-/// Splits off the leading digits.
-fn digits(text: &str) -> (&str, &str) {
-    text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
+/// Parses the number and the unit at the start of `text`. Returns their nanoseconds, and the rest of the text.
+fn first_part<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<(u64, &'a str), ParseError<'a>> {
+    let (whole, rest) = split_while(text, |c| c.is_ascii_digit());
+    let (fraction, rest) = match rest.strip_prefix('.') {
+        Some(rest) => split_while(rest, |c| c.is_ascii_digit()),
+        None => ("", rest),
+    };
+    if whole.is_empty() && fraction.is_empty() {
+        return Err(ParseError::Invalid);
+    }
+    let (unit, rest) = split_while(rest, |c| !is_in_number(c));
+    if unit.is_empty() {
+        return Err(ParseError::NoUnit);
+    }
+    let &(_, unit_nanos) = units.iter().find(|(name, _)| *name == unit).ok_or(ParseError::Unit(unit))?;
+    let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::TooLong)? };
+    let whole_nanos = whole.checked_mul(unit_nanos).ok_or(ParseError::TooLong)?;
+    let nanos = whole_nanos.checked_add(fraction_nanos(fraction, unit_nanos)).ok_or(ParseError::TooLong)?;
+    Ok((nanos, rest))
 }
 
-/// That fraction of a unit, rounded down; more than 18 digits change nothing.
-fn of_fraction(digits: &str, unit: u64) -> u64 {
+/// Converts the `digits` after a decimal point to nanoseconds, rounded down. Digits beyond the 18th change nothing.
+fn fraction_nanos(digits: &str, unit_nanos: u64) -> u64 {
     let digits = &digits[..digits.len().min(18)];
     let scale = 10_f64.powi(i32::try_from(digits.len()).unwrap_or(0));
-    digits.parse::<u64>().map_or(0, |digits| (digits as f64 * (unit as f64 / scale)) as u64)
+    digits.parse::<u64>().map_or(0, |digits| (digits as f64 * (unit_nanos as f64 / scale)) as u64)
 }
 
-/// A duration as Go prints it: `30s`, `1m30s`, `1.5s`, `300ms`, `0s`.
+/// Splits off the leading characters for which `keep` holds.
+fn split_while(text: &str, keep: impl Fn(char) -> bool) -> (&str, &str) {
+    let end = text.find(|c| !keep(c)).unwrap_or(text.len());
+    text.split_at(end)
+}
+
+fn is_in_number(c: char) -> bool {
+    c == '.' || c.is_ascii_digit()
+}
+
+/// Formats a duration as Go prints it: `30s`, `1m30s`, `1.5s`, `300ms`, `0s`.
 pub fn text(span: Duration) -> String {
     let nanos = span.as_nanos();
     if nanos == 0 {

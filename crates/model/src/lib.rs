@@ -1,6 +1,6 @@
 //! The types that platforms, proxies and the autoscaler exchange. Start with [`service`].
 //!
-//! This crate is no API, and may change in any release. `policy` has the released paths.
+//! This crate is not a public API, and may change in any release. `policy` re-exports the released items.
 #![doc(hidden)]
 
 pub mod compat;

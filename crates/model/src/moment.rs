@@ -47,7 +47,7 @@ impl Moment {
         Moment(self.unix_seconds().saturating_mul(NANOS_PER_SECOND))
     }
 
-    /// Time from `earlier` to this moment; zero when `earlier` is later.
+    /// Returns the time from `earlier` to this moment, or zero if `earlier` is later.
     pub fn since(self, earlier: Moment) -> Duration {
         Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }

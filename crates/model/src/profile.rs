@@ -1,65 +1,94 @@
-//! What is learned of a service: how long a request takes at a pod, and how long a pod takes to start.
+//! What the autoscaler has learned about a service: how long its requests take, and how long its pods take to start.
 
 use crate::duration;
 use std::fmt;
 use std::time::Duration;
 
-/// Requests that take this many times the estimate contradict it.
+/// Requests contradict the estimate of their duration if they take more than this many times as long.
 pub const TOLERANCE: f64 = 2.0;
-/// Longer times are not believed.
+/// A stored profile is rewritten once one of its times is off by more than this factor.
+const REWRITE_FACTOR: f64 = 1.5;
+/// The longest plausible time in a profile.
 const TIME_MAX: Duration = Duration::from_secs(86_400);
 
-/// What outlives a revision and an autoscaler. Its text is `request=100ms,start=2s`.
+/// The learned times of a service, each `None` while it is unknown.
+///
+/// A profile outlives a revision and an autoscaler, because it is stored as text such as `request=100ms,start=2s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Profile {
+    /// The mean time that a request takes at a pod.
     pub request: Option<Duration>,
+    /// The time that a pod takes to start.
     pub start: Option<Duration>,
-    /// What requests took on average at their slowest, if that is much longer than `request`.
+    /// The highest recent value of `request`. It is set only while it exceeds [`TOLERANCE`] times `request`.
     pub longest: Option<Duration>,
 }
 
 impl Profile {
-    /// Ignores what it cannot read, since a profile is only a first guess.
+    /// Parses a stored profile. Invalid parts are ignored, since a profile is only a first guess.
     pub fn parse(text: &str) -> Profile {
-        let time = |name: &str| {
-            let (_, time) =
-                text.split(',').filter_map(|part| part.split_once('=')).find(|part| part.0.trim() == name)?;
-            duration::parse(time.trim()).ok().filter(|time| !time.is_zero() && *time <= TIME_MAX)
-        };
-        Profile { request: time("request"), start: time("start"), longest: time("longest") }
+        Profile {
+            request: parse_time(text, "request"),
+            start: parse_time(text, "start"),
+            longest: parse_time(text, "longest"),
+        }
     }
 
-    /// Whether it is worth a write in place of `stored`: it knows more, or a time is off by over a half.
+    /// Returns whether this profile should replace `stored`, because it adds a time or changes one by enough.
     pub fn supersedes(self, stored: Profile) -> bool {
-        // Without one, the longest is at the bound from which it is stored, so crossing that causes no write.
-        let longest =
-            |profile: Profile| profile.request.map(|request| profile.longest.unwrap_or(request.mul_f64(TOLERANCE)));
-        let pairs = [(self.request, stored.request), (self.start, stored.start), (longest(self), longest(stored))];
-        pairs.into_iter().any(|times| match times {
-            (Some(new), Some(old)) => new.max(old) > new.min(old).mul_f64(1.5),
-            (new, _) => new.is_some(),
-        })
+        is_worth_storing(self.request, stored.request)
+            || is_worth_storing(self.start, stored.start)
+            || is_worth_storing(self.longest_or_threshold(), stored.longest_or_threshold())
     }
 
-    /// Fills in what is unknown from `other`.
+    /// Fills in the unknown times from `other`.
     pub fn or(self, other: Profile) -> Profile {
-        // A longest duration that has faded away is not unknown.
-        let durations = if self.request.is_some() { self } else { other };
-        Profile { start: self.start.or(other.start), ..durations }
+        // `longest` goes with `request`. If only `longest` is missing, it has decayed, and must not come back.
+        let Profile { request, longest, .. } = if self.request.is_some() { self } else { other };
+        Profile { request, start: self.start.or(other.start), longest }
+    }
+
+    /// `longest` is stored only above [`TOLERANCE`] times `request`. A missing value counts as that threshold, so
+    /// crossing the threshold causes no write.
+    fn longest_or_threshold(self) -> Option<Duration> {
+        let threshold = self.request?.mul_f64(TOLERANCE);
+        Some(self.longest.unwrap_or(threshold))
     }
 }
 
 impl fmt::Display for Profile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let known = [("request", self.request), ("start", self.start), ("longest", self.longest)].into_iter();
-        let parts = known.filter_map(|(name, time)| Some(format!("{name}={}", duration::text(time?))));
-        f.write_str(&Vec::from_iter(parts).join(","))
+        let mut parts = Vec::new();
+        for (name, time) in [("request", self.request), ("start", self.start), ("longest", self.longest)] {
+            if let Some(time) = time {
+                parts.push(format!("{name}={}", duration::text(time)));
+            }
+        }
+        f.write_str(&parts.join(","))
     }
 }
 
-/// A time in seconds, rounded to three digits.
+/// Converts seconds to a time for a profile: between 1 µs and a day, and rounded to three significant digits.
+///
+/// Returns `None` if `seconds` is not a valid duration.
 pub fn rounded(seconds: f64) -> Option<Duration> {
-    let nanos = Duration::try_from_secs_f64(seconds).ok()?.clamp(Duration::from_micros(1), TIME_MAX).as_nanos() as u64;
+    let time = Duration::try_from_secs_f64(seconds).ok()?;
+    let nanos = time.clamp(Duration::from_micros(1), TIME_MAX).as_nanos() as u64;
     let unit = 10_u64.pow(nanos.ilog10() - 2);
     Some(Duration::from_nanos((nanos + unit / 2) / unit * unit))
+}
+
+/// Returns the time that a profile's `text` gives for `name`, if it is valid and plausible.
+fn parse_time(text: &str, name: &str) -> Option<Duration> {
+    let mut pairs = text.split(',').filter_map(|part| part.split_once('='));
+    let (_, value) = pairs.find(|(key, _)| key.trim() == name)?;
+    let time = duration::parse(value.trim()).ok()?;
+    let is_plausible = !time.is_zero() && time <= TIME_MAX;
+    is_plausible.then_some(time)
+}
+
+fn is_worth_storing(new: Option<Duration>, stored: Option<Duration>) -> bool {
+    let Some(new) = new else { return false };
+    let Some(stored) = stored else { return true };
+    new.max(stored) > new.min(stored).mul_f64(REWRITE_FACTOR)
 }

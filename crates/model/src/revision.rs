@@ -55,10 +55,10 @@ pub enum Metric {
 }
 
 impl Metric {
-    /// The load that one pod can carry unless a target is set. A `limit` of 0 is no concurrency limit.
+    /// Returns the load that one pod can carry if no target is set. `limit` is the concurrency limit, or 0 for none.
     pub fn default_total(self, limit: u32) -> f64 {
         match (self, limit) {
-            // Knative's `requests-per-second-target-default`.
+            // This is Knative's `requests-per-second-target-default`.
             (Metric::Rps, _) => 200.0,
             (Metric::Concurrency, 0) => ScaleSpec::KNATIVE.total,
             (Metric::Concurrency, limit) => limit.into(),
@@ -76,23 +76,23 @@ pub struct ScaleSpec {
     pub target: f64,
     /// Load that one pod can carry.
     pub total: f64,
-    /// Spare load to keep before the activator leaves the path; -1 = it never
-    /// leaves, 0 = only in the path at zero (`target-burst-capacity`).
+    /// The spare capacity that the pods need before the activator leaves the request path (`target-burst-capacity`).
+    /// With -1 the activator never leaves, and with 0 it is in the path only at zero pods.
     pub target_burst_capacity: f64,
     /// Load that one activator can carry (`activator-capacity`).
     pub activator_capacity: f64,
-    /// Panic starts when the panic window's desired pods reach this multiple of the ready pods (2.0
-    /// = 200 %; `panic-threshold-percentage`).
+    /// Panic starts when the panic window's desired pods reach this multiple of the ready pods
+    /// (`panic-threshold-percentage`, where 200 % is 2.0).
     pub panic_threshold: f64,
     /// The stable window, and how long panic lasts after the threshold was last exceeded.
     pub stable_window: Duration,
-    /// At most this many times the ready pods in one decision (`max-scale-up-rate`).
+    /// One decision asks for at most this many times the ready pods (`max-scale-up-rate`).
     pub max_scale_up_rate: f64,
-    /// At least the ready pods divided by this (`max-scale-down-rate`).
+    /// One decision asks for at least the ready pods divided by this (`max-scale-down-rate`).
     pub max_scale_down_rate: f64,
     /// How long a lower desired count must hold before it applies (`scale-down-delay`); zero = off.
     pub scale_down_delay: Duration,
-    /// Pods to reach once before the revision counts as started (`initial-scale`).
+    /// The pod count that a new revision must reach once to count as started (`initial-scale`).
     pub initial_scale: i32,
     /// The minimum of any non-zero scale (`activation-scale`); 0 or 1 = off.
     pub activation_scale: i32,
@@ -140,8 +140,8 @@ pub struct WindowSpec {
 }
 
 impl WindowSpec {
-    /// The panic window: `percentage` of `stable`, rounded half up to whole seconds and at least 1
-    /// s (`panic-window-percentage`).
+    /// Returns the length of the panic window: `percentage` of `stable` (`panic-window-percentage`), rounded half up
+    /// to whole seconds, and at least 1 s.
     pub fn panic_of(stable: Duration, percentage: f64) -> Duration {
         // `as` truncates fractions of a nanosecond and turns NaN into 0.
         let nanos = (stable.as_nanos() as f64 * percentage / 100.0) as u64;

@@ -2,7 +2,7 @@
 //!
 //! A platform publishes a [`Snapshot`] and carries out each [`Order`]. Both state the whole
 //! situation, so the next one repairs a lost one. These types may gain fields and variants; their
-//! frozen counterparts are in `released`.
+//! frozen counterparts are in `policy::released`.
 
 use crate::doze::Doze;
 use crate::moment::Moment;
@@ -14,7 +14,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Knative's request timeout. Without a request timeout, it is also the default limit on a drain and on a stall.
+/// Knative's default request timeout. For a service without a request timeout, this is the default limit on a drain,
+/// and on a request that makes no progress.
 pub const USUAL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The resolved settings of one revision of a service. `settings` defines their names, ranges and defaults.
@@ -24,14 +25,14 @@ pub struct ServiceSpec {
     pub service: Arc<str>,
     /// The name of the Knative Configuration, or of the workload.
     pub configuration: Arc<str>,
-    /// Most requests at one pod at a time; 0 = no limit.
+    /// The most requests at one pod at a time; 0 = no limit.
     pub container_concurrency: u32,
     pub timeouts: Timeouts,
-    /// Longest time that a request waits for the app without a byte in either direction; `None` = off.
-    /// Unlike the idle timeout, it spares upgraded connections and clients that read slowly.
+    /// How long a request may wait for the app without a byte in either direction; `None` = off.
+    /// Unlike the idle timeout, it does not affect upgraded connections and clients that read slowly.
     pub progress_timeout: Option<Duration>,
     pub scale: ScaleSpec,
-    /// Whether the owner has chosen the target, even if it equals the default.
+    /// Whether the user has set the target, even if it equals the default.
     pub has_target: bool,
     /// Whether the rate at which overloaded pods respond sets a minimum scale.
     pub learns_capacity: bool,
@@ -39,13 +40,13 @@ pub struct ServiceSpec {
     pub bounds: Bounds,
     /// How long a request may wait for a pod; `None` = the activator's own limit.
     pub wait_limit: Option<Duration>,
-    /// Time for the app to exit after its last request.
+    /// How long the app may take to exit after its last request.
     pub stop_timeout: Duration,
-    /// What the app is declared to speak; `None` = detect it.
+    /// The protocol that the app is declared to speak; `None` = detect it.
     pub protocol: Option<Protocol>,
-    /// How long the last pod dozes before it is removed; zero = it does not.
+    /// How long the last pod dozes before it is removed; zero = no dozing.
     pub doze: Duration,
-    /// The paths that warm a dozing pod up; empty = that of its readiness probe.
+    /// The paths that warm a dozing pod up; empty = the path of its readiness probe.
     pub doze_warm: Vec<String>,
     /// Open connections stop counting as load once none has moved data for this long; `None` = never.
     pub quiet_after: Option<Duration>,
@@ -54,7 +55,7 @@ pub struct ServiceSpec {
 }
 
 impl ServiceSpec {
-    /// A starting point for `settings`, whose rows overwrite every zero.
+    /// Returns a spec with placeholder zeros, which the rows of the settings table overwrite.
     pub(super) fn blank(name: &str) -> ServiceSpec {
         let zero = Duration::ZERO;
         ServiceSpec {
@@ -85,12 +86,13 @@ impl ServiceSpec {
         }
     }
 
-    /// `None` if a request may last as long as it makes progress.
+    /// Returns the timeout for a whole request, or `None` if a request may last as long as it makes progress.
     pub fn request_timeout(&self) -> Option<Duration> {
-        Some(self.timeouts.total).filter(|total| *total < NO_LIMIT)
+        let total = self.timeouts.total;
+        if total < NO_LIMIT { Some(total) } else { None }
     }
 
-    /// How long a terminating pod's requests may go on.
+    /// Returns how long a terminating pod's requests may go on.
     pub fn drain_timeout(&self) -> Duration {
         self.request_timeout().unwrap_or(USUAL_TIMEOUT)
     }
@@ -99,7 +101,7 @@ impl ServiceSpec {
 /// Everything that a platform knows at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
-    /// Grows with each published snapshot; 0 until the first complete one.
+    /// A counter that grows with each published snapshot. It is 0 until the first complete snapshot.
     pub version: u64,
     /// An unchanged view keeps its `Arc`, so that readers can skip it.
     pub revisions: BTreeMap<RevisionId, Arc<ServiceView>>,
@@ -110,54 +112,44 @@ pub struct Snapshot {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ServiceView {
     pub spec: Arc<ServiceSpec>,
-    /// Oldest first.
+    /// The pods, oldest first.
     pub pods: Vec<Pod>,
     pub path: Path,
     /// When `path` last changed.
     pub path_since: Moment,
-    /// Set while its pods cannot be started.
+    /// The start failure, while pods cannot be started.
     pub trouble: Option<Trouble>,
-    /// Pods that are ordered but not started, because of `--max-pods`.
+    /// The number of pods that are ordered but not started, because of `--max-pods`.
     pub over_limit: u32,
     pub network: Network,
-    /// Set on Kubernetes, where requests are routed by port.
+    /// The revision's own activator port. It is set on Kubernetes, where requests are routed by port.
     pub port: Option<OwnPort>,
-    /// Activator ports that lead to further ports of its pods.
+    /// The activator ports that lead to further ports of the pods.
     pub additional_ports: Vec<AdditionalPort>,
-    /// It is held at zero for maintenance, so requests must not wait for a pod.
+    /// Whether the revision is held at zero for maintenance. Requests must then not wait for a pod.
     pub paused: bool,
-    /// What the platform has stored of earlier orders, as the first guess of a new autoscaler.
+    /// The profile that the platform has stored from earlier orders. A new autoscaler uses it as its first guess.
     pub profile: Profile,
-    /// The revisions that it needs while it runs.
+    /// The revisions that this revision needs while it runs.
     pub needs: Arc<[Dependency]>,
-    /// The platform runs a pod whatever is ordered, for example to try a new template.
+    /// Whether the platform runs a pod whatever is ordered, for example to try a new template.
     pub is_kept_awake: bool,
-    /// What needs it now, apart from the revisions of the snapshot: a pod, a person, or a workload that is not scaled.
+    /// The name of a dependant outside the snapshot that needs this revision now: a pod, a person, or a workload that
+    /// is not scaled.
     pub held_by: Option<Arc<str>>,
 }
 
-/// A revision that another one needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dependency {
-    pub revision: RevisionId,
-    /// The dependant starts only once it is ready, and it stops only after the dependant.
-    pub is_awaited: bool,
-}
-
 impl ServiceView {
-    /// A view without pods, whose requests pass through the activator since `now`.
+    /// Creates a view without pods, whose requests pass through the activator since `now`.
     pub fn new(spec: Arc<ServiceSpec>, now: Moment) -> ServiceView {
-        let pods = Vec::new();
-        let path = Path::Activator;
-        let network = Network::default();
         ServiceView {
             spec,
-            pods,
-            path,
+            pods: Vec::new(),
+            path: Path::Activator,
             path_since: now,
             trouble: None,
             over_limit: 0,
-            network,
+            network: Network::default(),
             port: None,
             additional_ports: Vec::new(),
             paused: false,
@@ -168,9 +160,9 @@ impl ServiceView {
         }
     }
 
-    /// Counts the pods for which `question` holds.
-    pub fn count(&self, question: impl Fn(&Pod) -> bool) -> u32 {
-        u32::try_from(self.pods.iter().filter(|pod| question(pod)).count()).unwrap_or(u32::MAX)
+    /// Counts the pods for which `predicate` holds.
+    pub fn count(&self, predicate: impl Fn(&Pod) -> bool) -> u32 {
+        u32::try_from(self.pods.iter().filter(|pod| predicate(pod)).count()).unwrap_or(u32::MAX)
     }
 
     pub fn ready_pods(&self) -> impl Iterator<Item = &Pod> {
@@ -178,25 +170,35 @@ impl ServiceView {
     }
 }
 
+/// A revision that another revision, its dependant, needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    pub revision: RevisionId,
+    /// Whether the dependant starts only once this dependency is ready. The dependency then also stops only after the
+    /// dependant.
+    pub is_awaited: bool,
+}
+
 /// An activator port on which every request is for one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnPort {
     /// Distinguishes a recreated service from the deleted one of the same name.
     pub uid: Arc<str>,
-    /// 0 for a worker, which activators never see.
+    /// The port number. It is 0 for a worker, which activators never see.
     pub number: u16,
 }
 
-/// An activator port whose requests go to another port of the pods, past their sidecars.
+/// An activator port whose requests go to another port of the pods, bypassing their sidecars.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdditionalPort {
     pub number: u16,
-    /// What the app is declared to speak there; `None` = the client's version.
+    /// The protocol that the app is declared to speak on that port; `None` = the client's HTTP version.
     pub protocol: Option<Protocol>,
     /// The app's port in each pod. A named port can have different numbers during a rollout.
     pub targets: BTreeMap<PodName, u16>,
 }
 
+/// One running copy of an app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
     pub name: PodName,
@@ -209,25 +211,28 @@ pub struct Pod {
     pub start_took: Option<Duration>,
     /// Whether `address` is a sidecar's rather than the app's; `None` if the platform does not know.
     pub has_sidecar: Option<bool>,
-    /// What its sidecar demands before it believes an activator's headers.
+    /// The secret that an activator must send for the pod's sidecar to trust its headers.
     pub secret: Option<Arc<str>>,
-    /// Set while it dozes. It stays ready meanwhile.
+    /// The state of the pod's doze, while it dozes. A dozing pod stays ready.
     pub doze: Option<Arc<Doze>>,
 }
 
-/// Only platforms and file formats name a state. All other code asks a [`Pod`]'s questions, whose
-/// matches make a new state a compile error until each has been decided for it.
+/// The stage of a pod's life.
+///
+/// Only platforms and file formats name the variants. All other code calls [`Pod::takes_requests`],
+/// [`Pod::is_starting`] and [`Pod::is_leaving`]. Their matches are exhaustive, so a new variant does
+/// not compile until all three handle it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodState {
-    /// Its readiness probe has not passed yet, or fails now.
+    /// The pod's readiness probe has not passed yet, or fails now.
     Starting,
     Ready,
-    /// It gets no new requests, and exits after its last one.
+    /// The pod gets no new requests, and exits after its last request.
     Terminating,
 }
 
 impl PodState {
-    /// The name in `status` and in metrics.
+    /// Returns the state's name in `status` and in metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             PodState::Starting => "starting",
@@ -249,7 +254,7 @@ impl Pod {
         }
     }
 
-    /// Whether it is expected to take requests once its probe passes.
+    /// Returns whether the pod is expected to take requests once its probe passes.
     pub fn is_starting(&self) -> bool {
         match self.state {
             PodState::Starting => true,
@@ -257,7 +262,7 @@ impl Pod {
         }
     }
 
-    /// Whether it is on its way out, and so no longer counts toward an order.
+    /// Returns whether the pod is shutting down, and so no longer counts toward an order.
     pub fn is_leaving(&self) -> bool {
         match self.state {
             PodState::Terminating => true,
@@ -272,16 +277,16 @@ pub struct Order {
     pub revision: RevisionId,
     /// The desired number of pods.
     pub wanted: u32,
-    /// How many of them are wanted only because another service needs this one.
+    /// How many of those pods are wanted only because another service needs this one.
     pub for_needs: u32,
     pub path: Path,
-    /// A few words for the platform's log.
+    /// A short reason for the platform's log.
     pub reason: &'static str,
     /// Pods to remove first when there are too many; unknown names are ignored.
     pub go_first: Vec<PodName>,
     /// Whether the last pod should doze.
     pub doze: bool,
-    /// Whether it has been used within its stable window.
+    /// Whether the revision has been used within its stable window.
     pub is_used: bool,
     /// What the autoscaler has learned, for a platform that stores it.
     pub profile: Profile,

@@ -11,11 +11,11 @@ pub struct Stat {
     pub pod_name: Arc<str>,
     /// Requests in progress on average, waiting ones included.
     pub average_concurrency: f64,
-    /// The part of them that came through an activator.
+    /// The part of `average_concurrency` that came through an activator.
     pub average_proxied_concurrency: f64,
     /// Requests that arrived, per second.
     pub request_count: f64,
-    /// The part of them that came through an activator.
+    /// The part of `request_count` that came through an activator.
     pub proxied_request_count: f64,
 }
 
@@ -26,6 +26,7 @@ pub struct StatBatch {
     pub at: Moment,
     /// One entry for each revision and reporter.
     pub stats: Vec<(RevisionId, Stat)>,
-    /// Requests an immediate evaluation: load arrived at zero pods, or exceeds the ordered capacity.
+    /// Whether the autoscaler should evaluate at once, because load arrived at zero pods or exceeds the ordered
+    /// capacity.
     pub poke: bool,
 }

@@ -47,10 +47,13 @@ pub struct Trouble {
 }
 
 impl Trouble {
-    /// The failure that follows `previous`. It keeps `since` while the kind stays the same.
+    /// Creates the failure that follows `previous`. It keeps the time `since` if the kind is the same.
     #[doc(hidden)]
     pub fn after(previous: Option<&Trouble>, kind: TroubleKind, text: impl Into<Arc<str>>, now: Moment) -> Trouble {
-        let since = previous.filter(|previous| previous.kind == kind).map_or(now, |previous| previous.since);
+        let since = match previous {
+            Some(previous) if previous.kind == kind => previous.since,
+            _ => now,
+        };
         Trouble { kind, text: text.into(), since }
     }
 }
@@ -66,13 +69,13 @@ pub enum TroubleKind {
 /// Which revision a request is for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routes {
-    /// By host name, lower case, without port.
+    /// The revision for each host name. The names are in lower case and have no port.
     pub hosts: BTreeMap<Arc<str>, RevisionId>,
     /// The revision for every other host; `None` rejects unknown hosts.
     pub fallback: Option<RevisionId>,
 }
 
-/// The pods that a proxy still uses. A platform stops a pod only after it is released here.
+/// The pods that a proxy still uses. A platform stops a pod only after the proxy has released it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holding {
     /// The version of the last snapshot that the proxy applied.
@@ -82,7 +85,7 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// True when `pod`, terminating since snapshot `version`, may be stopped.
+    /// Returns whether `pod`, which has been terminating since snapshot `version`, may be stopped.
     pub fn has_let_go(&self, pod: &str, version: u64) -> bool {
         self.version >= version && !self.pods.contains(pod)
     }
