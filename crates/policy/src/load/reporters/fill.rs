@@ -1,0 +1,95 @@
+//! Estimates the load of reporters whose reports are late.
+//!
+//! A missing report does not mean zero load: the link or the reporter may be stalled with requests
+//! in flight. The last report is therefore carried forward for a bounded time. If the missing
+//! report arrives after all, it replaces the estimate for its second.
+
+use super::Reporters;
+use super::reporter::{Estimate, Reporter};
+use crate::collect::Collection;
+use model::moment::Moment;
+use std::time::Duration;
+
+/// How long after its last report a reporter is late. Reports come once a second.
+const LATE_AFTER: Duration = Duration::from_millis(1500);
+/// How long a late reporter's last report is carried forward: Knative's default stable window.
+pub const COUNTS_ON: Duration = Duration::from_secs(60);
+
+/// What [`Reporters::fill`] does with one reporter.
+enum Action {
+    Keep,
+    FillIn,
+    Remove,
+}
+
+impl Reporters {
+    /// Adds an estimate to `load` for each late reporter, and returns the number of those reporters.
+    ///
+    /// A reporter needs no estimate if `is_scraped` returns true for its name. Late reporters that
+    /// were idle, or have been silent for too long, are no longer tracked.
+    pub fn fill(&mut self, now: Moment, load: &mut Collection, is_scraped: impl Fn(&str) -> bool) -> u32 {
+        let mut filled = 0;
+        let mut index = 0;
+        while let Some(reporter) = self.list.get_mut(index) {
+            match reporter.action(now, &is_scraped) {
+                Action::Keep => index += 1,
+                Action::FillIn => {
+                    reporter.fill_in(now, load);
+                    filled += 1;
+                    index += 1;
+                }
+                Action::Remove => {
+                    // The last reporter moves to this index, and is visited next.
+                    self.remove(index);
+                }
+            }
+        }
+        self.shrink_list();
+        self.expire_removed(now);
+        filled
+    }
+}
+
+impl Reporter {
+    fn action(&self, now: Moment, is_scraped: impl Fn(&str) -> bool) -> Action {
+        let silent_for = now.since(self.reported_at);
+        if silent_for < LATE_AFTER {
+            return Action::Keep;
+        }
+        if silent_for <= COUNTS_ON {
+            if is_scraped(&self.name) {
+                return Action::Keep;
+            }
+            let had_load = self.concurrency != 0.0 || self.rps > 0.0;
+            if had_load {
+                return Action::FillIn;
+            }
+        }
+        // Removing a pod that still pushes would cause it to be scraped.
+        if self.last_push.is_recent(now) { Action::Keep } else { Action::Remove }
+    }
+
+    /// Adds the last report's load to each second up to `now` that has neither a report nor an estimate.
+    fn fill_in(&mut self, now: Moment, load: &mut Collection) {
+        let adjustments = self.adjustments.get_or_insert_default();
+        let estimate = adjustments.estimate.get_or_insert(Estimate {
+            last_second: self.reported_at.unix_seconds(),
+            concurrency: self.concurrency,
+            rps: self.rps.max(0.0),
+        });
+        for second in estimate.last_second + 1..=now.unix_seconds() {
+            load.add(Moment::from_unix_millis(second.saturating_mul(1000)), estimate.concurrency, estimate.rps);
+        }
+        estimate.last_second = estimate.last_second.max(now.unix_seconds());
+    }
+
+    /// Subtracts the estimate for the second of `at` from `load`, if that second was filled in.
+    pub(super) fn retract_estimate(&self, at: Moment, load: &mut Collection) {
+        let Some(adjustments) = &self.adjustments else { return };
+        let Some(estimate) = adjustments.estimate else { return };
+        let filled_seconds = self.reported_at.unix_seconds() + 1..=estimate.last_second;
+        if filled_seconds.contains(&at.unix_seconds()) {
+            load.add(at, -estimate.concurrency, -estimate.rps);
+        }
+    }
+}
