@@ -1,5 +1,5 @@
 //! A revision's load over time: stable and panic windows for concurrency and for request rate.
-//! Stats fill them and the scale decision reads them.
+//! Stats fill the windows, and the scale decision reads them.
 
 use crate::window::{SavedWindow, Window};
 use model::compat::Compat;
@@ -7,14 +7,14 @@ use model::moment::Moment;
 use model::revision::{Aggregation, Metric, WindowSpec};
 use model::stat::Stat;
 
-/// A concurrency or rate above this is treated as a reporter bug.
-const ABSURD: f64 = 1e9;
+/// The highest valid concurrency or rate. A higher value is treated as a bug in the reporter.
+const VALUE_MAX: f64 = 1e9;
 
-/// The lowest valid request count. Knative's activator subtracts the request that it poked for, possibly before
-/// counting it.
-const LOWEST_COUNT: f64 = -1.0;
+/// The lowest valid request count. After a poke, Knative's activator subtracts the poke's request from its next report,
+/// which may not have counted that request yet.
+const COUNT_MIN: f64 = -1.0;
 
-/// Most reports buffered before they are written to the windows.
+/// The most reports that are buffered before they are written to the windows.
 const BUFFER_MAX: usize = 8;
 
 /// The smallest average that survives the windows' rounding.
@@ -48,10 +48,11 @@ pub enum Silence {
 /// Why a report was not recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Dropped {
-    /// It contains an infinity or a NaN.
+    /// The report contains an infinity or a NaN.
     NotFinite,
+    /// The report contains a negative load.
     Negative,
-    /// It contains a number beyond any real load.
+    /// The report contains a number beyond any real load.
     Absurd,
 }
 
@@ -59,7 +60,7 @@ impl Dropped {
     /// All reasons, for counters.
     pub const ALL: [Dropped; 3] = [Dropped::NotFinite, Dropped::Negative, Dropped::Absurd];
 
-    /// The reason's label in logs and metrics.
+    /// Returns the reason's label in logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             Dropped::NotFinite => "not-finite",
@@ -86,12 +87,20 @@ pub struct Collection {
 #[derive(Clone, Debug, Default, PartialEq)]
 #[repr(C)]
 struct Buffer {
+    /// The Unix second that the reports belong to.
     second: i64,
+    /// How many entries of `reports` are in use.
     count: usize,
-    /// Concurrency and rate.
-    values: [(f64, f64); BUFFER_MAX],
+    reports: [BufferedReport; BUFFER_MAX],
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct BufferedReport {
+    concurrency: f64,
+    rps: f64,
+}
+
+/// The stable and the panic window of one metric.
 #[derive(Clone, Debug, PartialEq)]
 struct Pair {
     stable: Window,
@@ -114,6 +123,7 @@ impl Collection {
         Collection { buffer, concurrency: Pair::new(spec), rps: Pair::new(spec), silence, compat }
     }
 
+    /// Exports the state, including buffered reports, for [`Collection::restore`].
     pub fn save(&self) -> SavedCollection {
         let mut settled = self.clone();
         settled.settle();
@@ -125,18 +135,15 @@ impl Collection {
     /// Restores saved state into windows of the lengths in `spec`.
     pub fn restore(spec: &WindowSpec, silence: Silence, compat: Compat, saved: &SavedCollection) -> Collection {
         let [stable, panic, rps_stable, rps_panic] = &saved.windows;
-        let pair = |stable, panic| Pair {
-            stable: Window::restore(spec.stable, saved.aggregation, stable),
-            panic: Window::restore(spec.panic, saved.aggregation, panic),
-        };
-        let concurrency = pair(stable, panic);
-        let rps = pair(rps_stable, rps_panic);
+        let concurrency = Pair::restore(spec, saved.aggregation, stable, panic);
+        let rps = Pair::restore(spec, saved.aggregation, rps_stable, rps_panic);
         Collection { buffer: Buffer::default(), concurrency, rps, silence, compat }
     }
 
     /// Records one reporter's stat for the second that ended `at`.
     ///
-    /// Proxied load is subtracted, because activators report it themselves. One report's difference may be negative.
+    /// Proxied load is subtracted, because activators report it themselves. For a single report, the result may be
+    /// negative.
     ///
     /// # Errors
     /// [`Dropped`] if the report is invalid and would corrupt the windows. Strict mode records it anyway.
@@ -150,45 +157,42 @@ impl Collection {
         Ok(())
     }
 
-    /// Adds to what was recorded in the second of `at`.
+    /// Adds load to the second of `at`.
     pub(crate) fn add(&mut self, at: Moment, concurrency: f64, rps: f64) {
         let second = at.unix_seconds();
         if self.buffer.second != second || self.buffer.count == BUFFER_MAX {
             self.settle();
             self.buffer.second = second;
         }
-        self.buffer.values[self.buffer.count] = (concurrency, rps);
+        self.buffer.reports[self.buffer.count] = BufferedReport { concurrency, rps };
         self.buffer.count += 1;
     }
 
-    /// Prefetches the memory that a report for the second of `at` will write.
+    /// Prefetches the memory that a report for the second of `at` will write, by reading it. The result has no meaning.
     pub fn touch(&self, at: Moment) -> u64 {
         let Buffer { second, count, .. } = self.buffer;
         if second == at.unix_seconds() && count < BUFFER_MAX {
             return second.cast_unsigned();
         }
-        let of = |pair: &Pair| pair.stable.touch(second) ^ pair.panic.touch(second);
-        of(&self.concurrency) ^ of(&self.rps)
+        // The report will flush the buffer into the buckets of the buffer's second.
+        self.concurrency.touch(second) ^ self.rps.touch(second)
     }
 
     /// Flushes buffered reports into the windows. Reading an average also does this.
     pub fn settle(&mut self) {
-        let Buffer { second, count, values } = &self.buffer;
+        let Buffer { second, count, reports } = &self.buffer;
         if *count > 0 {
-            let values = values[..*count].iter();
-            self.concurrency.record_all(*second, values.clone().map(|both| both.0));
-            self.rps.record_all(*second, values.map(|both| both.1));
+            let reports = &reports[..*count];
+            self.concurrency.record_all(*second, reports.iter().map(|report| report.concurrency));
+            self.rps.record_all(*second, reports.iter().map(|report| report.rps));
             self.buffer.count = 0;
         }
     }
 
-    /// Averages of `metric` at `now`; never [`Load::NotCollecting`].
+    /// Returns the averages of `metric` at `now`. The result is never [`Load::NotCollecting`].
     pub fn load(&mut self, metric: Metric, now: Moment) -> Load {
         self.settle();
-        let pair = match metric {
-            Metric::Concurrency => &self.concurrency,
-            Metric::Rps => &self.rps,
-        };
+        let pair = self.pair(metric);
         if self.silence == Silence::Unknown && pair.stable.is_empty(now) {
             return Load::NoData;
         }
@@ -201,16 +205,14 @@ impl Collection {
         Load::Average { stable, panic: pair.panic.average(now) }
     }
 
-    /// The stable and the panic window of `metric`, as last settled.
+    /// Returns the stable and the panic window of `metric`, without the reports that are still buffered.
     pub fn windows_of(&self, metric: Metric) -> (&Window, &Window) {
-        let pair = match metric {
-            Metric::Concurrency => &self.concurrency,
-            Metric::Rps => &self.rps,
-        };
+        let pair = self.pair(metric);
         (&pair.stable, &pair.panic)
     }
 
-    /// Concurrency and arrivals in the Unix second `index`; `None` if unrecorded or outside the window.
+    /// Returns the concurrency and the arrivals in the Unix second `index`, or `None` if that second is unrecorded or
+    /// outside the window.
     pub fn second(&mut self, index: i64) -> Option<(f64, f64)> {
         self.settle();
         Some((self.concurrency.stable.second(index)?, self.rps.stable.second(index)?))
@@ -228,20 +230,25 @@ impl Collection {
     /// Frees the buckets of windows that are empty at `now`.
     pub fn release(&mut self, now: Moment) {
         self.settle();
-        self.windows().for_each(|window| window.release(now));
+        for pair in [&mut self.concurrency, &mut self.rps] {
+            pair.stable.release(now);
+            pair.panic.release(now);
+        }
     }
 
     pub fn heap_bytes(&self) -> usize {
-        let of = |pair: &Pair| pair.stable.heap_bytes() + pair.panic.heap_bytes();
-        of(&self.concurrency) + of(&self.rps)
-    }
-
-    fn windows(&mut self) -> impl Iterator<Item = &mut Window> {
-        [&mut self.concurrency, &mut self.rps].into_iter().flat_map(|pair| [&mut pair.stable, &mut pair.panic])
+        self.concurrency.heap_bytes() + self.rps.heap_bytes()
     }
 
     pub fn set_silence(&mut self, silence: Silence) {
         self.silence = silence;
+    }
+
+    fn pair(&self, metric: Metric) -> &Pair {
+        match metric {
+            Metric::Concurrency => &self.concurrency,
+            Metric::Rps => &self.rps,
+        }
     }
 }
 
@@ -250,9 +257,24 @@ impl Pair {
         Pair { stable: Window::new(spec.stable, spec.aggregation), panic: Window::new(spec.panic, spec.aggregation) }
     }
 
+    fn restore(spec: &WindowSpec, aggregation: Aggregation, stable: &SavedWindow, panic: &SavedWindow) -> Pair {
+        Pair {
+            stable: Window::restore(spec.stable, aggregation, stable),
+            panic: Window::restore(spec.panic, aggregation, panic),
+        }
+    }
+
     fn record_all(&mut self, second: i64, values: impl Iterator<Item = f64> + Clone) {
         self.stable.record_all(second, values.clone());
         self.panic.record_all(second, values);
+    }
+
+    fn touch(&self, second: i64) -> u64 {
+        self.stable.touch(second) ^ self.panic.touch(second)
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.stable.heap_bytes() + self.panic.heap_bytes()
     }
 }
 
@@ -263,28 +285,30 @@ impl Pair {
 pub fn check(stat: &Stat) -> Result<(), Dropped> {
     let averages = [stat.average_concurrency, stat.average_proxied_concurrency];
     let counts = [stat.request_count, stat.proxied_request_count];
-    let mut all = averages.into_iter().chain(counts);
-    if !all.clone().all(f64::is_finite) {
+    let mut values = averages.into_iter().chain(counts);
+    if !values.clone().all(f64::is_finite) {
         return Err(Dropped::NotFinite);
     }
-    if averages.iter().any(|&n| n < 0.0) || counts.iter().any(|&n| n < LOWEST_COUNT) {
+    if averages.iter().any(|&n| n < 0.0) || counts.iter().any(|&n| n < COUNT_MIN) {
         return Err(Dropped::Negative);
     }
-    if all.any(|n| n > ABSURD) {
+    if values.any(|n| n > VALUE_MAX) {
         return Err(Dropped::Absurd);
     }
     Ok(())
 }
 
-/// How many of `population` pods to scrape: at most 16, which gives an error of 5 requests at 95 % confidence if loads
-/// vary by 10. Up to three pods are all scraped. Fractions round up.
+/// Returns how many of `population` pods to scrape, rounded up.
+///
+/// Up to three pods are all scraped. For more pods, the sample is large enough to estimate their mean load within 5
+/// requests at 95 % confidence, if the loads have a standard deviation of 10. That never takes more than 16 pods.
 pub fn sample_size(population: f64) -> u32 {
-    // 1.96² (95 % confidence) × 100 (variance) ÷ 25 (error squared).
-    const FACTOR: f64 = 15.3664;
+    /// The sample size for an infinite population: 1.96² (95 % confidence) × 100 (variance) ÷ 25 (error squared).
+    const SIZE_LIMIT: f64 = 15.3664;
     let size = if population > 3.0 {
-        // Capped to avoid dividing infinity by infinity.
+        // The cap avoids dividing infinity by infinity.
         let n = population.min(1e12);
-        n * FACTOR / (n + FACTOR - 1.0)
+        n * SIZE_LIMIT / (n + SIZE_LIMIT - 1.0)
     } else {
         population
     };

@@ -1,39 +1,48 @@
-//! Concurrency integrated over time: what a sidecar ([`Timeline`]) and an
-//! activator ([`Meter`]) report of a revision each second.
+//! Measures the load that a sidecar ([`Timeline`]) or an activator ([`Meter`]) reports each second.
+//!
+//! Whenever a request arrives or ends, the requests in flight are multiplied by the time since the
+//! last change, and added to a sum. A report divides that sum by the elapsed time, which gives the
+//! average concurrency.
 
 use model::moment::Moment;
 use std::time::Duration;
 
-/// The nominal time between two reports. Counts are divided by it, not by the
-/// time that really passed, as Knative does.
+/// The nominal time between two reports. As in Knative, request counts are divided by this period
+/// rather than by the time that really passed.
 pub const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
-/// The largest shift of one report towards the start of a second. It is small enough that the period counts as whole.
-const SLEW_MAX: Duration = Duration::from_millis(20);
+/// The largest shift of one report towards the start of a second. It is well within [`LATENESS_MAX`].
+const SHIFT_MAX: Duration = Duration::from_millis(20);
 
-/// When the next report is due: one period after `previous`, slewed towards the start of a second.
+/// How far a reporter's clock may be ahead of the autoscaler's.
+const CLOCK_SKEW_MAX: Duration = Duration::from_millis(50);
+
+/// The fraction of a period by which a report may be late and still be on time. With this margin, timer jitter does not
+/// turn request counts into fractions.
+const LATENESS_MAX: f64 = 0.1;
+
+/// Returns when the next report is due: one period after `previous`, shifted towards the nearest start of a second.
 ///
 /// The receiver has one bucket per wall-clock second. An unaligned reporter would skip one bucket and fill another
 /// twice whenever its timer slips.
 pub fn next_report(previous: Moment) -> Moment {
     let due = previous + REPORT_PERIOD;
-    let past = due.since(due.truncated_to_second());
-    if past <= REPORT_PERIOD / 2 { due - past.min(SLEW_MAX) } else { due + (REPORT_PERIOD - past).min(SLEW_MAX) }
+    let into_second = due.since(due.truncated_to_second());
+    if into_second <= REPORT_PERIOD / 2 {
+        due - into_second.min(SHIFT_MAX)
+    } else {
+        due + (REPORT_PERIOD - into_second).min(SHIFT_MAX)
+    }
 }
 
-/// How far a reporter's clock may be ahead of the autoscaler's.
-const CLOCK_SKEW_MAX: Duration = Duration::from_millis(50);
-
-/// The time for which a periodic report that was `made` by the receiver's clock counts.
+/// Returns the time at which to record a periodic report. `made_at` is by the receiver's clock.
 ///
-/// Reports are made as the reporter's second begins. If its clock is slightly ahead, they would fall
-/// into the previous bucket, and each decision would find the current one without that reporter's load.
-pub fn report_time(made: Moment) -> Moment {
-    made.max((made + CLOCK_SKEW_MAX).truncated_to_second())
+/// A report from just before the start of a second is moved to that second. Reporters send as their
+/// own second begins. Without the move, a reporter whose clock is slightly ahead would always fill
+/// the previous bucket, and every decision would miss its load in the current bucket.
+pub fn report_time(made_at: Moment) -> Moment {
+    made_at.max((made_at + CLOCK_SKEW_MAX).truncated_to_second())
 }
-
-/// A report late by up to this fraction of a period counts as on time, so that timer jitter keeps counts whole.
-const SLIP_MAX: f64 = 0.1;
 
 /// The route by which a request reached the pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,11 +82,13 @@ impl MeterReport {
     pub const ANNOUNCEMENT: MeterReport = MeterReport { average_concurrency: 1.0, request_count: 1.0, drop: false };
 }
 
-/// Requests in progress over time.
+/// Counts requests, and their time in flight, from one report to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    last: Moment,
-    measured: u64,
+    /// The time up to which the counters have been advanced.
+    advanced_to: Moment,
+    /// The time since the previous report.
+    elapsed_nanos: u64,
     /// The end of the app's busy lease.
     busy_until: Option<Moment>,
     all: Counter,
@@ -87,19 +98,28 @@ pub struct Timeline {
 /// Tracks requests of one kind: in flight, arrivals, and concurrency integrated over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Counter {
-    current: u32,
+    in_flight: u32,
+    /// Arrivals since the previous report.
     arrived: u64,
-    /// Request-nanoseconds. 128 bits: a report may be late by hours.
-    area: u128,
+    /// The time that all requests have spent in flight since the previous report. It has 128 bits because a report may
+    /// be hours late.
+    request_nanos: u128,
 }
 
 impl Timeline {
     /// Starts an empty timeline at `now`.
     pub fn new(now: Moment) -> Timeline {
-        Timeline { last: now, measured: 0, busy_until: None, all: Counter::default(), proxied: Counter::default() }
+        Timeline {
+            advanced_to: now,
+            elapsed_nanos: 0,
+            busy_until: None,
+            all: Counter::default(),
+            proxied: Counter::default(),
+        }
     }
 
-    /// Counts background work as one request in flight, but no arrival, until `until`. `None` ends it early.
+    /// Sets the end of the app's busy lease, or releases the lease if `until` is `None`. The lease counts as one
+    /// request in flight, but not as an arrival.
     pub fn busy(&mut self, now: Moment, until: Option<Moment>) {
         self.advance(now);
         self.busy_until = until;
@@ -130,26 +150,26 @@ impl Timeline {
         self.proxied.leave();
     }
 
-    /// Requests in progress, waiting ones included.
+    /// Returns the number of requests in flight, including queued requests.
     pub fn in_progress(&self) -> u32 {
-        self.all.current
+        self.all.in_flight
     }
 
     /// Returns the load since the previous report, and starts a new period.
     pub fn report(&mut self, now: Moment) -> Report {
         self.advance(now);
-        let measured = std::mem::take(&mut self.measured);
-        let (average_concurrency, request_count) = self.all.report(measured);
-        let (average_proxied_concurrency, proxied_request_count) = self.proxied.report(measured);
+        let elapsed_nanos = std::mem::take(&mut self.elapsed_nanos);
+        let (average_concurrency, request_count) = self.all.report(elapsed_nanos);
+        let (average_proxied_concurrency, proxied_request_count) = self.proxied.report(elapsed_nanos);
         Report { average_concurrency, average_proxied_concurrency, request_count, proxied_request_count }
     }
 
     /// Like [`Timeline::report`], but a late report divides arrivals by the elapsed time instead of one period.
     pub fn report_measured(&mut self, now: Moment) -> Report {
         self.advance(now);
-        let periods = self.measured as f64 / REPORT_PERIOD.as_nanos() as f64;
+        let periods = self.elapsed_nanos as f64 / REPORT_PERIOD.as_nanos() as f64;
         let report = self.report(now);
-        if periods <= 1.0 + SLIP_MAX {
+        if periods <= 1.0 + LATENESS_MAX {
             return report;
         }
         Report {
@@ -159,64 +179,68 @@ impl Timeline {
         }
     }
 
-    /// Integrates up to `now`; a step back in time adds nothing.
+    /// Adds the time up to `now` to the counters. A step back in time adds nothing.
     fn advance(&mut self, now: Moment) {
-        let passed = now.since(self.last);
+        let passed = now.since(self.advanced_to);
         if passed.is_zero() {
             return;
         }
         let nanos = u64::try_from(passed.as_nanos()).unwrap_or(u64::MAX);
-        self.measured = self.measured.saturating_add(nanos);
+        self.elapsed_nanos = self.elapsed_nanos.saturating_add(nanos);
         self.all.advance(nanos);
         self.proxied.advance(nanos);
         if let Some(until) = self.busy_until {
-            self.all.area += until.since(self.last).min(passed).as_nanos();
+            let busy_for = until.since(self.advanced_to).min(passed);
+            self.all.request_nanos += busy_for.as_nanos();
         }
-        self.last = now;
+        self.advanced_to = now;
     }
 }
 
 impl Counter {
     fn enter(&mut self) {
-        self.current = self.current.saturating_add(1);
+        self.in_flight = self.in_flight.saturating_add(1);
         self.arrived += 1;
     }
 
     fn leave(&mut self) {
-        debug_assert!(self.current > 0, "a request that left had entered");
-        self.current = self.current.saturating_sub(1);
+        debug_assert!(self.in_flight > 0, "a request that left had entered");
+        self.in_flight = self.in_flight.saturating_sub(1);
     }
 
     fn advance(&mut self, nanos: u64) {
-        self.area += u128::from(self.current) * u128::from(nanos);
+        self.request_nanos += u128::from(self.in_flight) * u128::from(nanos);
     }
 
     /// Returns average concurrency and arrivals per second, and resets both.
-    fn report(&mut self, measured: u64) -> (f64, f64) {
-        let area = std::mem::take(&mut self.area) as f64;
+    fn report(&mut self, elapsed_nanos: u64) -> (f64, f64) {
+        let request_nanos = std::mem::take(&mut self.request_nanos) as f64;
         let arrived = std::mem::take(&mut self.arrived) as f64;
-        let average = if measured == 0 { 0.0 } else { area / measured as f64 };
+        let average = if elapsed_nanos == 0 { 0.0 } else { request_nanos / elapsed_nanos as f64 };
         (average, arrived / REPORT_PERIOD.as_secs_f64())
     }
 }
 
-/// An activator's load counter for one revision. The first request after idleness is announced immediately (a poke), so
-/// that pods start before the next tick. The next report subtracts it.
+/// An activator's load counter for one revision.
+///
+/// The activator reports at each one-second tick. Between ticks it may announce requests early, so that pods start
+/// sooner: an idle revision's first request (a poke), or a burst. The next tick subtracts the announced requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meter {
+    /// `None` while the revision is idle.
     tracked: Option<Tracked>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Tracked {
     timeline: Timeline,
-    /// What was announced since the last tick, to be subtracted at the next.
     announced: Announced,
 }
 
+/// The requests that were announced since the last tick.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Announced {
-    inside: u32,
+    in_flight: u32,
     arrived: u64,
 }
 
@@ -228,11 +252,11 @@ impl Meter {
     /// Counts an arriving request. Returns true if the autoscaler must be poked.
     #[must_use = "true means that the autoscaler must be poked now"]
     pub fn enter(&mut self, now: Moment) -> bool {
-        let first = self.tracked.is_none();
-        let announced = Announced { inside: 1, arrived: 1 };
-        let tracked = self.tracked.get_or_insert_with(|| Tracked { timeline: Timeline::new(now), announced });
+        let was_idle = self.tracked.is_none();
+        let poke = Announced { in_flight: 1, arrived: 1 };
+        let tracked = self.tracked.get_or_insert_with(|| Tracked { timeline: Timeline::new(now), announced: poke });
         tracked.timeline.enter(now, Kind::Direct);
-        first
+        was_idle
     }
 
     /// Records the end of a request, whatever its outcome.
@@ -243,52 +267,54 @@ impl Meter {
         }
     }
 
-    /// False while the revision is idle, when a tick reports nothing.
+    /// Returns false while the revision is idle. A tick then reports nothing.
     pub fn is_tracked(&self) -> bool {
         self.tracked.is_some()
     }
 
+    /// Returns the number of requests in flight, including held requests.
     pub fn in_progress(&self) -> u32 {
         self.tracked.as_ref().map_or(0, |tracked| tracked.timeline.in_progress())
     }
 
-    /// The requests in flight that have not been announced since the last tick, for an early report; `None` if none.
+    /// Returns an early report of the requests in flight that have not been announced since the last tick, or `None` if
+    /// there are no such requests.
     pub fn announce(&mut self, now: Moment) -> Option<MeterReport> {
         self.announce_beyond(0.0, now)
     }
 
-    /// Like [`Meter::announce`], less the concurrency that the last tick `reported`. The autoscaler
-    /// adds both to the same second, which would otherwise count a steady load twice.
+    /// Like [`Meter::announce`], but leaves out the concurrency that the last tick `reported`. The autoscaler
+    /// adds both reports to the same second, so a steady load would otherwise count twice.
     pub fn announce_beyond(&mut self, reported: f64, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         tracked.timeline.advance(now);
-        let inside = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
-        let all = Announced { inside, arrived: tracked.timeline.all.arrived };
+        let in_flight = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
+        let arrived = tracked.timeline.all.arrived;
         let before = tracked.announced;
-        if all.inside <= before.inside {
+        if in_flight <= before.in_flight {
             return None;
         }
-        tracked.announced = all;
+        tracked.announced = Announced { in_flight, arrived };
         Some(MeterReport {
-            average_concurrency: f64::from(all.inside - before.inside),
-            request_count: all.arrived.saturating_sub(before.arrived) as f64,
+            average_concurrency: f64::from(in_flight - before.in_flight),
+            request_count: arrived.saturating_sub(before.arrived) as f64,
             drop: false,
         })
     }
 
-    /// The report for a one-second tick. An idle revision reports zeros once, and `None` afterwards.
+    /// Returns the report for a one-second tick. An idle revision reports zeros once, and `None` afterwards.
     pub fn tick(&mut self, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         let report = tracked.timeline.report(now);
         let announced = std::mem::take(&mut tracked.announced);
-        let drop = report.average_concurrency == 0.0 && tracked.timeline.in_progress() == 0;
-        if drop {
+        let is_idle = report.average_concurrency == 0.0 && tracked.timeline.in_progress() == 0;
+        if is_idle {
             self.tracked = None;
         }
         Some(MeterReport {
-            average_concurrency: (report.average_concurrency - f64::from(announced.inside)).max(0.0),
+            average_concurrency: (report.average_concurrency - f64::from(announced.in_flight)).max(0.0),
             request_count: report.request_count - announced.arrived as f64,
-            drop,
+            drop: is_idle,
         })
     }
 }

@@ -14,15 +14,15 @@ mod service;
 mod tests;
 pub mod way;
 
-/// The name in the releases.
+/// The name that [`PodStat`] has in the released API.
 #[doc(hidden)]
 pub use PodStat as Said;
 
 use model::compat::Compat;
 use model::moment::Moment;
 use model::stat::Stat;
-use pods::Pods;
-use service::Service;
+use pods::PodSample;
+use service::ServiceSample;
 use std::time::Duration;
 use way::Way;
 
@@ -32,7 +32,7 @@ pub const SCRAPER: &str = "service-scraper";
 /// A pod that may be scraped: ready and not terminating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// When it started.
+    /// When the pod started.
     pub since: Moment,
 }
 
@@ -41,7 +41,7 @@ pub struct Candidate {
 pub enum Ask {
     /// The pod at this index among the candidates.
     Pod(usize),
-    /// Any pod behind the Service. The number identifies the sample slot to [`Scrape::answer`].
+    /// Any pod behind the Service. The number tells [`Scrape::answer`] which slot of the sample the result is for.
     Service(usize),
 }
 
@@ -59,7 +59,7 @@ pub struct PodStat {
 pub enum Missed {
     /// A mesh rejected the direct request to the pod (502 or 503).
     Mesh,
-    /// Anything else.
+    /// The scrape failed for any other reason.
     Other,
 }
 
@@ -79,7 +79,7 @@ pub enum ScrapeError {
 }
 
 impl ScrapeError {
-    /// The error's label in logs and metrics.
+    /// Returns the error's label in logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             ScrapeError::PodsExhausted => "pods-exhausted",
@@ -91,16 +91,17 @@ impl ScrapeError {
     }
 }
 
+/// The result of a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
     /// The total load of all pods; `None` if there is no pod to scrape.
     pub stat: Result<Option<Stat>, ScrapeError>,
-    /// The sample is incomplete, and the missing pods' load was estimated.
+    /// Whether the sample is incomplete, so that the missing pods' load was estimated.
     pub partial: bool,
 }
 
 impl Outcome {
-    /// Whether there is a stat to record. A revision without pods has none, rather than a zero.
+    /// Returns whether there is a stat to record. A revision without pods has no stat, rather than a stat of zero.
     pub fn is_recorded(&self) -> bool {
         matches!(self.stat, Ok(Some(_)))
     }
@@ -108,10 +109,10 @@ impl Outcome {
 
 /// What the caller knows about the candidates from outside this round.
 pub trait Known {
-    /// Whether the pod at this index pushes its stats, which excludes it from the estimate.
-    fn pushes(&self, place: usize) -> bool;
-    /// The pod's last stat, if it is recent.
-    fn last(&self, place: usize) -> Option<Stat>;
+    /// Returns whether the pod at `index` pushes its stats, which excludes it from the estimate.
+    fn pushes(&self, index: usize) -> bool;
+    /// Returns the last stat of the pod at `index`, if that stat is recent.
+    fn last(&self, index: usize) -> Option<Stat>;
 }
 
 /// A [`Known`] with no pushing pods and no earlier stats.
@@ -128,40 +129,42 @@ impl Known for Nothing {
     }
 }
 
-/// A round of one revision.
+/// One round of scraping for one revision.
 #[derive(Debug)]
 pub struct Scrape {
     way: Way,
     compat: Compat,
     stage: Stage,
-    window: Duration,
-    ready: usize,
+    stable_window: Duration,
+    ready_pods: usize,
 }
 
+/// The sample that a round is taking. A round may fall back from the pods to the Service.
 #[derive(Debug)]
 enum Stage {
-    Pods(Pods),
-    Service(Service),
+    Pods(PodSample),
+    Service(ServiceSample),
 }
 
 impl Scrape {
-    /// Starts a round. Pods older than the stable `window` are preferred. `draw(n)` is a random number below `n`.
+    /// Starts a round. Pods older than `stable_window` are preferred. `draw(n)` returns a random number below `n`.
     pub fn new(
         way: Way,
         pods: &[Candidate],
-        window: Duration,
+        stable_window: Duration,
         now: Moment,
         compat: Compat,
         draw: &mut dyn FnMut(usize) -> usize,
     ) -> Scrape {
-        let stage = match way.asks_pods() {
-            true => Stage::Pods(Pods::new(pods, window, now, draw)),
-            false => Stage::Service(Service::new(pods.len(), window)),
+        let stage = if way.asks_pods() {
+            Stage::Pods(PodSample::new(pods, stable_window, now, draw))
+        } else {
+            Stage::Service(ServiceSample::new(pods.len(), stable_window))
         };
-        Scrape { way, compat, stage, window, ready: pods.len() }
+        Scrape { way, compat, stage, stable_window, ready_pods: pods.len() }
     }
 
-    /// Returns the next target and counts it as in flight; `None` while no more are needed.
+    /// Returns the next target and counts it as in flight. Returns `None` while no more scrapes are needed.
     pub fn ask(&mut self) -> Option<Ask> {
         match &mut self.stage {
             Stage::Pods(pods) => pods.next_target().map(Ask::Pod),
@@ -169,22 +172,25 @@ impl Scrape {
         }
     }
 
-    /// Records a scrape's result.
-    pub fn answer(&mut self, asked: Ask, answer: Result<PodStat, Missed>) {
-        match (&mut self.stage, asked) {
-            (Stage::Pods(pods), Ask::Pod(place)) => {
-                pods.record(place, answer);
-                if pods.is_over() && self.way.falls_back(pods.conclude(self.compat, &Nothing).stat.as_ref().err()) {
-                    self.stage = Stage::Service(Service::new(self.ready, self.window));
+    /// Records the result of scraping `target`.
+    pub fn answer(&mut self, target: Ask, result: Result<PodStat, Missed>) {
+        match (&mut self.stage, target) {
+            (Stage::Pods(pods), Ask::Pod(index)) => {
+                pods.record(index, result);
+                if pods.is_over()
+                    && let Err(error) = pods.conclude(self.compat, &Nothing).stat
+                    && self.way.falls_back_after(error)
+                {
+                    self.stage = Stage::Service(ServiceSample::new(self.ready_pods, self.stable_window));
                 }
             }
-            (Stage::Service(service), Ask::Service(slot)) => service.record(slot, answer),
-            // A late response from before the fallback.
+            (Stage::Service(service), Ask::Service(slot)) => service.record(slot, result),
+            // A pod's response may still arrive after the fallback, and is ignored.
             (Stage::Service(_), Ask::Pod(_)) | (Stage::Pods(_), Ask::Service(_)) => {}
         }
     }
 
-    /// Whether the outcome is final.
+    /// Returns whether the outcome is final.
     pub fn is_over(&self) -> bool {
         match &self.stage {
             Stage::Pods(pods) => pods.is_over(),
@@ -192,13 +198,15 @@ impl Scrape {
         }
     }
 
-    /// The outcome so far. Records in `way` if only the Service was reachable.
+    /// Returns the outcome so far. If the round succeeded only by falling back to the Service, this marks the pods as
+    /// unaddressable in `way`, so that later rounds start with the Service.
     pub fn conclude(&self, way: &mut Way, known: &dyn Known) -> Outcome {
         match &self.stage {
             Stage::Pods(pods) => pods.conclude(self.compat, known),
             Stage::Service(service) => {
                 let outcome = service.conclude();
-                if self.way.asks_pods() && outcome.is_recorded() {
+                let fell_back = self.way.asks_pods();
+                if fell_back && outcome.is_recorded() {
                     way.mark_unaddressable();
                 }
                 outcome
@@ -210,34 +218,32 @@ impl Scrape {
 /// The sum of several pods' stats.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sum {
-    numbers: [f64; 4],
-    of: usize,
+    pods: usize,
+    average_concurrency: f64,
+    average_proxied_concurrency: f64,
+    request_count: f64,
+    proxied_request_count: f64,
 }
 
 impl Sum {
     fn add(&mut self, stat: &Stat) {
-        let numbers = [
-            stat.average_concurrency,
-            stat.average_proxied_concurrency,
-            stat.request_count,
-            stat.proxied_request_count,
-        ];
-        for (sum, number) in self.numbers.iter_mut().zip(numbers) {
-            *sum += number;
-        }
-        self.of += 1;
+        self.pods += 1;
+        self.average_concurrency += stat.average_concurrency;
+        self.average_proxied_concurrency += stat.average_proxied_concurrency;
+        self.request_count += stat.request_count;
+        self.proxied_request_count += stat.proxied_request_count;
     }
 
     /// Scales the sample's mean to `population` pods.
     fn extrapolated(self, population: usize) -> Stat {
-        let [average_concurrency, average_proxied_concurrency, request_count, proxied_request_count] =
-            self.numbers.map(|sum| sum / self.of as f64 * population as f64);
+        let sampled = self.pods as f64;
+        let population = population as f64;
         Stat {
             pod_name: SCRAPER.into(),
-            average_concurrency,
-            average_proxied_concurrency,
-            request_count,
-            proxied_request_count,
+            average_concurrency: self.average_concurrency / sampled * population,
+            average_proxied_concurrency: self.average_proxied_concurrency / sampled * population,
+            request_count: self.request_count / sampled * population,
+            proxied_request_count: self.proxied_request_count / sampled * population,
         }
     }
 }

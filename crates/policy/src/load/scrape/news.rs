@@ -1,36 +1,36 @@
-//! Suppresses repeated scrape errors.
+//! Decides when a scrape error is worth logging, so that a repeated error is logged only once.
 
 use super::ScrapeError;
 use model::compat::Compat;
 
-/// A scrape error as Knative represents it: a sentinel, or a fresh value that wraps one.
+/// The error of one round, with the detail that decides whether Knative would log it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Told {
     /// The kind of error.
     pub error: ScrapeError,
-    /// Knative would allocate this error anew in each round.
+    /// Whether Knative wraps this error in a new value in each round. Knative compares errors by identity, so it never
+    /// recognises a wrapped error as a repeat.
     pub wrapped: bool,
 }
 
-/// The last error of one revision's scrapes.
+/// Remembers the last error that was logged for one revision's scrapes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct News {
     last: Option<Told>,
 }
 
 impl News {
-    /// Records a round's error, or its absence, and returns whether to report it. Knative compares errors by identity,
-    /// so strict mode reports a wrapped one every time.
-    pub fn note(&mut self, now: Option<Told>, compat: Compat) -> bool {
-        let known = match (self.last, now) {
-            (None, None) => true,
-            (Some(last), Some(now)) if compat == Compat::Strict => last.error == now.error && !last.wrapped,
-            (Some(last), Some(now)) => last.error == now.error,
-            _ => false,
+    /// Records a round's error, or `None` for a success. Returns true if the result differs from the last one, and so
+    /// should be logged. In strict mode, every result differs from a wrapped error.
+    pub fn note(&mut self, current: Option<Told>, compat: Compat) -> bool {
+        let has_changed = match (self.last, current) {
+            (None, None) => false,
+            (None, Some(_)) | (Some(_), None) => true,
+            (Some(last), Some(current)) => last.error != current.error || (compat == Compat::Strict && last.wrapped),
         };
-        if !known {
-            self.last = now;
+        if has_changed {
+            self.last = current;
         }
-        !known
+        has_changed
     }
 }

@@ -7,32 +7,48 @@ use model::moment::Moment;
 use model::stat::Stat;
 use std::time::Duration;
 
+/// A sample that is taken from the pods directly. Pods are identified by their index among the candidates.
 #[derive(Debug)]
-pub(super) struct Pods {
-    /// Candidate indices in scrape order.
+pub(super) struct PodSample {
+    /// All candidates, in the order in which they are scraped.
     order: Vec<usize>,
+    /// How many pods of `order` have been handed out as targets.
     started: usize,
     in_flight: usize,
-    /// The sample size.
-    wanted: usize,
-    stats: Vec<(usize, Stat)>,
-    failures: [usize; 2],
+    /// How many responses complete the sample.
+    size: usize,
+    /// Each pod that responded, with its stat.
+    responses: Vec<(usize, Stat)>,
+    mesh_failures: usize,
+    other_failures: usize,
 }
 
-impl Pods {
-    pub(super) fn new(pods: &[Candidate], window: Duration, now: Moment, draw: &mut dyn FnMut(usize) -> usize) -> Pods {
-        let is_old = |pod: &usize| now.since(pods[*pod].since) >= window;
-        let (mut old, mut young): (Vec<usize>, Vec<usize>) = (0..pods.len()).partition(is_old);
-        let wanted = sample_size(pods.len() as f64) as usize;
-        // Old pods go first. Only the group that the sample does not exhaust needs shuffling.
-        let drawn = if old.len() < wanted { &mut young } else { &mut old };
-        shuffle(drawn, draw);
-        old.append(&mut young);
-        Pods { order: old, started: 0, in_flight: 0, wanted, stats: Vec::with_capacity(wanted), failures: [0; 2] }
+impl PodSample {
+    pub(super) fn new(
+        pods: &[Candidate],
+        stable_window: Duration,
+        now: Moment,
+        draw: &mut dyn FnMut(usize) -> usize,
+    ) -> PodSample {
+        let size = sample_size(pods.len() as f64) as usize;
+        let (mut old, mut young): (Vec<usize>, Vec<usize>) =
+            (0..pods.len()).partition(|&pod| now.since(pods[pod].since) >= stable_window);
+        // Old pods are scraped first. If there are too few, the sample takes them all, so only the choice among the
+        // young pods needs to be random.
+        if old.len() < size {
+            shuffle(&mut young, draw);
+        } else {
+            shuffle(&mut old, draw);
+        }
+        let mut order = old;
+        order.append(&mut young);
+        let responses = Vec::with_capacity(size);
+        PodSample { order, started: 0, in_flight: 0, size, responses, mesh_failures: 0, other_failures: 0 }
     }
 
+    /// Returns the next pod to scrape, unless the scrapes in flight can complete the sample or no pod is left.
     pub(super) fn next_target(&mut self) -> Option<usize> {
-        if self.stats.len() + self.in_flight >= self.wanted {
+        if self.responses.len() + self.in_flight >= self.size {
             return None;
         }
         let pod = *self.order.get(self.started)?;
@@ -44,54 +60,81 @@ impl Pods {
     pub(super) fn record(&mut self, pod: usize, result: Result<PodStat, Missed>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         match result {
-            Ok(response) => self.stats.push((pod, response.stat)),
-            Err(why) => self.failures[usize::from(why == Missed::Mesh)] += 1,
+            Ok(response) => self.responses.push((pod, response.stat)),
+            Err(Missed::Mesh) => self.mesh_failures += 1,
+            Err(Missed::Other) => self.other_failures += 1,
         }
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.stats.len() >= self.wanted || (self.in_flight == 0 && self.started == self.order.len())
+        let is_exhausted = self.in_flight == 0 && self.started == self.order.len();
+        self.is_complete() || is_exhausted
     }
 
+    /// Extrapolates the responses so far to all pods that do not push their stats.
     pub(super) fn conclude(&self, compat: Compat, known: &dyn Known) -> Outcome {
-        let pushes = |pod: &usize| known.pushes(*pod);
-        let population = self.order.iter().filter(|pod| !pushes(pod)).count();
+        let population = self.order.iter().filter(|&&pod| !known.pushes(pod)).count();
         if population == 0 {
             return Outcome { stat: Ok(None), partial: false };
         }
+        match self.sum(compat, known) {
+            Ok(sum) => Outcome { stat: Ok(Some(sum.extrapolated(population))), partial: !self.is_complete() },
+            Err(error) => Outcome { stat: Err(error), partial: false },
+        }
+    }
+
+    fn is_complete(&self) -> bool {
+        self.responses.len() >= self.size
+    }
+
+    /// Adds up the load of the sampled pods that do not push their stats.
+    fn sum(&self, compat: Compat, known: &dyn Known) -> Result<Sum, ScrapeError> {
+        let only_mesh_failures = self.mesh_failures > 0 && self.other_failures == 0;
+        if self.responses.is_empty() && only_mesh_failures {
+            return Err(ScrapeError::DirectNotAvailable);
+        }
         let mut sum = Sum::default();
-        self.stats.iter().filter(|(pod, _)| !pushes(pod)).for_each(|(_, stat)| sum.add(stat));
-        let enough = self.stats.len() >= self.wanted;
-        let [other, mesh] = self.failures;
-        let stat = match (enough, compat) {
-            _ if self.stats.is_empty() && mesh > 0 && other == 0 => Err(ScrapeError::DirectNotAvailable),
-            // Every pod that responded has started pushing, so the sample is empty.
-            _ if sum.of == 0 => Err(ScrapeError::PodsExhausted),
-            (true, _) => Ok(Some(sum.extrapolated(population))),
-            (false, Compat::Better) => Ok(Some(self.with_silent(sum, known).extrapolated(population))),
-            (false, Compat::Strict) => Err(ScrapeError::PodsExhausted),
-        };
-        let partial = !enough && stat.is_ok();
-        Outcome { stat, partial }
+        for (pod, stat) in &self.responses {
+            if !known.pushes(*pod) {
+                sum.add(stat);
+            }
+        }
+        // Either no pod responded, or every pod that did has started pushing.
+        if sum.pods == 0 {
+            return Err(ScrapeError::PodsExhausted);
+        }
+        if !self.is_complete() {
+            match compat {
+                Compat::Better => self.add_silent_pods(&mut sum, known),
+                Compat::Strict => return Err(ScrapeError::PodsExhausted),
+            }
+        }
+        Ok(sum)
+    }
+
+    /// Adds an estimate for each scraped pod that has not responded. The estimate is the sample's mean, or the pod's
+    /// last load if that is higher, because the pod may be silent from overload.
+    fn add_silent_pods(&self, sum: &mut Sum, known: &dyn Known) {
+        let mean = sum.extrapolated(1);
+        for &pod in &self.order[..self.started] {
+            if known.pushes(pod) || self.has_responded(pod) {
+                continue;
+            }
+            match known.last(pod) {
+                Some(last) if direct_concurrency(&last) > direct_concurrency(&mean) => sum.add(&last),
+                _ => sum.add(&mean),
+            }
+        }
+    }
+
+    fn has_responded(&self, pod: usize) -> bool {
+        self.responses.iter().any(|(responder, _)| *responder == pod)
     }
 }
 
-impl Pods {
-    /// Counts each pod that did not respond at the sample's mean, or at its last load if higher: it may be overloaded.
-    fn with_silent(&self, mut sum: Sum, known: &dyn Known) -> Sum {
-        let average = sum.extrapolated(1);
-        let silent = |pod: &&usize| !known.pushes(**pod) && self.stats.iter().all(|(other, _)| other != *pod);
-        for pod in self.order[..self.started].iter().filter(silent) {
-            let mut stat = average.clone();
-            if let Some(last) = known.last(*pod) {
-                let more = last.average_concurrency - last.average_proxied_concurrency
-                    > stat.average_concurrency - stat.average_proxied_concurrency;
-                stat = if more { last } else { stat };
-            }
-            sum.add(&stat);
-        }
-        sum
-    }
+/// Returns the concurrency that did not come through an activator.
+fn direct_concurrency(stat: &Stat) -> f64 {
+    stat.average_concurrency - stat.average_proxied_concurrency
 }
 
 fn shuffle(pods: &mut [usize], draw: &mut dyn FnMut(usize) -> usize) {

@@ -1,4 +1,8 @@
 //! Scrapes through the Service address until enough distinct pods have responded.
+//!
+//! The Service chooses the pod for each scrape, so a scrape may reach a pod that has already responded.
+//! Each slot of the sample is therefore retried until it reaches a new pod that is older than the
+//! stable window. The stats of younger pods are kept in reserve, in case old pods are too few.
 
 use super::{Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::collect::sample_size;
@@ -7,98 +11,119 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Most attempts per sample slot.
-const TRIES_MAX: u32 = 10;
+/// The most attempts per slot.
+const ATTEMPTS_MAX: u32 = 10;
 
+/// A sample that is taken through the Service.
 #[derive(Debug)]
-pub(super) struct Service {
+pub(super) struct ServiceSample {
+    /// The number of ready pods.
     population: usize,
-    window: Duration,
+    stable_window: Duration,
+    /// One slot for each pod that the sample needs.
     slots: Vec<Slot>,
-    seen: BTreeSet<Arc<str>>,
-    old: Vec<Stat>,
-    /// Stats of pods younger than the window, used only if old pods are too few.
-    young: Vec<Stat>,
+    /// The names of the pods that have responded.
+    responded: BTreeSet<Arc<str>>,
+    old_stats: Vec<Stat>,
+    young_stats: Vec<Stat>,
 }
 
-/// One index in the sample, retried until it reaches a new pod.
 #[derive(Clone, Copy, Debug, Default)]
 struct Slot {
-    tries: u32,
-    in_flight: bool,
-    ended: Option<Result<(), ScrapeError>>,
+    attempts: u32,
+    state: SlotState,
 }
 
-impl Service {
-    pub(super) fn new(ready: usize, window: Duration) -> Service {
-        let wanted = sample_size(ready as f64) as usize;
-        Service {
-            population: ready,
-            window,
-            slots: vec![Slot::default(); wanted],
-            seen: BTreeSet::new(),
-            old: Vec::new(),
-            young: Vec::new(),
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum SlotState {
+    /// The slot needs an attempt.
+    #[default]
+    Open,
+    InFlight,
+    Done,
+    Failed(ScrapeError),
+}
+
+impl ServiceSample {
+    pub(super) fn new(ready_pods: usize, stable_window: Duration) -> ServiceSample {
+        let size = sample_size(ready_pods as f64) as usize;
+        ServiceSample {
+            population: ready_pods,
+            stable_window,
+            slots: vec![Slot::default(); size],
+            responded: BTreeSet::new(),
+            old_stats: Vec::new(),
+            young_stats: Vec::new(),
         }
     }
 
+    /// Starts an attempt for the first open slot, and returns that slot's index.
     pub(super) fn next_target(&mut self) -> Option<usize> {
         if self.is_over() {
             return None;
         }
-        let open = |slot: &Slot| slot.ended.is_none() && !slot.in_flight;
-        let index = self.slots.iter().position(open)?;
-        self.slots[index].in_flight = true;
-        self.slots[index].tries += 1;
+        let index = self.slots.iter().position(|slot| slot.state == SlotState::Open)?;
+        self.slots[index].state = SlotState::InFlight;
+        self.slots[index].attempts += 1;
         Some(index)
     }
 
+    /// Records the result of an attempt for the slot at `index`.
     pub(super) fn record(&mut self, index: usize, result: Result<PodStat, Missed>) {
-        let full = self.slots.len();
-        let Some(slot) = self.slots.get_mut(index) else { return };
-        slot.in_flight = false;
-        let last = slot.tries >= TRIES_MAX;
-        let ended = match result {
-            Err(_) => last.then_some(Err(ScrapeError::Other)),
-            Ok(response) if self.seen.contains(&response.stat.pod_name) => {
-                last.then_some(Err(ScrapeError::DidNotReceiveStat))
-            }
-            Ok(response) => {
-                self.seen.insert(response.stat.pod_name.clone());
-                if response.uptime >= self.window.as_secs_f64() {
-                    self.old.push(response.stat);
-                    Some(Ok(()))
-                } else if self.young.len() < full {
-                    self.young.push(response.stat);
-                    last.then_some(Ok(()))
-                } else {
-                    Some(Ok(()))
-                }
-            }
+        let Some(slot) = self.slots.get(index) else { return };
+        let can_retry = slot.attempts < ATTEMPTS_MAX;
+        let state = match result {
+            Ok(response) => self.add_response(response, can_retry),
+            Err(_) if can_retry => SlotState::Open,
+            Err(_) => SlotState::Failed(ScrapeError::Other),
         };
-        slot.ended = ended;
+        self.slots[index].state = state;
     }
 
-    /// One failed slot ends the round, because the sample cannot be completed.
+    /// Keeps the response if the sample can use it, and returns the next state of its slot.
+    fn add_response(&mut self, response: PodStat, can_retry: bool) -> SlotState {
+        let is_new_pod = self.responded.insert(response.stat.pod_name.clone());
+        if !is_new_pod {
+            return if can_retry { SlotState::Open } else { SlotState::Failed(ScrapeError::DidNotReceiveStat) };
+        }
+        if response.uptime >= self.stable_window.as_secs_f64() {
+            self.old_stats.push(response.stat);
+            return SlotState::Done;
+        }
+        // Once the young pods alone can fill the sample, the slot stops looking for an old pod.
+        if self.young_stats.len() >= self.slots.len() {
+            return SlotState::Done;
+        }
+        self.young_stats.push(response.stat);
+        if can_retry { SlotState::Open } else { SlotState::Done }
+    }
+
+    /// Returns whether the round has ended. One failed slot ends it, because the sample cannot be completed.
     pub(super) fn is_over(&self) -> bool {
-        let failed = self.slots.iter().any(|slot| matches!(slot.ended, Some(Err(_))));
-        failed || self.slots.iter().all(|slot| slot.ended.is_some())
+        let has_failed = self.slots.iter().any(|slot| matches!(slot.state, SlotState::Failed(_)));
+        has_failed || self.slots.iter().all(|slot| slot.state == SlotState::Done)
     }
 
     pub(super) fn conclude(&self) -> Outcome {
-        let nothing = |stat| Outcome { stat, partial: false };
+        Outcome { stat: self.total_load(), partial: false }
+    }
+
+    /// Extrapolates the sample to all pods. Returns `None` if there are no pods.
+    fn total_load(&self) -> Result<Option<Stat>, ScrapeError> {
         if self.population == 0 {
-            return nothing(Ok(None));
+            return Ok(None);
         }
-        if self.slots.iter().any(|slot| slot.ended == Some(Err(ScrapeError::Other))) {
-            return nothing(Err(ScrapeError::Other));
+        if self.slots.iter().any(|slot| slot.state == SlotState::Failed(ScrapeError::Other)) {
+            return Err(ScrapeError::Other);
         }
-        let wanted = self.slots.len();
-        if self.old.len() + self.young.len() < wanted {
-            return nothing(Err(ScrapeError::DidNotReceiveStat));
+        let size = self.slots.len();
+        if self.old_stats.len() + self.young_stats.len() < size {
+            return Err(ScrapeError::DidNotReceiveStat);
         }
         let mut sum = Sum::default();
-        self.old.iter().chain(&self.young).take(wanted).for_each(|stat| sum.add(stat));
-        nothing(Ok(Some(sum.extrapolated(self.population))))
+        for stat in self.old_stats.iter().chain(&self.young_stats).take(size) {
+            sum.add(stat);
+        }
+        Ok(Some(sum.extrapolated(self.population)))
     }
 }

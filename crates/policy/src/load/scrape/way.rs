@@ -7,22 +7,24 @@ use crate::mesh::MeshMode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Way {
     mode: MeshMode,
+    /// Whether the mesh passes requests through to a chosen pod (`enable-mesh-pod-addressability`).
     passthrough: bool,
+    /// False once a round has succeeded only by falling back to the Service.
     addressable: bool,
 }
 
 impl Way {
-    /// Assumes that pods are addressable. `passthrough` is `enable-mesh-pod-addressability`.
+    /// Starts by assuming that pods are addressable. `passthrough` is the setting `enable-mesh-pod-addressability`.
     pub fn new(mode: MeshMode, passthrough: bool) -> Way {
         Way { mode, passthrough, addressable: true }
     }
 
-    /// True while pods are taken to be addressable.
+    /// Returns whether pods are still assumed to be reachable at their own addresses.
     pub fn pods_are_addressable(&self) -> bool {
         self.addressable
     }
 
-    /// Whether pods are scraped directly.
+    /// Returns whether pods are scraped directly.
     pub fn asks_pods(&self) -> bool {
         match self.mode {
             MeshMode::Auto => self.addressable || self.passthrough,
@@ -31,10 +33,9 @@ impl Way {
         }
     }
 
-    /// Whether this error makes the round fall back to the Service.
-    pub(super) fn falls_back(&self, error: Option<&ScrapeError>) -> bool {
-        let hidden = error == Some(&ScrapeError::DirectNotAvailable);
-        hidden && self.mode == MeshMode::Auto && !self.passthrough
+    /// Returns whether a round falls back to the Service after direct scraping has ended with `error`.
+    pub(super) fn falls_back_after(&self, error: ScrapeError) -> bool {
+        error == ScrapeError::DirectNotAvailable && self.mode == MeshMode::Auto && !self.passthrough
     }
 
     pub(super) fn mark_unaddressable(&mut self) {

@@ -4,25 +4,29 @@
 //! [`DelayWindow`] returns the largest recent value.
 //!
 //! As in Knative, buckets are aligned to the Unix epoch, so a revision's windows share their bucket
-//! boundaries.
+//! boundaries. A bucket's *index* counts the buckets since the epoch. Its *slot* is its position in
+//! the ring, which is the index modulo the ring's length.
+
+mod delay;
+
+pub use delay::DelayWindow;
 
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Aggregation;
-use std::collections::VecDeque;
 use std::time::Duration;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-/// Caps a window at a day of seconds. Valid settings allow at most an hour.
-const MOST_BUCKETS: i64 = 86_400;
+/// The most buckets in a window: a day of seconds. Valid settings allow at most an hour.
+const BUCKETS_MAX: i64 = 86_400;
 
 /// A ring of time buckets with their running total.
 ///
 /// The total is updated incrementally, never recomputed, to match Knative's floating-point results exactly.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Window {
-    /// Unallocated while the window is empty.
+    /// The ring, which is not allocated while the window is empty.
     buckets: Vec<f64>,
     /// The number of buckets when allocated.
     length: usize,
@@ -30,9 +34,9 @@ pub struct Window {
     granularity: i64,
     /// Nanoseconds in the window.
     span: i64,
-    /// Bucket of the earliest write that counts, `None` = unknown or none.
+    /// The index of the earliest written bucket that counts; `None` if there is none, or it is unknown.
     first: Option<i64>,
-    /// Bucket of the latest write, `None` = none yet.
+    /// The index of the latest written bucket; `None` before the first write.
     last: Option<i64>,
     total: f64,
     aggregation: Aggregation,
@@ -41,34 +45,34 @@ pub struct Window {
 /// A [`Window`]'s state, for persistence. A restored window gives bit-identical results.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedWindow {
-    /// Bucket of the earliest write that counts.
+    /// The index of the earliest written bucket that counts.
     pub first: Option<i64>,
-    /// Bucket of the latest write.
+    /// The index of the latest written bucket.
     pub last: Option<i64>,
-    /// The running total, which rounding can make differ from the buckets' sum.
+    /// The running total. Because of rounding, it can differ from the sum of the buckets.
     pub total: f64,
     /// The buckets, oldest first, without leading zeros.
     pub buckets: Vec<f64>,
 }
 
 impl Window {
-    /// An empty window of one-second buckets.
+    /// Creates an empty window of one-second buckets.
     pub fn new(span: Duration, aggregation: Aggregation) -> Window {
         Window::with_granularity(span, 1, aggregation)
     }
 
-    /// An empty window of buckets of that many seconds, at least one.
+    /// Creates an empty window whose buckets are `seconds` long, and at least one second.
     pub fn with_granularity(span: Duration, seconds: u32, aggregation: Aggregation) -> Window {
         let granularity = i64::from(seconds.max(1));
         let (length, span) = layout(span, granularity);
         Window { buckets: Vec::new(), length, granularity, span, first: None, last: None, total: 0.0, aggregation }
     }
 
+    /// Exports the state for [`Window::restore`].
     pub fn save(&self) -> SavedWindow {
         let last = self.last.unwrap_or_default();
-        let buckets = (0..as_index(self.buckets.len())).rev().map(|back| self.bucket(last - back));
-        let is_nothing = |bucket: &f64| bucket.to_bits() == 0;
-        let buckets = buckets.skip_while(is_nothing).collect();
+        let oldest_first = (0..as_index(self.buckets.len())).rev().map(|age| self.bucket(last - age));
+        let buckets = oldest_first.skip_while(|&value| is_positive_zero(value)).collect();
         SavedWindow { first: self.first, last: self.last, total: self.total, buckets }
     }
 
@@ -79,13 +83,13 @@ impl Window {
         window.last = saved.last;
         window.total = saved.total;
         let Some(last) = saved.last else { return window };
-        if saved.buckets.is_empty() && saved.total.to_bits() == 0 {
+        if saved.buckets.is_empty() && is_positive_zero(saved.total) {
             return window;
         }
         window.buckets = vec![0.0; window.length];
-        for (back, bucket) in saved.buckets.iter().rev().take(window.length).enumerate() {
-            let slot = window.slot(last.saturating_sub(as_index(back)));
-            window.buckets[slot] = *bucket;
+        for (age, value) in saved.buckets.iter().rev().take(window.length).enumerate() {
+            let slot = window.slot(last.saturating_sub(as_index(age)));
+            window.buckets[slot] = *value;
         }
         window
     }
@@ -94,15 +98,18 @@ impl Window {
         self.aggregation
     }
 
-    /// Adds `value` to the bucket of `at`. A value a whole window older than the latest write is dropped.
+    /// Adds `value` to the bucket of `at`. Drops the value if `at` is a whole window before the latest write.
     pub fn record(&mut self, at: Moment, value: f64) {
         self.record_all(self.index(at), [value]);
     }
 
-    /// Adds values to a bucket, one after the other.
+    /// Adds values to the bucket `index`, one after the other.
     pub(crate) fn record_all(&mut self, index: i64, values: impl IntoIterator<Item = f64>) {
-        if self.last != Some(index) && !self.advance_to(index) {
-            return;
+        if self.last != Some(index) {
+            if self.is_too_old(index) {
+                return;
+            }
+            self.extend_to(index);
         }
         if self.buckets.is_empty() {
             self.buckets = vec![0.0; self.length];
@@ -114,7 +121,7 @@ impl Window {
         }
     }
 
-    /// Prefetches the bucket for `index`.
+    /// Prefetches the bucket `index` by reading it. The result has no meaning.
     pub(crate) fn touch(&self, index: i64) -> u64 {
         self.bucket(index).to_bits()
     }
@@ -131,100 +138,106 @@ impl Window {
         self.buckets.capacity() * size_of::<f64>()
     }
 
-    /// The average at `now`. A flat one divides by the seconds from the first
-    /// write (or the start of the window) to the last: holes between writes
-    /// count as zero, silence at the end does not.
+    /// Returns the average at `now`.
+    ///
+    /// A flat average covers the buckets from the first write, or the start of the window, to the last write. Gaps
+    /// between writes therefore count as zero, but silence since the last write does not.
     pub fn average(&self, now: Moment) -> f64 {
         match self.aggregation {
-            Aggregation::Linear => self.linear(self.index(now)),
-            Aggregation::WeightedExponential => self.weighted(self.index(now)),
+            Aggregation::Linear => self.flat_average(self.index(now)),
+            Aggregation::WeightedExponential => self.weighted_average(self.index(now)),
         }
     }
 
-    /// The value of one second; `None` outside the recorded range, or if buckets are longer than a second.
+    /// Returns the value of the Unix second `index`. Returns `None` outside the recorded range, or if buckets are
+    /// longer than a second.
     pub fn second(&self, index: i64) -> Option<f64> {
         let first = self.first?;
         let last = self.last?;
-        let within = index >= first && index <= last && last - index < as_index(self.buckets.len());
-        (self.granularity == 1 && within).then(|| self.buckets[self.slot(index)])
+        if self.granularity != 1 || !(first..=last).contains(&index) {
+            return None;
+        }
+        let is_in_ring = last - index < as_index(self.buckets.len());
+        is_in_ring.then(|| self.buckets[self.slot(index)])
     }
 
-    /// The value of each second up to `now`, oldest first; `None` where unknown.
+    /// Returns the value of each second up to `now`, oldest first; `None` where unknown.
     pub fn seconds(&self, now: Moment) -> Vec<Option<f64>> {
         let newest = self.index(now);
         (newest - as_index(self.length) + 1..=newest).map(|index| self.second(index)).collect()
     }
 
-    /// True when nothing was recorded for longer than the window.
+    /// Returns whether nothing was recorded for longer than the window.
     pub fn is_empty(&self, now: Moment) -> bool {
         match self.last {
-            Some(last) => self.gap(last, self.index(now)) > self.span,
+            Some(last) => self.nanos_between(last, self.index(now)) > self.span,
             None => true,
         }
     }
 
-    /// Changes the length and keeps the latest buckets, if there was a write
-    /// within the old length before `now`.
+    /// Changes the window's length. The latest buckets are kept, unless the window is empty at `now`.
     ///
-    /// Knative then claims a whole old window of history, even if there
-    /// was less, so the average of a young window drops. [`Compat::Better`]
-    /// claims just the history that is there.
+    /// Knative then averages over the whole old length, even if less was recorded, so the average of a
+    /// young window drops. [`Compat::Better`] averages only over the recorded buckets that were kept.
     pub fn resize(&mut self, span: Duration, now: Moment, compat: Compat) {
         let (length, span) = layout(span, self.granularity);
         if span == self.span {
             return;
         }
         let last = if self.is_empty(now) { None } else { self.last };
-        let old = std::mem::take(&mut self.buckets);
-        let before = std::mem::replace(&mut self.length, length);
+        let old_buckets = std::mem::take(&mut self.buckets);
+        let old_length = std::mem::replace(&mut self.length, length);
         self.total = 0.0;
         self.span = span;
         let Some(last) = last else {
             self.first = None;
             return;
         };
-        let kept = length.min(before);
-        if !old.is_empty() {
+        let kept = as_index(length.min(old_length));
+        if !old_buckets.is_empty() {
             self.buckets = vec![0.0; length];
-            for back in 0..as_index(kept) {
-                let value = old[wrap(last - back, before)];
-                self.buckets[wrap(last - back, length)] = value;
+            for age in 0..kept {
+                let value = old_buckets[wrap(last - age, old_length)];
+                self.buckets[wrap(last - age, length)] = value;
                 self.total += value;
             }
         }
         self.first = Some(match compat {
-            Compat::Strict => last - (as_index(before) - 1),
-            Compat::Better => self.first.unwrap_or(last).max(last - (as_index(kept) - 1)),
+            Compat::Strict => last - (as_index(old_length) - 1),
+            Compat::Better => self.first.unwrap_or(last).max(last - (kept - 1)),
         });
     }
 
-    /// Advances the window to include `index`. Returns false if `index` is too old.
-    fn advance_to(&mut self, index: i64) -> bool {
-        let Some(last) = self.last else {
-            self.restart(index);
-            return true;
-        };
-        if index < last && self.gap(index, last) >= self.span {
-            return false;
-        }
-        self.first = Some(self.first.map_or(index, |first| first.min(index)));
-        if index > last {
-            if self.gap(last, index) >= self.span {
-                self.restart(index);
-            } else {
-                for passed in last + 1..=index {
-                    let slot = self.slot(passed);
-                    if let Some(bucket) = self.buckets.get_mut(slot) {
-                        self.total -= *bucket;
-                        *bucket = 0.0;
-                    }
-                }
-                self.last = Some(index);
-            }
-        }
-        true
+    /// Returns whether the bucket `index` is at least a whole window before the latest write.
+    fn is_too_old(&self, index: i64) -> bool {
+        self.last.is_some_and(|last| index < last && self.nanos_between(index, last) >= self.span)
     }
 
+    /// Extends the written range to include the bucket `index`, and clears the buckets that leave the window.
+    fn extend_to(&mut self, index: i64) {
+        let Some(last) = self.last else {
+            self.restart(index);
+            return;
+        };
+        self.first = Some(self.first.map_or(index, |first| first.min(index)));
+        if index <= last {
+            return;
+        }
+        if self.nanos_between(last, index) >= self.span {
+            self.restart(index);
+            return;
+        }
+        for new_index in last + 1..=index {
+            let slot = self.slot(new_index);
+            if let Some(expired) = self.buckets.get_mut(slot) {
+                self.total -= *expired;
+                *expired = 0.0;
+            }
+        }
+        self.last = Some(index);
+    }
+
+    /// Clears the window, and starts it again at the bucket `index`.
     fn restart(&mut self, index: i64) {
         self.buckets.fill(0.0);
         self.total = 0.0;
@@ -232,34 +245,36 @@ impl Window {
         self.last = Some(index);
     }
 
-    fn linear(&self, now: i64) -> f64 {
+    fn flat_average(&self, now_index: i64) -> f64 {
         let Some(last) = self.last else { return 0.0 };
-        if self.gap(last, now) >= self.span {
+        if self.nanos_between(last, now_index) >= self.span {
             return 0.0;
         }
-        let most = as_index(self.length);
-        let silent = (now - last).max(0);
+        let length = as_index(self.length);
+        let silent_buckets = (now_index - last).max(0);
+        // The slots of the buckets since the last write still hold values that have left the window.
         let mut sum = self.total;
-        for passed in last + 1..=last + silent {
-            sum -= self.bucket(passed);
+        for index in last + 1..=last + silent_buckets {
+            sum -= self.bucket(index);
         }
-        let seen = self.first.map_or(most, |first| last - first + 1);
-        let divisor = seen.min(most - silent);
+        let recorded_buckets = self.first.map_or(length, |first| last - first + 1);
+        let divisor = recorded_buckets.min(length - silent_buckets);
         debug_assert!(divisor > 0, "a window with a write has at least one bucket");
         round6(sum / divisor as f64)
     }
 
-    fn weighted(&self, now: i64) -> f64 {
+    /// Returns an average in which the weight of a bucket decays exponentially with its age.
+    fn weighted_average(&self, now_index: i64) -> f64 {
         let Some(last) = self.last else { return 0.0 };
-        if self.gap(last, now) > self.span {
+        if self.nanos_between(last, now_index) > self.span {
             return 0.0;
         }
-        let silent = (now - last).max(0);
+        let silent_buckets = (now_index - last).max(0);
         let coefficient = weighted_coefficient(self.length);
-        let mut weight = coefficient * decay(coefficient, silent);
+        let mut weight = coefficient * decay(coefficient, silent_buckets);
         let mut sum = 0.0;
-        for back in 0..as_index(self.length) - silent {
-            sum += self.bucket(last - back) * weight;
+        for age in 0..as_index(self.length) - silent_buckets {
+            sum += self.bucket(last - age) * weight;
             weight *= 1.0 - coefficient;
         }
         sum
@@ -277,115 +292,31 @@ impl Window {
         self.buckets.get(self.slot(index)).copied().unwrap_or(0.0)
     }
 
-    /// Nanoseconds from one bucket to another; negative when `to` is earlier.
-    fn gap(&self, from: i64, to: i64) -> i64 {
+    /// Returns the time from one bucket to another, which is negative if `to` is earlier.
+    fn nanos_between(&self, from: i64, to: i64) -> i64 {
         (to - from).saturating_mul(self.granularity).saturating_mul(NANOS_PER_SECOND)
     }
 }
 
-/// The weight of the newest of `buckets` buckets: chosen so that all weights sum to 99.99 %, but at least 0.2.
+/// Returns the weight of the newest bucket in a window of `buckets` buckets. The weight is chosen so that all weights
+/// sum to 99.99 %, but is at least 0.2.
 pub fn weighted_coefficient(buckets: usize) -> f64 {
-    const UNSEEN: f64 = 1.0 - 0.9999;
-    (1.0 - UNSEEN.powf(1.0 / buckets as f64)).max(0.2)
+    const WEIGHT_OUTSIDE_WINDOW: f64 = 1.0 - 0.9999;
+    (1.0 - WEIGHT_OUTSIDE_WINDOW.powf(1.0 / buckets as f64)).max(0.2)
 }
 
-/// The share that is left of a bucket's weight after `buckets` newer ones.
+/// Returns the fraction of a bucket's weight that is left once it is `buckets` buckets old.
 pub fn decay(coefficient: f64, buckets: i64) -> f64 {
     (1.0 - coefficient).powf(buckets as f64)
 }
 
-/// The largest of the values recorded within a span (`scale-down-delay`).
-///
-/// Values expire only when another is recorded, and by whole buckets, with the span rounded up.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DelayWindow {
-    /// Candidates, oldest first, each larger than all that follow.
-    values: VecDeque<(i64, i32)>,
-    buckets: i64,
-    granularity: Duration,
-}
-
-impl DelayWindow {
-    /// An empty window over `span`. `granularity` is truncated to whole seconds, and is at least one.
-    pub fn new(span: Duration, granularity: Duration) -> DelayWindow {
-        let granularity = Duration::from_secs(granularity.as_secs().max(1));
-        DelayWindow { values: VecDeque::new(), buckets: fitting(span, granularity), granularity }
-    }
-
-    /// Records `value` and returns the window's maximum.
-    pub fn record(&mut self, at: Moment, value: i32) -> i32 {
-        let seconds = i64::try_from(self.granularity.as_secs()).unwrap_or(i64::MAX);
-        let index = self.push(at.unix_seconds().div_euclid(seconds), value);
-        while self.values.front().is_some_and(|&(at, _)| index.saturating_sub(at) >= self.buckets) {
-            self.values.pop_front();
-        }
-        self.values.front().map_or(value, |&(_, largest)| largest)
-    }
-
-    /// Adds a candidate and returns its bucket.
-    fn push(&mut self, index: i64, value: i32) -> i64 {
-        // If time goes back, the value joins the newest bucket, which keeps `values` sorted.
-        let index = self.values.back().map_or(index, |&(newest, _)| newest.max(index));
-        while self.values.back().is_some_and(|&(_, smaller)| smaller <= value) {
-            self.values.pop_back();
-        }
-        // A smaller value of the same bucket would leave with the larger one.
-        if self.values.back().is_none_or(|&(newest, _)| newest != index) {
-            self.values.push_back((index, value));
-        }
-        index
-    }
-
-    /// The bucket and value of each candidate for the maximum, oldest first.
-    pub fn values(&self) -> Vec<(i64, i32)> {
-        self.values.iter().copied().collect()
-    }
-
-    /// Restores the output of [`DelayWindow::values`].
-    pub fn with_values(mut self, values: &[(i64, i32)]) -> DelayWindow {
-        // The next `record` removes expired values.
-        for &(index, value) in values {
-            self.push(index, value);
-        }
-        self
-    }
-
-    /// Frees the values if all have expired.
-    pub fn release(&mut self, now: Moment) {
-        let seconds = i64::try_from(self.granularity.as_secs()).unwrap_or(i64::MAX);
-        let index = now.unix_seconds().div_euclid(seconds);
-        if self.values.back().is_some_and(|&(newest, _)| index.saturating_sub(newest) >= self.buckets) {
-            self.values = VecDeque::new();
-        }
-    }
-
-    pub fn heap_bytes(&self) -> usize {
-        self.values.capacity() * size_of::<(i64, i32)>()
-    }
-
-    /// The largest at the last recording; `None` before the first.
-    pub fn largest(&self) -> Option<i32> {
-        self.values.front().map(|&(_, largest)| largest)
-    }
-
-    /// Changes the span, and keeps the recorded values.
-    pub fn resize(&mut self, span: Duration) {
-        self.buckets = fitting(span, self.granularity);
-    }
-}
-
-/// Number of buckets, and nanoseconds, of a window over `span`.
+/// Returns the number of buckets in a window over `span`, and the span in nanoseconds. Both are capped.
 fn layout(span: Duration, granularity: i64) -> (usize, i64) {
-    let bucket = granularity.saturating_mul(NANOS_PER_SECOND);
+    let bucket_nanos = granularity.saturating_mul(NANOS_PER_SECOND);
     let span = i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
-    let span = span.clamp(1, bucket.saturating_mul(MOST_BUCKETS));
-    let whole = span / bucket + i64::from(span % bucket != 0);
-    (usize::try_from(whole.max(1)).unwrap_or(1), span)
-}
-
-fn fitting(span: Duration, granularity: Duration) -> i64 {
-    let buckets = span.as_nanos().div_ceil(granularity.as_nanos()).max(1);
-    i64::try_from(buckets).unwrap_or(i64::MAX)
+    let span = span.clamp(1, bucket_nanos.saturating_mul(BUCKETS_MAX));
+    let rounded_up = span / bucket_nanos + i64::from(span % bucket_nanos != 0);
+    (usize::try_from(rounded_up.max(1)).unwrap_or(1), span)
 }
 
 fn wrap(index: i64, length: usize) -> usize {
@@ -396,7 +327,12 @@ fn as_index(length: usize) -> i64 {
     i64::try_from(length).unwrap_or(i64::MAX)
 }
 
-/// Hides the rounding error that a running total accumulates.
+/// Tells `0.0` from `-0.0`, which a bit-identical restore must keep.
+fn is_positive_zero(number: f64) -> bool {
+    number.to_bits() == 0
+}
+
+/// Rounds to six decimals, which hides the error that a running total accumulates.
 fn round6(number: f64) -> f64 {
     (number * 1e6).round() / 1e6
 }
@@ -537,31 +473,5 @@ mod tests {
                 }
             }
         }
-    }
-
-    #[test]
-    fn the_largest_value_stays_until_its_bucket_is_too_old() {
-        let mut window = DelayWindow::new(Duration::from_secs(6), Duration::from_secs(2));
-        let seen = [(0, 9), (2, 3), (4, 5), (6, 1), (8, 1), (10, 1)];
-        let largest = seen.map(|(at, value)| window.record(second(at), value));
-        assert_eq!(largest, [9, 9, 9, 5, 5, 1]);
-    }
-
-    #[test]
-    fn a_resized_delay_window_keeps_what_it_has_seen() {
-        let mut window = DelayWindow::new(Duration::from_secs(60), Duration::from_secs(2));
-        window.record(second(0), 9);
-        window.resize(Duration::from_secs(10));
-        assert_eq!(window.record(second(2), 1), 9);
-        assert_eq!(window.record(second(10), 1), 1);
-    }
-
-    #[test]
-    fn a_step_back_in_time_neither_panics_nor_brings_back_old_values() {
-        let mut window = DelayWindow::new(Duration::from_secs(4), Duration::from_secs(2));
-        window.record(second(100), 2);
-        assert_eq!(window.record(second(0), 1), 2);
-        assert_eq!(window.record(Moment::MIN, 3), 3);
-        assert_eq!(window.record(second(102), 1), 3);
     }
 }
