@@ -9,7 +9,7 @@ const DEFAULT_PERIOD: Duration = Duration::from_secs(15);
 const ALL_PODS: Policy = Policy { kind: PolicyKind::Percent, value: 100, period: DEFAULT_PERIOD };
 const FOUR_PODS: Policy = Policy { kind: PolicyKind::Pods, value: 4, period: DEFAULT_PERIOD };
 
-/// How fast the count may change, as the user wrote it. The default is `behavior: {}`.
+/// How fast the pod count may change, as the user wrote it. The default is `behavior: {}`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Behavior {
     pub scale_up: Rules,
@@ -19,28 +19,29 @@ pub struct Behavior {
 /// The rules for one direction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rules {
-    /// `stabilizationWindowSeconds`. Default: 0 up, and the controller's setting down.
+    /// `stabilizationWindowSeconds`. The default is 0 for scaling up, and the controller's setting for scaling down.
     pub stabilization_window: Option<Duration>,
+    /// `selectPolicy`.
     pub select: Select,
     /// `policies`; empty for the direction's defaults.
     pub policies: Vec<Policy>,
-    /// `tolerance`. Default: the controller's setting.
+    /// `tolerance`. The default is the controller's setting.
     pub tolerance: Option<f64>,
 }
 
 /// Which of several policies applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Select {
-    /// The one that allows the largest change.
+    /// The policy that allows the largest change.
     #[default]
     Max,
-    /// The one that allows the smallest change.
+    /// The policy that allows the smallest change.
     Min,
     /// No change in this direction.
     Disabled,
 }
 
-/// The largest change within a period.
+/// A limit on how much the pod count may change within a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// The unit of `value`.
@@ -60,7 +61,7 @@ pub enum PolicyKind {
 }
 
 impl Select {
-    /// The name in the API.
+    /// Returns the name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Select::Max => "Max",
@@ -75,7 +76,7 @@ impl Select {
 }
 
 impl PolicyKind {
-    /// The name in the API.
+    /// Returns the name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             PolicyKind::Pods => "Pods",
@@ -89,16 +90,17 @@ impl PolicyKind {
 }
 
 impl Behavior {
-    /// The scale-up policies, or by default 4 pods or 100 % in 15 s.
+    /// Returns the scale-up policies. The defaults allow 4 pods or 100 % in 15 s.
     pub fn up_policies(&self) -> &[Policy] {
         if self.scale_up.policies.is_empty() { &[FOUR_PODS, ALL_PODS] } else { &self.scale_up.policies }
     }
 
-    /// The scale-down policies, or by default 100 % in 15 s.
+    /// Returns the scale-down policies. The default allows 100 % in 15 s.
     pub fn down_policies(&self) -> &[Policy] {
         if self.scale_down.policies.is_empty() { &[ALL_PODS] } else { &self.scale_down.policies }
     }
 
+    /// Returns the stabilisation window for scaling up.
     pub fn up_window(&self) -> Duration {
         self.scale_up.stabilization_window.unwrap_or_default()
     }
@@ -118,7 +120,7 @@ impl Rules {
         if self.stabilization_window.is_some_and(|window| window > WINDOW_MAX) {
             return Err(format!("stabilizationWindowSeconds: must be at most {}", WINDOW_MAX.as_secs()));
         }
-        if self.tolerance.is_some_and(|tolerance| !(tolerance.is_finite() && tolerance >= 0.0)) {
+        if self.tolerance.is_some_and(|tolerance| !tolerance.is_finite() || tolerance < 0.0) {
             return Err("tolerance: must be a number that is not negative".to_owned());
         }
         for (index, policy) in self.policies.iter().enumerate() {

@@ -2,15 +2,15 @@
 
 use super::Settings;
 use super::behavior::Behavior;
-use super::limits::{ScaleEvents, limit_by_doubling};
+use super::limits::{Limited, ScaleEvents, limit_by_doubling};
 use super::metrics::{Metric, MetricError, Proposal, highest};
 use super::stabilize::Recommendations;
 use super::status::ConditionKind::{AbleToScale, ScaledToZero, ScalingActive, ScalingLimited};
 use super::status::{ConditionKind, Event, Reason, Status};
 use model::moment::Moment;
 
-/// Attempts to write the count while the writes conflict.
-const WRITES_MAX: usize = 5;
+/// The most attempts to write the pod count. Only a conflict is retried.
+const WRITE_ATTEMPTS_MAX: usize = 5;
 
 /// An autoscaler's specification, with its metrics' current readings.
 #[derive(Clone, Copy, Debug)]
@@ -27,16 +27,16 @@ pub struct Spec<'a> {
 /// The workload's scale subresource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// The pods ordered, which is the current count.
+    /// The number of pods ordered (`spec.replicas`), which the controller takes as the current count.
     pub replicas: i32,
-    /// The pods that exist.
+    /// The number of pods that exist (`status.replicas`).
     pub status_replicas: i32,
-    /// Whether its pods can be found.
+    /// The state of the selector that finds the workload's pods.
     pub selector: Selector,
 }
 
 impl Scale {
-    /// A workload that has the pods ordered.
+    /// Returns the scale of a workload whose `replicas` ordered pods all exist.
     pub const fn of(replicas: i32) -> Scale {
         Scale { replicas, status_replicas: replicas, selector: Selector::Valid }
     }
@@ -45,9 +45,9 @@ impl Scale {
 /// The state of a workload's pod selector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selector {
-    /// It selects the workload's pods.
+    /// The selector finds the workload's pods.
     Valid,
-    /// There is none.
+    /// The workload has no selector.
     Missing,
     Malformed,
     /// Another autoscaler selects the same pods.
@@ -70,8 +70,10 @@ pub enum WriteError {
     Failed(String),
 }
 
+/// The kind of failure in a sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncError {
+    /// The autoscaler's specification is invalid.
     Spec,
     /// Any other failure.
     Internal,
@@ -82,7 +84,7 @@ pub enum SyncError {
 pub struct Recommendation {
     /// The index of the metric that won.
     pub metric: usize,
-    /// Its proposal.
+    /// The count that this metric proposed.
     pub proposed: i32,
     /// The count after stabilisation.
     pub stabilized: i32,
@@ -92,6 +94,7 @@ pub struct Recommendation {
     pub limit: Reason,
 }
 
+/// The result of one sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Synced {
     /// The count that was written, if it changed.
@@ -102,17 +105,18 @@ pub struct Synced {
     pub recommendation: Option<Recommendation>,
     /// What happened, in order.
     pub events: Vec<Event>,
-    /// Set if anything failed, even if the other metrics changed the count.
+    /// The failure, if any. A failed metric sets this even if the other metrics changed the count.
     pub error: Option<SyncError>,
 }
 
+/// The state of one autoscaler between syncs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Controller {
     /// Recent proposals.
     pub recommendations: Recommendations,
-    /// Recent changes.
+    /// Recent changes of the count.
     pub events: ScaleEvents,
-    /// The result of the last sync.
+    /// The status after the last sync.
     pub status: Status,
 }
 
@@ -132,11 +136,11 @@ impl Controller {
             settings.tolerance_down = scale_down.tolerance.unwrap_or(settings.tolerance_down);
             settings.downscale_window = scale_down.stabilization_window.unwrap_or(settings.downscale_window);
         }
-        let mut pass = Pass { state: self, spec, settings, now, synced: Synced::default() };
+        let mut pass = Pass { controller: self, spec, settings, now, synced: Synced::default() };
         match scale {
             Ok(scale) => pass.run(&scale, write),
-            Err(ReadError::Reference(message)) => pass.cannot_read(message, SyncError::Spec),
-            Err(ReadError::Failed(message)) => pass.cannot_read(message, SyncError::Internal),
+            Err(ReadError::Reference(message)) => pass.fail_to_read(message, SyncError::Spec),
+            Err(ReadError::Failed(message)) => pass.fail_to_read(message, SyncError::Internal),
         }
         pass.synced
     }
@@ -144,8 +148,9 @@ impl Controller {
 
 /// A sync in progress.
 struct Pass<'a> {
-    state: &'a mut Controller,
+    controller: &'a mut Controller,
     spec: &'a Spec<'a>,
+    /// The controller's settings, with the overrides from the spec's `behavior`.
     settings: Settings,
     now: Moment,
     synced: Synced,
@@ -154,141 +159,200 @@ struct Pass<'a> {
 impl Pass<'_> {
     fn run(&mut self, scale: &Scale, write: impl FnMut(i32) -> Result<(), WriteError>) {
         let current = scale.replicas;
-        self.set(AbleToScale, true, Reason::SucceededGetScale);
+        self.set_condition(AbleToScale, true, Reason::SucceededGetScale);
         if !self.settings.scale_to_zero {
-            self.state.status.conditions.retain(|condition| condition.kind != ScaledToZero);
+            self.controller.status.conditions.retain(|condition| condition.kind != ScaledToZero);
         }
-        self.state.recommendations.begin(current, self.now);
-        match self.desired(scale) {
-            Some(desired) if desired == current => self.state.status.desired = current,
-            Some(desired) => self.rescale(current, desired, write),
-            None => {}
+        self.controller.recommendations.begin(current, self.now);
+        if let Some(desired) = self.desired(scale) {
+            if desired == current {
+                self.controller.status.desired = current;
+            } else {
+                self.rescale(current, desired, write);
+            }
         }
-        self.state.status.measured(current, &self.synced.proposals);
+        self.controller.status.set_measurements(current, &self.synced.proposals);
     }
 
+    /// Returns the count that the workload should have, or `None` if the metrics give no count.
     fn desired(&mut self, scale: &Scale) -> Option<i32> {
         let Spec { min, max, .. } = *self.spec;
-        match scale.replicas {
-            0 if self.may_leave_zero() => Some(self.recommend(scale)?.max(min)),
-            0 => {
-                self.set(ScalingActive, false, Reason::ScalingDisabled);
-                Some(0)
+        let current = scale.replicas;
+        if current == 0 {
+            if !self.may_leave_zero() {
+                self.set_condition(ScalingActive, false, Reason::ScalingDisabled);
+                return Some(0);
             }
-            current if current > max => Some(max),
-            current if current < min => Some(min),
-            _ => self.recommend(scale),
+            return Some(self.recommend(scale)?.max(min));
         }
+        if current > max {
+            return Some(max);
+        }
+        if current < min {
+            return Some(min);
+        }
+        self.recommend(scale)
     }
 
-    /// A zero that a person set switches the controller off.
+    /// Returns whether the controller may scale up from zero. If someone else scaled the workload to zero, autoscaling
+    /// is switched off.
     fn may_leave_zero(&self) -> bool {
-        let own = self.state.status.condition(ScaledToZero).is_some_and(|condition| condition.status);
-        self.settings.scale_to_zero && own && (self.spec.min > 0 || self.has_metric_at_zero())
+        let condition = self.controller.status.condition(ScaledToZero);
+        let zeroed_by_controller = condition.is_some_and(|condition| condition.status);
+        let can_demand_pods = self.spec.min > 0 || self.has_workload_wide_metric();
+        self.settings.scale_to_zero && zeroed_by_controller && can_demand_pods
     }
 
-    fn has_metric_at_zero(&self) -> bool {
+    fn has_workload_wide_metric(&self) -> bool {
         self.spec.metrics.iter().any(Metric::is_workload_wide)
     }
 
+    /// Returns the metrics' highest proposal, after stabilisation and limits.
     fn recommend(&mut self, scale: &Scale) -> Option<i32> {
         let Some((metric, proposed)) = self.read_metrics(scale) else {
             self.warn(Reason::FailedComputeMetricsReplicas, "the metrics give no count".to_owned());
             return None;
         };
-        let Spec { min, max, behavior, .. } = *self.spec;
-        let current = scale.replicas;
-        let Controller { recommendations, events, .. } = &mut *self.state;
-        let now = self.now;
         let proposed = proposed.max(0);
-        let down = self.settings.downscale_window;
-        let (stabilized, (limited, limit)) = if let Some(behavior) = behavior {
-            let stabilized = recommendations.stabilize(current, proposed, behavior.up_window(), down, now);
-            (stabilized, events.limit(behavior, current, stabilized, min, max, now))
-        } else {
-            let stabilized = recommendations.highest(proposed, down, now);
-            (stabilized, limit_by_doubling(current, stabilized, min, max))
-        };
-        let held = match behavior {
-            _ if stabilized == proposed => Reason::ReadyForNewScale,
-            Some(_) => Reason::stabilized(current, proposed),
-            None => Reason::ScaleDownStabilized,
-        };
-        self.set(AbleToScale, true, held);
-        self.set(ScalingLimited, limited != stabilized, limit);
+        let stabilized = self.stabilize(scale.replicas, proposed);
+        let (limited, limit) = self.limit(scale.replicas, stabilized);
+        self.set_condition(ScalingLimited, limited != stabilized, limit);
         self.synced.recommendation = Some(Recommendation { metric, proposed, stabilized, limited, limit });
         Some(limited)
     }
 
-    /// Returns the index and the proposal of the metric that wins.
-    fn read_metrics(&mut self, scale: &Scale) -> Option<(usize, i32)> {
-        if let Some((event, reason, message)) = selector_error(scale.selector) {
-            self.warn(event, message.to_owned());
-            self.state.status.set(ScalingActive, false, reason, message.to_owned(), self.now);
-            return None;
-        }
-        let found = highest(self.spec.metrics, scale, &self.settings, self.now);
-        found.errors().for_each(|error| self.warn(error.reason, error.message.clone()));
-        let status = &mut self.state.status;
-        let now = self.now;
-        match (found.winner, found.errors().next()) {
-            (Some((index, _)), _) => {
-                status.set(ScalingActive, true, Reason::ValidMetricFound, self.spec.metrics[index].describe(), now);
-            }
-            (None, Some(first)) => status.set(ScalingActive, false, first.reason, first.message.clone(), now),
-            (None, None) => {}
-        }
-        self.synced.proposals = found.proposals;
-        found.winner
+    /// Returns the count that recent proposals allow, and records in `AbleToScale` whether they held it back.
+    fn stabilize(&mut self, current: i32, proposed: i32) -> i32 {
+        let recommendations = &mut self.controller.recommendations;
+        let down_window = self.settings.downscale_window;
+        let stabilized = match self.spec.behavior {
+            Some(behavior) => recommendations.stabilize(current, proposed, behavior.up_window(), down_window, self.now),
+            None => recommendations.highest(proposed, down_window, self.now),
+        };
+        let reason = if stabilized == proposed {
+            Reason::ReadyForNewScale
+        } else if self.spec.behavior.is_some() {
+            Reason::stabilized(current, proposed)
+        } else {
+            Reason::ScaleDownStabilized
+        };
+        self.set_condition(AbleToScale, true, reason);
+        stabilized
     }
 
-    fn rescale(&mut self, current: i32, desired: i32, mut write: impl FnMut(i32) -> Result<(), WriteError>) {
-        let settled = (0..WRITES_MAX).map(|_| write(desired)).find(|result| *result != Err(WriteError::Conflict));
-        if settled != Some(Ok(())) {
-            let message = match settled {
-                Some(Err(WriteError::Failed(message))) => message,
-                _ => "the workload was changed during each attempt".to_owned(),
-            };
+    /// Applies the bounds and the limits on the rate of change.
+    fn limit(&self, current: i32, desired: i32) -> Limited {
+        let Spec { min, max, behavior, .. } = *self.spec;
+        match behavior {
+            Some(behavior) => self.controller.events.limit(behavior, current, desired, min, max, self.now),
+            None => limit_by_doubling(current, desired, min, max),
+        }
+    }
+
+    /// Returns the index and the proposal of the metric that wins, and updates `ScalingActive`.
+    fn read_metrics(&mut self, scale: &Scale) -> Option<(usize, i32)> {
+        if let Some(error) = SelectorError::of(scale.selector) {
+            self.warn(error.event_reason, error.message.to_owned());
+            self.set_condition_with_message(ScalingActive, false, error.condition_reason, error.message.to_owned());
+            return None;
+        }
+        let result = highest(self.spec.metrics, scale, &self.settings, self.now);
+        for error in result.errors() {
+            self.warn(error.reason, error.message.clone());
+        }
+        if let Some((index, _)) = result.winner {
+            let metric = self.spec.metrics[index].describe();
+            self.set_condition_with_message(ScalingActive, true, Reason::ValidMetricFound, metric);
+        } else if let Some(error) = result.errors().next() {
+            self.set_condition_with_message(ScalingActive, false, error.reason, error.message.clone());
+        }
+        self.synced.proposals = result.proposals;
+        result.winner
+    }
+
+    /// Writes the new count, and records the success or the failure.
+    fn rescale(&mut self, current: i32, desired: i32, write: impl FnMut(i32) -> Result<(), WriteError>) {
+        if let Err(message) = write_with_retries(desired, write) {
             self.warn(Reason::FailedRescale, message.clone());
-            return self.state.status.set(AbleToScale, false, Reason::FailedUpdateScale, message, self.now);
+            self.set_condition_with_message(AbleToScale, false, Reason::FailedUpdateScale, message);
+            return;
         }
         let message = format!("New size: {desired}");
         self.synced.events.push(Event { reason: Reason::SuccessfulRescale, message: message.clone() });
-        self.state.status.set(AbleToScale, true, Reason::SucceededRescale, message, self.now);
+        self.set_condition_with_message(AbleToScale, true, Reason::SucceededRescale, message);
         if self.settings.scale_to_zero {
-            let own_zero = desired == 0 && self.spec.min == 0 && self.has_metric_at_zero();
-            self.set(ScaledToZero, own_zero, if own_zero { Reason::ScaledToZero } else { Reason::NotScaledToZero });
+            if desired == 0 && self.spec.min == 0 && self.has_workload_wide_metric() {
+                self.set_condition(ScaledToZero, true, Reason::ScaledToZero);
+            } else {
+                self.set_condition(ScaledToZero, false, Reason::NotScaledToZero);
+            }
         }
-        self.state.events.store(self.spec.behavior, current, desired, self.now);
-        self.state.status.desired = desired;
-        self.state.status.last_scale = Some(self.now);
+        self.controller.events.store(self.spec.behavior, current, desired, self.now);
+        self.controller.status.desired = desired;
+        self.controller.status.last_scale = Some(self.now);
         self.synced.written = Some(desired);
     }
 
-    fn cannot_read(&mut self, message: String, error: SyncError) {
+    /// Records that the workload's scale could not be read.
+    fn fail_to_read(&mut self, message: String, error: SyncError) {
         self.warn(Reason::FailedGetScale, message.clone());
-        self.state.status.set(AbleToScale, false, Reason::FailedGetScale, message, self.now);
+        self.set_condition_with_message(AbleToScale, false, Reason::FailedGetScale, message);
         self.synced.error = Some(error);
     }
 
-    fn set(&mut self, kind: ConditionKind, status: bool, reason: Reason) {
-        self.state.status.set(kind, status, reason, String::new(), self.now);
+    fn set_condition(&mut self, kind: ConditionKind, status: bool, reason: Reason) {
+        self.set_condition_with_message(kind, status, reason, String::new());
     }
 
+    fn set_condition_with_message(&mut self, kind: ConditionKind, status: bool, reason: Reason, message: String) {
+        self.controller.status.set(kind, status, reason, message, self.now);
+    }
+
+    /// Adds a warning event, and marks the sync as failed.
     fn warn(&mut self, reason: Reason, message: String) {
         self.synced.events.push(Event { reason, message });
         self.synced.error = Some(SyncError::Internal);
     }
 }
 
-/// The event's reason, the condition's reason and the message.
-fn selector_error(selector: Selector) -> Option<(Reason, Reason, &'static str)> {
-    match selector {
-        Selector::Valid => None,
-        Selector::Missing => Some((Reason::SelectorRequired, Reason::InvalidSelector, "the workload has no selector")),
-        Selector::Malformed => Some((Reason::InvalidSelector, Reason::InvalidSelector, "the selector is malformed")),
-        Selector::Ambiguous => {
-            Some((Reason::AmbiguousSelector, Reason::AmbiguousSelector, "another autoscaler selects the same pods"))
+/// Writes the count, and retries after a conflict. The error is a message for the status.
+fn write_with_retries(count: i32, mut write: impl FnMut(i32) -> Result<(), WriteError>) -> Result<(), String> {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
+        match write(count) {
+            Ok(()) => return Ok(()),
+            Err(WriteError::Failed(message)) => return Err(message),
+            Err(WriteError::Conflict) => {}
+        }
+    }
+    Err("the workload was changed during each attempt".to_owned())
+}
+
+/// How an unusable selector is reported.
+struct SelectorError {
+    event_reason: Reason,
+    condition_reason: Reason,
+    message: &'static str,
+}
+
+impl SelectorError {
+    fn of(selector: Selector) -> Option<SelectorError> {
+        match selector {
+            Selector::Valid => None,
+            Selector::Missing => Some(SelectorError {
+                event_reason: Reason::SelectorRequired,
+                condition_reason: Reason::InvalidSelector,
+                message: "the workload has no selector",
+            }),
+            Selector::Malformed => Some(SelectorError {
+                event_reason: Reason::InvalidSelector,
+                condition_reason: Reason::InvalidSelector,
+                message: "the selector is malformed",
+            }),
+            Selector::Ambiguous => Some(SelectorError {
+                event_reason: Reason::AmbiguousSelector,
+                condition_reason: Reason::AmbiguousSelector,
+                message: "another autoscaler selects the same pods",
+            }),
         }
     }
 }

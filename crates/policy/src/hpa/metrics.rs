@@ -1,4 +1,4 @@
-//! Metrics with their targets and readings, and the choice among several.
+//! Metrics with their targets and readings, and the choice among their proposals.
 
 use super::pods::{Pod, PodMetrics, Resource, Samples};
 use super::replicas::propose;
@@ -18,7 +18,7 @@ pub enum Metric<'a> {
         target: ResourceTarget,
         /// The workload's pods.
         pods: &'a [Pod],
-        /// Their usage.
+        /// The pods' usage.
         usage: Result<&'a [PodMetrics], &'a str>,
     },
     /// `Pods`: a custom metric with one value per pod.
@@ -28,7 +28,7 @@ pub enum Metric<'a> {
         target: i64,
         /// The workload's pods.
         pods: &'a [Pod],
-        /// Their values.
+        /// The pods' values.
         samples: Result<&'a Samples, &'a str>,
     },
     /// `Object` or `External`: one value for the whole workload.
@@ -36,14 +36,14 @@ pub enum Metric<'a> {
         kind: TotalKind,
         name: &'a str,
         target: TotalTarget,
-        /// The value; see [`super::total`] for several series.
+        /// The current value. [`super::total`] combines several series into one value.
         value: Result<i64, &'a str>,
         /// [`super::ready_count`] of the workload's pods, which only [`TotalTarget::Value`] needs.
         ready: Option<i32>,
     },
     /// A demand stated in pods, such as a trigger's fallback. Kubernetes has no such metric.
     Replicas {
-        /// What demands them.
+        /// The name of the source that demands the pods.
         name: &'a str,
         replicas: i32,
     },
@@ -51,6 +51,7 @@ pub enum Metric<'a> {
     Invalid { reason: Reason, message: &'a str },
 }
 
+/// The target for each pod's usage of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResourceTarget {
     /// Percent of the pods' requests.
@@ -71,20 +72,20 @@ pub enum TotalKind {
 /// The target of a workload-wide value, in thousandths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TotalTarget {
-    /// For the value itself, which is assumed to fall as pods are added.
+    /// A target for the value itself, which is assumed to fall as pods are added.
     Value(i64),
-    /// For the value divided by the pods.
+    /// A target for the value divided by the number of pods.
     AverageValue(i64),
 }
 
 /// One metric's proposed pod count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// Pods, before stabilisation and limits.
+    /// The pod count before stabilisation and limits.
     pub replicas: i32,
     /// The average per pod, or the whole value for [`TotalTarget::Value`], in thousandths.
     pub usage: i64,
-    /// Percent of the requests, for [`ResourceTarget::Utilization`].
+    /// The usage in percent of the pods' requests, for [`ResourceTarget::Utilization`].
     pub utilization: Option<i32>,
 }
 
@@ -100,30 +101,30 @@ pub struct MetricError {
 /// The proposals of several metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Highest {
-    /// One per metric, in order.
+    /// Each metric's proposal, in the order of the metrics.
     pub proposals: Vec<Result<Proposal, MetricError>>,
     /// The index and count of the metric that wins; `None` if failures forbid scaling.
     pub winner: Option<(usize, i32)>,
 }
 
 impl Highest {
-    /// The metrics that failed, in order.
+    /// Returns the errors of the metrics that failed, in order.
     pub fn errors(&self) -> impl Iterator<Item = &MetricError> {
         self.proposals.iter().filter_map(|proposal| proposal.as_ref().err())
     }
 }
 
 impl Metric<'_> {
-    /// The metric's name in conditions and events.
+    /// Returns the metric's name in conditions and events.
     pub fn describe(&self) -> String {
         match *self {
             Metric::Resource { resource, container, target, .. } => {
-                let of = if container.is_some() { "container resource" } else { "resource" };
+                let kind = if container.is_some() { "container resource" } else { "resource" };
                 let unit = match target {
                     ResourceTarget::Utilization(_) => " utilization (percentage of request)",
                     ResourceTarget::AverageValue(_) => "",
                 };
-                format!("{} {of}{unit}", resource.as_str())
+                format!("{} {kind}{unit}", resource.as_str())
             }
             Metric::Pods { name, .. } => format!("pods metric {name}"),
             Metric::Total { kind: TotalKind::Object, name, .. } => format!("object metric {name}"),
@@ -133,12 +134,13 @@ impl Metric<'_> {
         }
     }
 
-    /// Whether it has a value while there are no pods.
+    /// Returns whether the metric is an object or external metric, which has a value even while there are no pods.
     pub(super) fn is_workload_wide(&self) -> bool {
-        matches!(self.failure(), Reason::FailedGetObjectMetric | Reason::FailedGetExternalMetric)
+        matches!(self.failure_reason(), Reason::FailedGetObjectMetric | Reason::FailedGetExternalMetric)
     }
 
-    pub(super) fn failure(&self) -> Reason {
+    /// Returns the reason to report if this metric fails. The reason also identifies the type of an invalid metric.
+    pub(super) fn failure_reason(&self) -> Reason {
         match *self {
             Metric::Resource { container: None, .. } => Reason::FailedGetResourceMetric,
             Metric::Resource { .. } => Reason::FailedGetContainerResourceMetric,
@@ -151,11 +153,27 @@ impl Metric<'_> {
 }
 
 /// Picks the highest proposal. While any metric fails, the others may scale up but not down,
-/// because the missing one might be the highest.
+/// because the failed metric's proposal might be the highest.
 pub fn highest(metrics: &[Metric<'_>], scale: &Scale, settings: &Settings, now: Moment) -> Highest {
     let proposals: Vec<_> = metrics.iter().map(|metric| propose(metric, scale, settings, now)).collect();
-    let counts = proposals.iter().enumerate().filter_map(|(index, made)| Some((index, made.as_ref().ok()?.replicas)));
-    let best = counts.reduce(|best, next| if best.1 == 0 || next.1 > best.1 { next } else { best });
-    let complete = proposals.iter().all(Result::is_ok);
-    Highest { winner: best.filter(|&(_, replicas)| complete || replicas >= scale.replicas), proposals }
+    let mut winner = highest_proposal(&proposals);
+    let any_failed = proposals.iter().any(Result::is_err);
+    let scales_down = winner.is_some_and(|(_, replicas)| replicas < scale.replicas);
+    if any_failed && scales_down {
+        winner = None;
+    }
+    Highest { proposals, winner }
+}
+
+/// Returns the index and the count of the highest proposal. The earlier metric wins a tie, except that any later
+/// proposal replaces a proposal of zero.
+fn highest_proposal(proposals: &[Result<Proposal, MetricError>]) -> Option<(usize, i32)> {
+    let mut winner = None;
+    for (index, proposal) in proposals.iter().enumerate() {
+        let Ok(proposal) = proposal else { continue };
+        if winner.is_none_or(|(_, highest)| highest == 0 || proposal.replicas > highest) {
+            winner = Some((index, proposal.replicas));
+        }
+    }
+    winner
 }

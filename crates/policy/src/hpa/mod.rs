@@ -1,8 +1,11 @@
 //! The algorithm of Kubernetes' Horizontal Pod Autoscaler, as of 1.37.
 //!
-//! [`Controller::sync`] is one pass: each [`Metric`] proposes a count ([`propose`]), the highest
-//! wins ([`highest`]), recent proposals stabilise it ([`Recommendations`]), and the [`Behavior`]
-//! limits its rate of change ([`ScaleEvents`]).
+//! [`Controller::sync`] computes the workload's pod count in four steps:
+//!
+//! 1. Each [`Metric`] proposes a count ([`propose`]).
+//! 2. The highest proposal wins ([`highest`]).
+//! 3. Recent proposals stabilise the count ([`Recommendations`]).
+//! 4. The [`Behavior`] limits how fast the count changes ([`ScaleEvents`]).
 //!
 //! Quantities are in thousandths, as in Kubernetes: 500 is half a core, and 1000 is one byte or one
 //! queued message.
@@ -35,15 +38,16 @@ use std::time::Duration;
 pub struct Settings {
     /// How far above 1 the ratio of usage to target may be without scaling up.
     pub tolerance_up: f64,
-    /// How far below 1 it may be without scaling down.
+    /// How far below 1 that ratio may be without scaling down.
     pub tolerance_down: f64,
     /// The scale-down stabilisation window, unless a [`Behavior`] sets one.
     pub downscale_window: Duration,
-    /// For this long after a pod's start, only CPU samples taken wholly while it was ready count.
+    /// The period after a pod's start in which a CPU sample counts only if the pod was ready throughout the sample.
     pub cpu_initialization: Duration,
-    /// A pod that has been unready since this soon after its start was never ready.
+    /// The period after a pod's start in which its readiness settles. A pod that has been unready ever since this
+    /// period counts as never having been ready.
     pub initial_readiness_delay: Duration,
-    /// Whether the controller may scale up from a zero of its own making (`HPAScaleToZero`).
+    /// Whether the controller may scale a workload up again after scaling it to zero (`HPAScaleToZero`).
     pub scale_to_zero: bool,
 }
 
@@ -58,8 +62,9 @@ impl Settings {
         scale_to_zero: true,
     };
 
-    /// Both bounds are computed as written, because `|1 - ratio|` would exclude a ratio of 1.1.
+    /// Returns whether a ratio of usage to target is close enough to 1 to keep the count.
     fn tolerates(&self, ratio: f64) -> bool {
+        // Comparing `|1 - ratio|` with a tolerance of 0.1 would exclude a ratio of 1.1, because of rounding.
         1.0 - self.tolerance_down <= ratio && ratio <= 1.0 + self.tolerance_up
     }
 }

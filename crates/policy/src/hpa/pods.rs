@@ -17,7 +17,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// The name in the API.
+    /// Returns the name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Resource::Cpu => "cpu",
@@ -54,34 +54,36 @@ pub struct Pod {
     /// `metadata.name`.
     pub name: PodName,
     pub phase: Phase,
-    /// Whether it has a deletion timestamp.
+    /// Whether the pod has a deletion timestamp.
     pub deleting: bool,
     /// `status.startTime`.
     pub started: Option<Moment>,
-    /// The `Ready` condition, if it has one.
+    /// The `Ready` condition, if the pod has one.
     pub ready: Option<Readiness>,
-    /// Its containers, including init containers.
+    /// The pod's containers, including init containers.
     pub containers: Vec<Container>,
     /// Requests set on the pod itself.
     pub requests: Quantities,
 }
 
+/// A pod's `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Not scheduled yet, or its containers are being created.
+    /// The pod is not scheduled yet, or its containers are being created.
     Pending,
     Running,
-    /// Succeeded or Failed.
+    /// The phase is `Succeeded` or `Failed`.
     Ended,
-    /// Its node does not report.
+    /// The pod's node does not report.
     Unknown,
 }
 
+/// A pod's `Ready` condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Readiness {
-    /// Its status; `None` for `Unknown`.
+    /// The condition's status; `None` for `Unknown`.
     pub status: Option<bool>,
-    /// Its last transition.
+    /// When the status last changed.
     pub since: Moment,
 }
 
@@ -89,7 +91,7 @@ pub struct Readiness {
 pub struct Container {
     /// The name, which is unique within the pod.
     pub name: Arc<str>,
-    /// When it runs.
+    /// When the container runs.
     pub kind: ContainerKind,
     pub requests: Quantities,
 }
@@ -133,84 +135,139 @@ pub struct Sample {
     pub window: Duration,
 }
 
+/// Each pod's value of one metric.
 pub type Samples = BTreeMap<PodName, Sample>;
 
-/// How a pod enters a calculation.
+/// How a pod counts in the replica calculation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Group {
+    /// The pod has ended or is being deleted.
     Ignored,
+    /// The pod is pending or warming up, so its sample is not used.
     Unready,
+    /// The pod has no sample.
     Missing,
+    /// The pod's sample is used.
     Ready,
 }
 
-/// How many pods are running and ready, including those being deleted; `None` without any pod.
+/// Counts the pods that are running and ready, including those being deleted. Returns `None` if there are no pods.
 pub fn ready_count(pods: &[Pod]) -> Option<i32> {
-    let is_ready =
-        |pod: &&Pod| pod.phase == Phase::Running && pod.ready.is_some_and(|ready| ready.status == Some(true));
-    (!pods.is_empty()).then(|| i32::try_from(pods.iter().filter(is_ready).count()).unwrap_or(i32::MAX))
+    if pods.is_empty() {
+        return None;
+    }
+    let ready = pods.iter().filter(|pod| pod.is_running_and_ready()).count();
+    Some(i32::try_from(ready).unwrap_or(i32::MAX))
 }
 
 impl Pod {
-    /// `is_cpu` enables the readiness rules, which keep start-up spikes out of the calculation.
+    /// Returns the pod's group. For CPU, a pod that is warming up is unready, which keeps start-up spikes out of the
+    /// calculation.
     pub(super) fn group(&self, sample: Option<&Sample>, is_cpu: bool, settings: &Settings, now: Moment) -> Group {
-        match (self.phase, sample) {
-            _ if self.deleting => Group::Ignored,
-            (Phase::Ended, _) => Group::Ignored,
-            (Phase::Pending, _) => Group::Unready,
-            (_, None) => Group::Missing,
-            (_, Some(sample)) if is_cpu && self.is_warming_up(sample, settings, now) => Group::Unready,
-            _ => Group::Ready,
+        if self.deleting || self.phase == Phase::Ended {
+            return Group::Ignored;
         }
+        if self.phase == Phase::Pending {
+            return Group::Unready;
+        }
+        let Some(sample) = sample else { return Group::Missing };
+        if is_cpu && self.is_warming_up(sample, settings, now) { Group::Unready } else { Group::Ready }
     }
 
+    fn is_running_and_ready(&self) -> bool {
+        self.phase == Phase::Running && self.ready.is_some_and(|ready| ready.status == Some(true))
+    }
+
+    /// Returns whether the CPU `sample` may include the pod's start-up.
     fn is_warming_up(&self, sample: &Sample, settings: &Settings, now: Moment) -> bool {
-        let (Some(ready), Some(started)) = (self.ready, self.started) else { return true };
-        let unready = ready.status == Some(false);
+        let Some(ready) = self.ready else { return true };
+        let Some(started) = self.started else { return true };
+        let is_unready = ready.status == Some(false);
         if now < started + settings.cpu_initialization {
-            unready || sample.at < ready.since + sample.window
-        } else {
-            unready && ready.since < started + settings.initial_readiness_delay
+            let sample_began_before_ready = sample.at < ready.since + sample.window;
+            return is_unready || sample_began_before_ready;
         }
+        // An older pod is warming up only if it has never been ready.
+        is_unready && ready.since < started + settings.initial_readiness_delay
     }
 
-    /// The request of the whole pod, or of the named container.
+    /// Returns how much of `resource` the named container requests, or the whole pod if `container` is `None`.
     ///
     /// # Errors
-    /// If a container that counts has no request, or the named one does not exist.
+    /// If a request that counts is missing, or the named container does not exist.
     pub fn request(&self, resource: Resource, container: Option<&str>) -> Result<i64, String> {
-        let pod = &self.name;
-        let name = resource.as_str();
-        let mut running = self.containers.iter().filter(|container| container.kind != ContainerKind::Init);
-        let request = |of: &Container| {
-            of.requests.get(resource).ok_or_else(|| format!("container {} of pod {pod} has no {name} request", of.name))
-        };
-        if let Some(container) = container {
-            let found = running.find(|of| *of.name == *container);
-            return request(found.ok_or_else(|| format!("pod {pod} has no container {container}"))?);
+        if let Some(name) = container {
+            let container = self.running_containers().find(|container| *container.name == *name);
+            let container = container.ok_or_else(|| format!("pod {} has no container {name}", self.name))?;
+            return self.container_request(container, resource);
         }
-        if self.requests == Quantities::default() {
-            return running.try_fold(0, |sum: i64, of| Ok(sum.saturating_add(request(of)?)));
+        let has_pod_level_requests = self.requests != Quantities::default();
+        if has_pod_level_requests {
+            return self.pod_level_request(resource);
         }
-        let of_containers = || running.filter_map(|of| of.requests.get(resource)).reduce(i64::saturating_add);
-        self.requests.get(resource).or_else(of_containers).ok_or_else(|| format!("pod {pod} has no {name} request"))
+        let mut sum: i64 = 0;
+        for container in self.running_containers() {
+            sum = sum.saturating_add(self.container_request(container, resource)?);
+        }
+        Ok(sum)
+    }
+
+    /// Returns the request that is set on the pod itself. If the pod sets only the other resource, this adds up the
+    /// containers that have a request, and skips the rest.
+    fn pod_level_request(&self, resource: Resource) -> Result<i64, String> {
+        if let Some(request) = self.requests.get(resource) {
+            return Ok(request);
+        }
+        let requests = self.running_containers().filter_map(|container| container.requests.get(resource));
+        let sum = requests.reduce(i64::saturating_add);
+        sum.ok_or_else(|| format!("pod {} has no {} request", self.name, resource.as_str()))
+    }
+
+    fn container_request(&self, container: &Container, resource: Resource) -> Result<i64, String> {
+        container.requests.get(resource).ok_or_else(|| {
+            format!("container {} of pod {} has no {} request", container.name, self.name, resource.as_str())
+        })
+    }
+
+    /// Returns the containers that keep running after the pod has started.
+    fn running_containers(&self) -> impl Iterator<Item = &Container> {
+        self.containers.iter().filter(|container| container.kind != ContainerKind::Init)
     }
 }
 
-/// The usage of whole pods, or of the named container in each. A pod with an incomplete entry gets
-/// no sample.
+impl PodMetrics {
+    /// Returns the usage of all containers, or `None` if there are none or any lacks a value.
+    fn total_usage(&self, resource: Resource) -> Option<i64> {
+        if self.containers.is_empty() {
+            return None;
+        }
+        let mut sum: i64 = 0;
+        for container in &self.containers {
+            sum = sum.saturating_add(container.usage.get(resource)?);
+        }
+        Some(sum)
+    }
+
+    fn container_usage(&self, name: &str, resource: Resource) -> Result<i64, String> {
+        let container = self.containers.iter().find(|container| *container.name == *name);
+        let usage = container.and_then(|container| container.usage.get(resource));
+        usage.ok_or_else(|| format!("the metrics of pod {} lack container {name}", self.name))
+    }
+}
+
+/// Returns the usage of the named container in each pod, or of the whole pods if `container` is `None`.
+///
+/// A whole pod with an incomplete entry gets no sample, whereas a named container without a value is an error.
 pub(super) fn samples(metrics: &[PodMetrics], resource: Resource, container: Option<&str>) -> Result<Samples, String> {
     let mut samples = Samples::new();
     for pod in metrics {
-        let value = match container {
-            Some(name) => {
-                let found = pod.containers.iter().find(|of| *of.name == *name).and_then(|of| of.usage.get(resource));
-                Some(found.ok_or_else(|| format!("the metrics of pod {} lack container {name}", pod.name))?)
-            }
-            None if pod.containers.is_empty() => None,
-            None => pod.containers.iter().try_fold(0, |sum: i64, of| Some(sum.saturating_add(of.usage.get(resource)?))),
+        let usage = match container {
+            Some(name) => Some(pod.container_usage(name, resource)?),
+            None => pod.total_usage(resource),
         };
-        samples.extend(value.map(|value| (pod.name.clone(), Sample { value, at: pod.at, window: pod.window })));
+        if let Some(value) = usage {
+            samples.insert(pod.name.clone(), Sample { value, at: pod.at, window: pod.window });
+        }
     }
     Ok(samples)
 }

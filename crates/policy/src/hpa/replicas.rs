@@ -1,5 +1,9 @@
 //! The replica calculation: from one metric's reading to a pod count.
 //!
+//! The basic rule multiplies the number of pods by the ratio of usage to target, and keeps the
+//! current count while that ratio is within the tolerance. If some pods have no usable sample, the
+//! ratio is computed again on the assumption that those pods oppose the change.
+//!
 //! Casts from `f64` saturate, which caps a count at `i32::MAX`.
 
 use super::metrics::{Metric, MetricError, Proposal, ResourceTarget, TotalTarget};
@@ -20,34 +24,21 @@ type Values<'a> = BTreeMap<&'a str, i64>;
 /// If the source failed, or the pods lack samples or requests.
 pub fn propose(metric: &Metric<'_>, scale: &Scale, settings: &Settings, now: Moment) -> Result<Proposal, MetricError> {
     let calculator = Calculator { scale, settings, now };
-    let proposal = match *metric {
-        Metric::Resource { resource, container, target, pods, usage } => usage
-            .map_err(str::to_owned)
-            .and_then(|usage| pods::samples(usage, resource, container))
-            .and_then(|samples| calculator.per_pod(pods, &samples, Some((resource, container)), target)),
-        Metric::Pods { target, pods, samples, .. } => samples
-            .map_err(str::to_owned)
-            .and_then(|samples| calculator.per_pod(pods, samples, None, ResourceTarget::AverageValue(target))),
-        Metric::Total { target, value, ready, .. } => {
-            value.and_then(|value| calculator.workload_wide(value, target, ready)).map_err(str::to_owned)
-        }
-        Metric::Replicas { replicas, .. } => Ok(Proposal { replicas, usage: 0, utilization: None }),
-        Metric::Invalid { message, .. } => Err(message.to_owned()),
-    };
-    proposal.map_err(|message| MetricError { reason: metric.failure(), message })
+    calculator.propose(metric).map_err(|message| MetricError { reason: metric.failure_reason(), message })
 }
 
 /// Adds up the series of an external metric.
 ///
 /// # Errors
-/// If there is none.
+/// If there are no series.
 pub fn total(series: &[i64]) -> Result<i64, &'static str> {
     series.iter().copied().reduce(i64::saturating_add).ok_or("the metric has no series")
 }
 
 impl MetricError {
-    /// Whether the source responded, but had no sample that counts.
+    /// Returns whether the source responded, but had no sample that counts.
     pub fn lacks_samples(&self) -> bool {
+        // The released API fixes the fields of `MetricError`, so only the message can identify these cases.
         self.message == NO_PODS || self.message == NO_SAMPLES
     }
 }
@@ -58,99 +49,160 @@ struct Calculator<'a> {
     now: Moment,
 }
 
+/// The names of a workload's pods, by [`Group`].
+#[derive(Default)]
+struct Groups<'a> {
+    ignored: Vec<&'a str>,
+    unready: Vec<&'a str>,
+    missing: Vec<&'a str>,
+    ready: Vec<&'a str>,
+}
+
+/// The usage of a set of pods, compared with the target.
+struct Measurement {
+    /// The ratio of usage to target.
+    ratio: f64,
+    /// The average usage per pod, in thousandths.
+    usage: i64,
+    /// The usage in percent of the requests, for a utilisation target.
+    utilization: Option<i32>,
+}
+
 impl Calculator<'_> {
+    fn propose(&self, metric: &Metric<'_>) -> Result<Proposal, String> {
+        match *metric {
+            Metric::Resource { resource, container, target, pods, usage } => {
+                let samples = pods::samples(usage?, resource, container)?;
+                self.per_pod(pods, &samples, Some(resource), container, target)
+            }
+            Metric::Pods { target, pods, samples, .. } => {
+                self.per_pod(pods, samples?, None, None, ResourceTarget::AverageValue(target))
+            }
+            Metric::Total { target: TotalTarget::Value(target), value, ready, .. } => {
+                self.total_value(value?, target, ready)
+            }
+            Metric::Total { target: TotalTarget::AverageValue(target), value, .. } => {
+                Ok(self.total_average(value?, target))
+            }
+            Metric::Replicas { replicas, .. } => Ok(Proposal { replicas, usage: 0, utilization: None }),
+            Metric::Invalid { message, .. } => Err(message.to_owned()),
+        }
+    }
+
+    /// Proposes a count for a metric that has a sample per pod. `resource` is `None` for a custom metric.
     fn per_pod(
         &self,
         pods: &[Pod],
         samples: &Samples,
-        resource: Option<(Resource, Option<&str>)>,
+        resource: Option<Resource>,
+        container: Option<&str>,
         target: ResourceTarget,
     ) -> Result<Proposal, String> {
         if pods.is_empty() {
             return Err(NO_PODS.to_owned());
         }
-        let is_cpu = matches!(resource, Some((Resource::Cpu, _)));
-        let group = |pod: &Pod| pod.group(samples.get(&pod.name), is_cpu, self.settings, self.now);
-        let groups: Vec<(&str, Group)> = pods.iter().map(|pod| (&*pod.name, group(pod))).collect();
-        let named = |wanted| groups.iter().filter(move |(_, group)| *group == wanted).map(|(name, _)| *name);
-
+        let groups = self.group_pods(pods, samples, resource);
         let mut values: Values<'_> = samples.iter().map(|(name, sample)| (&**name, sample.value)).collect();
-        for name in named(Group::Ignored).chain(named(Group::Unready)) {
+        for name in groups.ignored.iter().chain(&groups.unready) {
             values.remove(name);
         }
         if values.is_empty() {
             return Err(NO_SAMPLES.to_owned());
         }
         let mut requests = Values::new();
-        if let (Some((resource, container)), ResourceTarget::Utilization(_)) = (resource, target) {
+        if let Some(resource) = resource
+            && matches!(target, ResourceTarget::Utilization(_))
+        {
             for pod in pods {
                 requests.insert(&pod.name, pod.request(resource, container)?);
             }
         }
 
-        let (ratio, measured) = measure(&values, &requests, target)?;
-        let current = self.scale.replicas;
-        let up_with_unready = ratio > 1.0 && named(Group::Unready).next().is_some();
-        if !up_with_unready && named(Group::Missing).next().is_none() {
-            let by_ratio = times(ratio, named(Group::Ready).count());
-            return Ok(Proposal {
-                replicas: if self.settings.tolerates(ratio) { current } else { by_ratio },
-                ..measured
-            });
-        }
-
-        // Pods without a usable sample are assumed to oppose the change.
-        if ratio < 1.0 {
-            values.extend(named(Group::Missing).map(|name| (name, fully_used(requests.get(name), target))));
-        } else if ratio > 1.0 {
-            values.extend(named(Group::Missing).chain(named(Group::Unready)).map(|name| (name, 0)));
-        }
-        let (cautious, _) = measure(&values, &requests, target)?;
-        let replicas = times(cautious, values.len());
-        let reversed = (ratio < 1.0 && cautious > 1.0) || (ratio > 1.0 && cautious < 1.0);
-        let contrary = (cautious < 1.0 && replicas > current) || (cautious > 1.0 && replicas < current);
-        let holds = self.settings.tolerates(cautious) || reversed || contrary;
-        Ok(Proposal { replicas: if holds { current } else { replicas }, ..measured })
+        let Measurement { ratio, usage, utilization } = measure(&values, &requests, target)?;
+        let scales_up_with_unready = ratio > 1.0 && !groups.unready.is_empty();
+        let replicas = if scales_up_with_unready || !groups.missing.is_empty() {
+            add_assumed_values(&mut values, &groups, ratio, &requests, target);
+            let cautious_ratio = measure(&values, &requests, target)?.ratio;
+            self.cautious_count(ratio, cautious_ratio, values.len())
+        } else if self.settings.tolerates(ratio) {
+            self.scale.replicas
+        } else {
+            scaled_count(groups.ready.len(), ratio)
+        };
+        Ok(Proposal { replicas, usage, utilization })
     }
 
-    fn workload_wide(&self, value: i64, target: TotalTarget, ready: Option<i32>) -> Result<Proposal, &'static str> {
-        let (replicas, usage) = match target {
-            TotalTarget::Value(target) => {
-                let ratio = value as f64 / target as f64;
-                let replicas = match self.scale.replicas {
-                    0 => ratio.ceil() as i32,
-                    current if self.settings.tolerates(ratio) => current,
-                    _ => (ratio * f64::from(ready.ok_or(NO_PODS)?)).ceil() as i32,
-                };
-                (replicas, value)
+    fn group_pods<'a>(&self, pods: &'a [Pod], samples: &Samples, resource: Option<Resource>) -> Groups<'a> {
+        let is_cpu = resource == Some(Resource::Cpu);
+        let mut groups = Groups::default();
+        for pod in pods {
+            match pod.group(samples.get(&pod.name), is_cpu, self.settings, self.now) {
+                Group::Ignored => groups.ignored.push(&pod.name),
+                Group::Unready => groups.unready.push(&pod.name),
+                Group::Missing => groups.missing.push(&pod.name),
+                Group::Ready => groups.ready.push(&pod.name),
             }
-            TotalTarget::AverageValue(target) => {
-                let value = value as f64;
-                let target = target as f64;
-                let pods = self.scale.status_replicas;
-                let holds = self.settings.tolerates(value / (target * f64::from(pods)));
-                let average = if pods == 0 { 0 } else { (value / f64::from(pods)).ceil() as i64 };
-                (if holds { pods } else { (value / target).ceil() as i32 }, average)
-            }
+        }
+        groups
+    }
+
+    /// Returns the count for `cautious_ratio`, which includes assumed values. Keeps the current count unless the
+    /// measured ratio, the cautious ratio and the resulting count agree on the direction.
+    fn cautious_count(&self, measured_ratio: f64, cautious_ratio: f64, pods: usize) -> i32 {
+        let current = self.scale.replicas;
+        if self.settings.tolerates(cautious_ratio) {
+            return current;
+        }
+        let replicas = scaled_count(pods, cautious_ratio);
+        let contradicts_scale_up = cautious_ratio > 1.0 && (measured_ratio < 1.0 || replicas < current);
+        let contradicts_scale_down = cautious_ratio < 1.0 && (measured_ratio > 1.0 || replicas > current);
+        if contradicts_scale_up || contradicts_scale_down { current } else { replicas }
+    }
+
+    /// Proposes a count for a workload-wide value with a [`TotalTarget::Value`].
+    fn total_value(&self, value: i64, target: i64, ready_pods: Option<i32>) -> Result<Proposal, String> {
+        let ratio = value as f64 / target as f64;
+        let current = self.scale.replicas;
+        let replicas = if current == 0 {
+            ratio.ceil() as i32
+        } else if self.settings.tolerates(ratio) {
+            current
+        } else {
+            let ready_pods = ready_pods.ok_or(NO_PODS)?;
+            (ratio * f64::from(ready_pods)).ceil() as i32
         };
-        Ok(Proposal { replicas, usage, utilization: None })
+        Ok(Proposal { replicas, usage: value, utilization: None })
+    }
+
+    /// Proposes a count for a workload-wide value with a [`TotalTarget::AverageValue`].
+    fn total_average(&self, value: i64, target: i64) -> Proposal {
+        let value = value as f64;
+        let target = target as f64;
+        let pods = self.scale.status_replicas;
+        let ratio = value / (target * f64::from(pods));
+        let replicas = if self.settings.tolerates(ratio) { pods } else { (value / target).ceil() as i32 };
+        let usage = if pods == 0 { 0 } else { (value / f64::from(pods)).ceil() as i64 };
+        Proposal { replicas, usage, utilization: None }
     }
 }
 
-/// The ratio of usage to target. Usage is truncated to whole percent or thousandths first, as in
-/// Kubernetes, which decides cases at the edge of the tolerance.
-fn measure(values: &Values<'_>, requests: &Values<'_>, target: ResourceTarget) -> Result<(f64, Proposal), String> {
-    let narrow = |wide: i128| i64::try_from(wide).unwrap_or(i64::MAX);
+/// Compares the pods' usage with the target.
+///
+/// As in Kubernetes, the usage is first truncated to whole percent or thousandths. The truncation
+/// decides cases at the edge of the tolerance.
+fn measure(values: &Values<'_>, requests: &Values<'_>, target: ResourceTarget) -> Result<Measurement, String> {
     match target {
         ResourceTarget::AverageValue(target) => {
-            let usage = narrow(values.values().copied().map(i128::from).sum::<i128>() / values.len() as i128);
-            Ok((usage as f64 / target as f64, Proposal { replicas: 0, usage, utilization: None }))
+            let used: i128 = values.values().copied().map(i128::from).sum();
+            let usage = average(used, values.len());
+            Ok(Measurement { ratio: usage as f64 / target as f64, usage, utilization: None })
         }
         ResourceTarget::Utilization(target) => {
             let mut used = 0;
             let mut requested = 0;
             let mut pods = 0;
-            for (value, request) in values.iter().filter_map(|(name, value)| Some((*value, *requests.get(name)?))) {
+            for (name, &value) in values {
+                let Some(&request) = requests.get(name) else { continue };
                 used += i128::from(value);
                 requested += i128::from(request);
                 pods += 1;
@@ -159,20 +211,45 @@ fn measure(values: &Values<'_>, requests: &Values<'_>, target: ResourceTarget) -
                 return Err("no pod has both a sample and a request above zero".to_owned());
             }
             let percent = i32::try_from(used * 100 / requested).unwrap_or(i32::MAX);
-            let measured = Proposal { replicas: 0, usage: narrow(used / pods), utilization: Some(percent) };
-            Ok((f64::from(percent) / f64::from(target), measured))
+            let ratio = f64::from(percent) / f64::from(target);
+            Ok(Measurement { ratio, usage: average(used, pods), utilization: Some(percent) })
         }
     }
 }
 
-/// The value assumed for a pod without a sample when scaling down.
-fn fully_used(request: Option<&i64>, target: ResourceTarget) -> i64 {
+/// Adds values for the pods without a usable sample, such that they oppose the change that `ratio` asks for.
+fn add_assumed_values<'a>(
+    values: &mut Values<'a>,
+    groups: &Groups<'a>,
+    ratio: f64,
+    requests: &Values<'_>,
+    target: ResourceTarget,
+) {
+    if ratio < 1.0 {
+        for &name in &groups.missing {
+            let request = requests.get(name).copied().unwrap_or(0);
+            values.insert(name, full_usage(request, target));
+        }
+    } else if ratio > 1.0 {
+        for &name in groups.missing.iter().chain(&groups.unready) {
+            values.insert(name, 0);
+        }
+    }
+}
+
+/// Returns the usage of a fully used pod: its target, and for a utilisation target at least its whole request.
+fn full_usage(request: i64, target: ResourceTarget) -> i64 {
     match target {
-        ResourceTarget::Utilization(percent) => request.unwrap_or(&0).saturating_mul(percent.max(100).into()) / 100,
+        ResourceTarget::Utilization(percent) => request.saturating_mul(percent.max(100).into()) / 100,
         ResourceTarget::AverageValue(value) => value,
     }
 }
 
-fn times(ratio: f64, pods: usize) -> i32 {
+fn average(sum: i128, pods: usize) -> i64 {
+    i64::try_from(sum / pods as i128).unwrap_or(i64::MAX)
+}
+
+/// Multiplies a number of pods by `ratio`, and rounds up.
+fn scaled_count(pods: usize, ratio: f64) -> i32 {
     (ratio * pods as f64).ceil() as i32
 }

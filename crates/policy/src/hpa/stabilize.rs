@@ -1,15 +1,17 @@
-//! Stabilisation: recent proposals hold the count against flapping.
+//! Stabilisation, which keeps the pod count from flapping by taking recent proposals into account.
 
 use model::moment::Moment;
 use std::time::Duration;
 
-/// Recent proposals with their times. Expired slots are reused, so the list is not in order, and
-/// the longest window bounds its length.
+/// Recent proposals, each with its time.
+///
+/// A new proposal overwrites an expired one. The list is therefore not in order, and the longest
+/// window bounds its length.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recommendations(pub Vec<(Moment, i32)>);
 
 impl Recommendations {
-    /// Stores the current count as the first recommendation, so that a restarted controller does
+    /// Stores the current count if there is no proposal yet, so that a restarted controller does
     /// not scale down for one window.
     pub fn begin(&mut self, current: i32, now: Moment) {
         if self.0.is_empty() {
@@ -17,21 +19,43 @@ impl Recommendations {
         }
     }
 
-    /// Without a `behavior`: the highest proposal of the window, whose far end is included.
+    /// Stores `proposal`, and returns the highest proposal within `window`. This is the rule without a `behavior`.
+    ///
+    /// A proposal that is exactly one window old still counts.
     pub fn highest(&mut self, proposal: i32, window: Duration, now: Moment) -> i32 {
-        let recent = self.0.iter().filter(|(at, _)| *at >= now - window);
-        let highest = recent.fold(proposal, |highest, &(_, replicas)| highest.max(replicas));
+        let mut highest = proposal;
+        for &(at, replicas) in &self.0 {
+            if at >= now - window {
+                highest = highest.max(replicas);
+            }
+        }
         self.store(proposal, window, now);
         highest
     }
 
-    /// With a `behavior`: `current`, moved only as far as all proposals of the direction's window
-    /// agree. The far end of a window is excluded.
-    pub fn stabilize(&mut self, current: i32, proposal: i32, up: Duration, down: Duration, now: Moment) -> i32 {
-        let within = |window| self.0.iter().filter(move |(at, _)| *at > now - window).map(|&(_, replicas)| replicas);
-        let lowest = within(up).fold(proposal, i32::min);
-        let highest = within(down).fold(proposal, i32::max);
-        self.store(proposal, up.max(down), now);
+    /// Stores `proposal`, and returns the stabilised count. This is the rule with a `behavior`.
+    ///
+    /// The count rises only to the lowest proposal within `up_window`, and falls only to the highest
+    /// proposal within `down_window`. A proposal that is exactly one window old no longer counts.
+    pub fn stabilize(
+        &mut self,
+        current: i32,
+        proposal: i32,
+        up_window: Duration,
+        down_window: Duration,
+        now: Moment,
+    ) -> i32 {
+        let mut lowest = proposal;
+        let mut highest = proposal;
+        for &(at, replicas) in &self.0 {
+            if at > now - up_window {
+                lowest = lowest.min(replicas);
+            }
+            if at > now - down_window {
+                highest = highest.max(replicas);
+            }
+        }
+        self.store(proposal, up_window.max(down_window), now);
         current.clamp(lowest, highest)
     }
 

@@ -6,18 +6,19 @@ use model::moment::Moment;
 /// What the controller reports after a sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// The count that it found.
+    /// The pod count at the start of the sync.
     pub current: i32,
-    /// The count that it last settled on.
+    /// The pod count that the controller last decided on.
     pub desired: i32,
-    /// When it last changed the count.
+    /// When the controller last changed the count.
     pub last_scale: Option<Moment>,
-    /// Each metric's usage and utilisation, or `None` if it failed.
+    /// Each metric's usage and utilisation, or `None` if the metric failed.
     pub metrics: Vec<Option<(i64, Option<i32>)>>,
-    /// At most one of each kind. A sync leaves those that it does not reach unchanged.
+    /// At most one condition of each kind. A sync that ends early leaves the remaining conditions unchanged.
     pub conditions: Vec<Condition>,
 }
 
+/// One aspect of the controller's state, in the form of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     pub kind: ConditionKind,
@@ -45,7 +46,7 @@ pub enum ConditionKind {
 /// Something that happened during a sync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What happened. All but [`Reason::SuccessfulRescale`] are warnings.
+    /// What happened. Every reason except [`Reason::SuccessfulRescale`] is a warning.
     pub reason: Reason,
     pub message: String,
 }
@@ -106,7 +107,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// The reason to give when a `behavior`'s window holds the count against a proposal.
+    /// Returns the reason to report when a `behavior`'s stabilisation window keeps the count from reaching `proposed`.
     pub fn stabilized(current: i32, proposed: i32) -> Reason {
         if proposed >= current { Reason::ScaleUpStabilized } else { Reason::ScaleDownStabilized }
     }
@@ -120,13 +121,17 @@ impl std::fmt::Display for Reason {
 }
 
 impl Status {
-    /// The condition of one kind, if a sync has set it.
+    /// Returns the condition of one kind, if a sync has set it.
     pub fn condition(&self, kind: ConditionKind) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.kind == kind)
     }
 
+    /// Sets the condition of one kind. Its time of change is kept if its status stays the same.
     pub fn set(&mut self, kind: ConditionKind, status: bool, reason: Reason, message: String, now: Moment) {
-        let since = self.condition(kind).filter(|old| old.status == status).map_or(now, |old| old.since);
+        let since = match self.condition(kind) {
+            Some(old) if old.status == status => old.since,
+            _ => now,
+        };
         let condition = Condition { kind, status, reason, message, since };
         match self.conditions.iter_mut().find(|old| old.kind == kind) {
             Some(old) => *old = condition,
@@ -134,9 +139,15 @@ impl Status {
         }
     }
 
-    pub(super) fn measured<E>(&mut self, current: i32, proposals: &[Result<Proposal, E>]) {
+    /// Records the current count and the usage that each metric measured.
+    pub(super) fn set_measurements<E>(&mut self, current: i32, proposals: &[Result<Proposal, E>]) {
         self.current = current;
-        self.metrics =
-            proposals.iter().map(|made| made.as_ref().ok().map(|made| (made.usage, made.utilization))).collect();
+        self.metrics = proposals
+            .iter()
+            .map(|result| match result {
+                Ok(proposal) => Some((proposal.usage, proposal.utilization)),
+                Err(_) => None,
+            })
+            .collect();
     }
 }
