@@ -1,15 +1,16 @@
 //! Divides a revision's pods and their capacity among activators.
 //!
 //! Activators do not coordinate: each derives its share from the same pod list and activator order.
-//! Both modes use Knative's algorithm exactly, because a fleet may be mixed. A pod whose sidecar
-//! supports handback is shared by all activators.
+//! Default and strict mode both use Knative's algorithm exactly, because Knative's activators may
+//! run beside ours. A pod whose sidecar supports handback is shared by all activators.
 //!
-//! With more activators than pods, several use one pod, each with its full concurrency limit.
-//! Dividing a limit of 1 would leave slots idle while requests wait, and the sidecar enforces the
-//! limit anyway.
+//! With more activators than pods, several activators share a pod, and each uses the pod's full
+//! concurrency limit. Dividing a limit of 1 would leave slots idle while requests wait, and the
+//! sidecar enforces the limit anyway.
 
 use crate::backends::{Backends, Destination};
 use crate::endpoints::Place;
+use std::ops::Range;
 
 /// The largest capacity, which also means unlimited.
 pub const CAPACITY_MAX: u32 = i32::MAX as u32;
@@ -37,70 +38,83 @@ pub enum Target {
     ClusterIp(Destination),
 }
 
-/// The plan of the activator at `place`, for a container concurrency of `limit` (0 is unlimited). `hands_back` is
-/// whether a pod's sidecar supports handback; it is always false in strict mode.
+/// Returns the plan of the activator at `place`, for a concurrency limit of `limit` per pod (0 is unlimited).
+///
+/// `hands_back` returns whether a pod's sidecar supports handback. In strict mode it always returns false.
 pub fn plan(limit: u32, backends: &Backends, place: Place, hands_back: impl Fn(&Destination) -> bool) -> Plan {
+    let limit = if limit == 0 { None } else { Some(limit) };
     match backends {
-        Backends::Pods(all) => {
-            let share = Share::new(limit, all.len(), place);
-            let assigned = all.iter().enumerate().filter(|(at, pod)| share.has(*at) || hands_back(pod));
-            let pods: Vec<Destination> = assigned.map(|(_, pod)| pod.clone()).collect();
-            let limit = (limit > 0).then(|| pod_limit(limit, place));
-            let capacity = slots(limit, pods.len(), 1);
+        Backends::Pods(all_pods) => {
+            let share = Share::new(limit, all_pods.len(), place);
+            let mut pods = Vec::new();
+            for (position, pod) in all_pods.iter().enumerate() {
+                if share.contains(position) || hands_back(pod) {
+                    pods.push(pod.clone());
+                }
+            }
+            let limit = limit.map(|limit| pod_limit(limit, place));
+            // The pods have been divided already, so this activator gets all their slots.
+            let capacity = capacity(limit, pods.len(), 1);
             Plan { to: Target::Pods { pods, limit }, capacity }
         }
         Backends::ClusterIp { address, ready } => {
-            let limit = (limit > 0).then_some(limit);
-            Plan { to: Target::ClusterIp(address.clone()), capacity: slots(limit, ready.len(), place.activators) }
+            Plan { to: Target::ClusterIp(address.clone()), capacity: capacity(limit, ready.len(), place.activators) }
         }
     }
 }
 
-/// An activator that has left the path takes only a fraction of each pod's limit, since the others use the rest.
+/// Returns how much of a pod's limit this activator may use. An activator that has left the request path takes only a
+/// fraction, because the other activators use the rest.
 fn pod_limit(limit: u32, place: Place) -> u32 {
     if place.left { (limit / place.activators.max(1)).max(1) } else { limit }
 }
 
-/// One activator's share of the pods' slots: at least one, if there is a pod.
-fn slots(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
+/// Divides the slots of `pods` pods evenly among `activators`. Each activator gets at least one slot if there is a pod.
+fn capacity(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
+    if pods == 0 {
+        return 0;
+    }
+    let Some(limit) = limit else { return CAPACITY_MAX };
     let pods = u64::try_from(pods).unwrap_or(u64::MAX);
-    let all = match limit {
-        _ if pods == 0 => return 0,
-        None => return CAPACITY_MAX,
-        Some(limit) => pods.saturating_mul(u64::from(limit)),
-    };
-    let own = (all / u64::from(activators.max(1))).max(1);
-    u32::try_from(own).unwrap_or(CAPACITY_MAX).min(CAPACITY_MAX)
+    let slots = pods.saturating_mul(u64::from(limit));
+    let per_activator = (slots / u64::from(activators.max(1))).max(1);
+    u32::try_from(per_activator).unwrap_or(CAPACITY_MAX).min(CAPACITY_MAX)
 }
 
-/// An activator's part of a list of pods, by position.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The positions in the pod list that belong to one activator.
+///
+/// Each activator gets a range of equal length. The pods that remain at the end of the list go to the first activators,
+/// one each.
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Share {
-    from: usize,
-    to: usize,
-    /// One of the remainder pods of an uneven division.
+    range: Range<usize>,
+    /// The position of the activator's pod from the remainder, if it gets one.
     extra: Option<usize>,
 }
 
 impl Share {
-    fn new(limit: u32, pods: usize, place: Place) -> Share {
-        let whole = Share { from: 0, to: pods, extra: None };
+    fn new(limit: Option<u32>, pods: usize, place: Place) -> Share {
+        let all_pods = Share { range: 0..pods, extra: None };
+        let Some(index) = place.index else { return all_pods };
+        let index = index as usize;
         let activators = place.activators as usize;
-        let index = match place.index {
-            Some(index) if limit > 0 && pods > 1 && activators > 1 && index < place.activators => index as usize,
-            _ => return whole,
-        };
-        if activators > pods {
-            let only = index % pods;
-            return Share { from: only, to: only + 1, extra: None };
+        let needs_dividing = limit.is_some() && pods > 1 && activators > 1;
+        if !needs_dividing || index >= activators {
+            return all_pods;
         }
-        let each = pods / activators;
-        let over = pods % activators;
-        Share { from: index * each, to: (index + 1) * each, extra: (index < over).then(|| pods - over + index) }
+        if activators > pods {
+            let position = index % pods;
+            return Share { range: position..position + 1, extra: None };
+        }
+        let per_activator = pods / activators;
+        let remainder = pods % activators;
+        let start = index * per_activator;
+        let extra = if index < remainder { Some(pods - remainder + index) } else { None };
+        Share { range: start..start + per_activator, extra }
     }
 
-    fn has(self, position: usize) -> bool {
-        (self.from..self.to).contains(&position) || self.extra == Some(position)
+    fn contains(&self, position: usize) -> bool {
+        self.range.contains(&position) || self.extra == Some(position)
     }
 }
 

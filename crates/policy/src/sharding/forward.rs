@@ -1,4 +1,4 @@
-//! Retry schedule and limits for stats that are forwarded to another replica.
+//! The retry schedule and the limits for stats that an autoscaler forwards to the replica that owns their revision.
 
 use model::moment::Moment;
 use std::collections::VecDeque;
@@ -6,9 +6,9 @@ use std::time::Duration;
 
 /// The delay between attempts.
 pub const PAUSE: Duration = Duration::from_millis(500);
-/// The first attempt and 30 retries. Knative declares this limit but does not enforce it.
+/// The most attempts per item: the first attempt and 30 retries. Knative declares this limit but does not enforce it.
 pub const ATTEMPTS_MAX: u32 = 31;
-/// Older stats are not forwarded, because they may loop between replicas that disagree on the owner.
+/// The age beyond which a stat is not forwarded, because it may be looping between replicas that disagree on the owner.
 pub const AGE_MAX: Duration = Duration::from_secs(20);
 
 /// A queued item with its retry state.
@@ -16,8 +16,8 @@ pub const AGE_MAX: Duration = Duration::from_secs(20);
 pub struct Parcel<T> {
     /// The payload.
     pub load: T,
-    /// Attempts that failed.
-    failed: u32,
+    failed_attempts: u32,
+    /// The time of the next attempt.
     due: Moment,
 }
 
@@ -25,20 +25,20 @@ pub struct Parcel<T> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outbox<T> {
     waiting: VecDeque<Parcel<T>>,
-    most: usize,
+    capacity: usize,
 }
 
 /// Why an item was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GivenUp {
-    /// The queue was full. A failed item is dropped first, otherwise the oldest.
+    /// The queue was full, so a retry or the oldest item was dropped.
     Full,
     /// The item reached [`ATTEMPTS_MAX`].
     Attempts,
 }
 
 impl GivenUp {
-    /// The reason's label in metrics.
+    /// Returns the reason's label in metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             GivenUp::Full => "full",
@@ -48,28 +48,29 @@ impl GivenUp {
 }
 
 impl<T> Outbox<T> {
-    /// An empty queue with capacity `most`.
-    pub fn new(most: usize) -> Outbox<T> {
-        Outbox { waiting: VecDeque::new(), most: most.max(1) }
+    /// Creates an empty queue for up to `capacity` items.
+    pub fn new(capacity: usize) -> Outbox<T> {
+        Outbox { waiting: VecDeque::new(), capacity: capacity.max(1) }
     }
 
-    /// Queues an item, due immediately. New items precede retries, so an undeliverable one blocks nothing.
+    /// Queues an item that is due immediately. It goes ahead of the retries that are not due yet, so an undeliverable
+    /// item does not block new items.
     ///
     /// # Errors
-    /// If another item was dropped to make space.
+    /// [`GivenUp::Full`] if another item was dropped to make space.
     pub fn put(&mut self, load: T, now: Moment) -> Result<(), GivenUp> {
-        self.insert(Parcel { load, failed: 0, due: now })
+        self.insert(Parcel { load, failed_attempts: 0, due: now })
     }
 
-    /// Queues an item, due after [`PAUSE`].
+    /// Queues an item that is due after [`PAUSE`].
     ///
     /// # Errors
     /// As [`Outbox::put`].
     pub fn put_later(&mut self, load: T, now: Moment) -> Result<(), GivenUp> {
-        self.insert(Parcel { load, failed: 0, due: now + PAUSE })
+        self.insert(Parcel { load, failed_attempts: 0, due: now + PAUSE })
     }
 
-    /// Removes the next item that is due.
+    /// Removes and returns the next item that is due.
     pub fn next(&mut self, now: Moment) -> Option<Parcel<T>> {
         if self.waiting.front()?.due > now {
             return None;
@@ -80,22 +81,23 @@ impl<T> Outbox<T> {
     /// Schedules a retry after a failed attempt.
     ///
     /// # Errors
-    /// If that was the last attempt, or the queue is full.
+    /// [`GivenUp::Attempts`] if the item has no attempts left, or [`GivenUp::Full`] if another item was dropped to make
+    /// space.
     pub fn failed(&mut self, mut parcel: Parcel<T>, now: Moment) -> Result<(), GivenUp> {
-        parcel.failed += 1;
-        if parcel.failed >= ATTEMPTS_MAX {
+        parcel.failed_attempts += 1;
+        if parcel.failed_attempts >= ATTEMPTS_MAX {
             return Err(GivenUp::Attempts);
         }
         parcel.due = now + PAUSE;
         self.insert(parcel)
     }
 
-    /// When the next item is due.
+    /// Returns when the next item is due.
     pub fn due(&self) -> Option<Moment> {
         self.waiting.front().map(|parcel| parcel.due)
     }
 
-    /// The number of queued items.
+    /// Returns the number of queued items.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
@@ -105,17 +107,18 @@ impl<T> Outbox<T> {
     }
 
     fn insert(&mut self, parcel: Parcel<T>) -> Result<(), GivenUp> {
-        let full = self.waiting.len() >= self.most;
-        if full {
-            // A retry is staler than a new item, so it goes first.
-            match self.waiting.back() {
-                Some(last) if last.failed > 0 => self.waiting.pop_back(),
-                _ => self.waiting.pop_front(),
-            };
+        let was_full = self.waiting.len() >= self.capacity;
+        if was_full {
+            // A retry at the back of the queue is dropped first, because it is staler than a new item.
+            if self.waiting.back().is_some_and(|last| last.failed_attempts > 0) {
+                self.waiting.pop_back();
+            } else {
+                self.waiting.pop_front();
+            }
         }
-        let place = self.waiting.partition_point(|other| other.due <= parcel.due);
-        self.waiting.insert(place, parcel);
-        if full { Err(GivenUp::Full) } else { Ok(()) }
+        let index = self.waiting.partition_point(|other| other.due <= parcel.due);
+        self.waiting.insert(index, parcel);
+        if was_full { Err(GivenUp::Full) } else { Ok(()) }
     }
 }
 

@@ -8,28 +8,30 @@ use model::revision::RevisionId;
 /// The prefix of bucket names and of their host names.
 const PREFIX: &str = "autoscaler-bucket";
 
-/// The names of `count` buckets, in order: `autoscaler-bucket-00-of-02`, and so on.
+/// Returns the names of `count` buckets, in order: `autoscaler-bucket-00-of-02`, and so on.
 pub fn bucket_names(count: u32) -> Vec<String> {
     (0..count).map(|ordinal| format!("{PREFIX}-{ordinal:02}-of-{count:02}")).collect()
 }
 
-/// The bucket that a revision belongs to; `None` without buckets.
+/// Returns the bucket that a revision belongs to, or `None` if there are no buckets.
 ///
 /// The result does not depend on the order of the names.
 pub fn bucket_of<'a>(revision: &RevisionId, buckets: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     subset::choose(buckets, &revision.to_string(), 1).into_iter().next()
 }
 
-/// Whether a host addresses a specific bucket rather than any replica.
+/// Returns whether a host addresses a specific bucket rather than any replica.
 pub fn is_bucket_host(host: &str) -> bool {
     host.starts_with(PREFIX)
 }
 
-/// The bucket in a host name: the text before the first dot. A host without dots keeps its port, and so matches no
-/// bucket.
+/// Returns the bucket name in a bucket's host, which is the text before the first dot. If the host has a port but no
+/// dot, the result includes the port, and so matches no bucket.
 pub fn bucket_in_host(host: &str) -> Option<&str> {
-    let named = is_bucket_host(host).then(|| host.split('.').next());
-    named.flatten()
+    if !is_bucket_host(host) {
+        return None;
+    }
+    host.split('.').next()
 }
 
 /// The replica that holds a lease.
@@ -40,13 +42,13 @@ pub struct Holder<'a> {
 }
 
 impl<'a> Holder<'a> {
-    /// Parses a lease's `holderIdentity`; `None` unless it has the form `POD_IP`.
+    /// Parses a lease's `holderIdentity`, which has the form `<pod>_<ip>`.
     pub fn parse(identity: &'a str) -> Option<Holder<'a>> {
         let (pod, ip) = identity.split_once('_')?;
         Some(Holder { pod, ip })
     }
 
-    /// As a lease's `holderIdentity`.
+    /// Formats the holder as a lease's `holderIdentity`.
     pub fn identity(&self) -> String {
         format!("{}_{}", self.pod, self.ip)
     }
@@ -55,12 +57,12 @@ impl<'a> Holder<'a> {
 /// Replicas that run as a StatefulSet. Each owns the bucket of its ordinal, without leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatefulSet<'a> {
-    /// Name of the set.
+    /// The StatefulSet's name.
     pub name: &'a str,
-    /// Name of its service.
+    /// The name of the StatefulSet's Service.
     pub service: &'a str,
     pub namespace: &'a str,
-    /// Domain of the cluster, such as `cluster.local`.
+    /// The cluster's domain, such as `cluster.local`.
     pub domain: &'a str,
     /// The URL scheme between replicas. Stats need `ws`.
     pub protocol: &'a str,
@@ -69,11 +71,12 @@ pub struct StatefulSet<'a> {
 }
 
 impl StatefulSet<'_> {
-    /// The names of `count` buckets, in order. Each is its owner's URL.
+    /// Returns the names of `count` buckets, in order. A bucket's name is the URL of its owner.
     pub fn bucket_names(&self, count: u32) -> Vec<String> {
         let StatefulSet { name, service, namespace, domain, protocol, port } = self;
-        let bucket = |ordinal| format!("{protocol}://{name}-{ordinal}.{service}.{namespace}.svc.{domain}:{port}");
-        (0..count).map(bucket).collect()
+        (0..count)
+            .map(|ordinal| format!("{protocol}://{name}-{ordinal}.{service}.{namespace}.svc.{domain}:{port}"))
+            .collect()
     }
 }
 

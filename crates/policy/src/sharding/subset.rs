@@ -1,48 +1,52 @@
-//! Which activators serve a revision, when not all of them are needed.
+//! Chooses the activators that serve a revision, when not all of them are needed.
+//!
+//! The choice is deterministic. Each activator's address is hashed with the revision's name onto a
+//! ring. A walk around the ring then takes one activator at each step. The revision's name also
+//! determines the start and the stride of the walk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Positions on the hash ring.
-const UNIVERSE: u64 = 2048;
+/// The number of positions on the hash ring.
+const RING_SIZE: u64 = 2048;
 
 /// Chooses `count` of the activators for a revision, or all if `count` is 0.
 ///
-/// The choice is deterministic: each activator is hashed with the revision's name onto a ring, which is walked in fixed
-/// strides. Only the first 2,048 addresses in text order fit on the ring.
+/// Only the first 2,048 addresses in text order fit on the ring.
 pub fn choose<'a>(addresses: impl IntoIterator<Item = &'a str>, revision: &str, count: usize) -> BTreeSet<&'a str> {
-    let all: BTreeSet<&str> = addresses.into_iter().collect();
-    if count == 0 || count >= all.len() {
-        return all;
+    let addresses: BTreeSet<&str> = addresses.into_iter().collect();
+    if count == 0 || count >= addresses.len() {
+        return addresses;
     }
-    let circle = circle(&all, revision);
-    let stride = hash(format!("{revision}step-angle-salt").as_bytes()) % UNIVERSE;
-    let mut angle = hash(format!("{revision}start-angle-salt").as_bytes()) % UNIVERSE;
+    let ring = build_ring(&addresses, revision);
+    let stride = hash(format!("{revision}step-angle-salt").as_bytes()) % RING_SIZE;
+    let mut position = hash(format!("{revision}start-angle-salt").as_bytes()) % RING_SIZE;
     let mut chosen = BTreeSet::new();
-    while chosen.len() < count.min(circle.len()) {
-        let onward = circle.range(angle..).chain(circle.range(..angle));
-        let next = onward.map(|(_, &address)| address).find(|&address| !chosen.contains(address));
-        chosen.extend(next);
-        angle = (angle + stride) % UNIVERSE;
+    while chosen.len() < count.min(ring.len()) {
+        let mut clockwise = ring.range(position..).chain(ring.range(..position)).map(|(_, &address)| address);
+        if let Some(address) = clockwise.find(|&address| !chosen.contains(address)) {
+            chosen.insert(address);
+        }
+        position = (position + stride) % RING_SIZE;
     }
     chosen
 }
 
-/// Places the activators on the ring. A collision is rehashed, so the insertion order matters.
-fn circle<'a>(addresses: &BTreeSet<&'a str>, revision: &str) -> BTreeMap<u64, &'a str> {
-    let mut circle = BTreeMap::new();
-    for &address in addresses.iter().take(UNIVERSE as usize) {
+/// Places the activators on the ring. An address that collides is hashed again, so the insertion order matters.
+fn build_ring<'a>(addresses: &BTreeSet<&'a str>, revision: &str) -> BTreeMap<u64, &'a str> {
+    let mut ring = BTreeMap::new();
+    for &address in addresses.iter().take(RING_SIZE as usize) {
         let mut text = format!("{address}{revision}");
         let mut hashed = hash(text.as_bytes());
-        while circle.contains_key(&(hashed % UNIVERSE)) {
+        while ring.contains_key(&(hashed % RING_SIZE)) {
             text += &format!("{hashed:x}");
             hashed = hash(text.as_bytes());
         }
-        circle.insert(hashed % UNIVERSE, address);
+        ring.insert(hashed % RING_SIZE, address);
     }
-    circle
+    ring
 }
 
-/// FNV-1a, 64 bits.
+/// Computes the 64-bit FNV-1a hash.
 fn hash(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }

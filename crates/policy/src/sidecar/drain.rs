@@ -3,12 +3,15 @@
 //! ```text
 //! serving --hook--> hooked -TERM--> quiet --no request for a while--> closing --> closed
 //!    ^                |
-//!    +--no TERM-------+   (the app's container is restarted, not the pod)
+//!    +--no TERM-------+
 //! ```
 //!
 //! After the preStop hook or SIGTERM, health probes fail so that peers stop routing here. Requests
 //! that still arrive are served and restart the quiet period, because some peer has stale
-//! endpoints. The quiet period also lasts while the app holds a lease for background work.
+//! endpoints. The quiet period also lasts while the app holds a busy lease.
+//!
+//! The hook is also called when only the app's container restarts. The sidecar then gets no SIGTERM,
+//! and cancels the drain.
 
 use model::compat::Compat;
 use model::moment::Moment;
@@ -19,11 +22,13 @@ pub const QUIET_MAX: Duration = Duration::from_secs(30);
 /// How long the preStop hook may precede SIGTERM, as in Knative.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
+/// The timing of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Time without a request after which everything is closed.
+    /// The quiet period: how long no request must arrive before the sidecar closes.
     pub quiet: Duration,
-    /// The most that late requests can extend the quiet period to; with `None`, steady traffic extends it forever.
+    /// The longest time for which late requests can postpone closing, from the start of the drain. With `None`, steady
+    /// traffic postpones closing forever.
     pub longest: Option<Duration>,
     /// A drain that the hook started is cancelled unless SIGTERM follows within this time.
     pub hook_watch: Duration,
@@ -32,35 +37,37 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// The rules for a request timeout of `limit` (`None` is unlimited). `settle` overrides the quiet period.
+    /// Returns the rules for a `request_timeout` (`None` is unlimited). `quiet` overrides the default quiet period.
     ///
-    /// A pod's grace period equals its request timeout. The quiet period takes a third of it, and at most two thirds,
-    /// so that requests can finish. Knative always takes 30 s, which can outlast a short grace period.
-    pub fn new(compat: Compat, settle: Option<Duration>, limit: Option<Duration>) -> Rules {
-        let third = limit.map_or(QUIET_MAX, |limit| limit / 3);
-        let quiet = match (settle, compat) {
-            (Some(settle), _) => settle,
-            (None, Compat::Strict) => QUIET_MAX,
-            (None, Compat::Better) => third.min(QUIET_MAX),
+    /// A pod's termination grace period equals its request timeout. The quiet period takes up to a third of that time,
+    /// and late requests can extend it to two thirds, which leaves time for requests to finish. Knative always waits
+    /// 30 s, which can outlast a short grace period.
+    pub fn new(compat: Compat, quiet: Option<Duration>, request_timeout: Option<Duration>) -> Rules {
+        let third_of_timeout = request_timeout.map_or(QUIET_MAX, |timeout| timeout / 3);
+        let default_quiet = match compat {
+            Compat::Strict => QUIET_MAX,
+            Compat::Better => third_of_timeout.min(QUIET_MAX),
         };
+        let quiet = quiet.unwrap_or(default_quiet);
         let longest = match compat {
             Compat::Strict => None,
-            Compat::Better => Some(quiet.max(third.saturating_mul(2))),
+            Compat::Better => Some(quiet.max(third_of_timeout.saturating_mul(2))),
         };
         Rules { quiet, longest, hook_watch: HOOK_WATCH, compat }
     }
 
-    /// Rules without a quiet period, for a caller that has already stopped new requests.
+    /// Returns rules without a quiet period, for a caller that has already stopped new requests.
     pub fn at_once() -> Rules {
         Rules::new(Compat::Better, Some(Duration::ZERO), Some(Duration::ZERO))
     }
 }
 
+/// How far a drain has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// No drain.
+    /// No drain is in progress.
     Serving,
-    /// Requests are served, health probes fail.
+    /// Requests are served, but health probes fail.
     Quiet,
     /// New requests are refused, and those in flight finish.
     Closing,
@@ -73,24 +80,25 @@ pub enum Phase {
 pub struct Drain {
     rules: Rules,
     state: State,
-    /// Drains that the hook started and no SIGTERM followed.
-    called_off: u64,
+    /// The number of drains that were cancelled because no SIGTERM followed the hook.
+    cancelled_drains: u64,
     /// The end of the app's busy lease.
-    held: Option<Moment>,
+    busy_until: Option<Moment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Serving,
-    /// The hook was called, and SIGTERM is expected by `watched`.
+    /// The hook was called, and SIGTERM is expected by `term_deadline`.
     Hooked {
         began: Moment,
-        last: Moment,
-        watched: Moment,
+        quiet_since: Moment,
+        term_deadline: Moment,
     },
+    /// SIGTERM has arrived, and the quiet period is running.
     Quiet {
         began: Moment,
-        last: Moment,
+        quiet_since: Moment,
     },
     Closing,
     Closed,
@@ -99,7 +107,7 @@ enum State {
 impl Drain {
     /// Starts in [`Phase::Serving`].
     pub fn new(rules: Rules) -> Drain {
-        Drain { rules, state: State::Serving, called_off: 0, held: None }
+        Drain { rules, state: State::Serving, cancelled_drains: 0, busy_until: None }
     }
 
     pub fn rules(&self) -> &Rules {
@@ -115,17 +123,17 @@ impl Drain {
         }
     }
 
-    /// The number of cancelled drains. A waiting hook call returns when it changes.
+    /// Returns the number of cancelled drains. A waiting hook call returns when this number changes.
     pub fn called_off(&self) -> u64 {
-        self.called_off
+        self.cancelled_drains
     }
 
-    /// The app's stop hook was called.
+    /// Handles a call of the app's preStop hook.
     pub fn hook(&mut self, now: Moment) {
-        let until = now + self.rules.hook_watch;
+        let deadline = now + self.rules.hook_watch;
         match &mut self.state {
-            State::Serving => self.state = State::Hooked { began: now, last: now, watched: until },
-            State::Hooked { watched, .. } if self.rules.compat == Compat::Better => *watched = until,
+            State::Serving => self.state = State::Hooked { began: now, quiet_since: now, term_deadline: deadline },
+            State::Hooked { term_deadline, .. } if self.rules.compat == Compat::Better => *term_deadline = deadline,
             State::Hooked { .. } | State::Quiet { .. } | State::Closing | State::Closed => {}
         }
     }
@@ -133,49 +141,54 @@ impl Drain {
     /// Handles SIGTERM. A drain that the hook started keeps its timers.
     pub fn terminate(&mut self, now: Moment) {
         match self.state {
-            State::Serving => self.state = State::Quiet { began: now, last: now },
-            State::Hooked { began, last, .. } => self.state = State::Quiet { began, last },
+            State::Serving => self.state = State::Quiet { began: now, quiet_since: now },
+            State::Hooked { began, quiet_since, .. } => self.state = State::Quiet { began, quiet_since },
             State::Quiet { .. } | State::Closing | State::Closed => {}
         }
     }
 
     /// Restarts the quiet period for a request other than a probe.
     pub fn request(&mut self, now: Moment) {
-        if let State::Hooked { last, .. } | State::Quiet { last, .. } = &mut self.state {
-            *last = now.max(*last);
+        if let State::Hooked { quiet_since, .. } | State::Quiet { quiet_since, .. } = &mut self.state {
+            *quiet_since = now.max(*quiet_since);
         }
     }
 
-    /// Sets the app's busy lease, which postpones closing even beyond [`Rules::longest`]. `None` releases it.
+    /// Sets the app's busy lease, which postpones closing even beyond [`Rules::longest`]. `None` releases the lease.
     pub fn hold(&mut self, until: Option<Moment>) {
-        self.held = until;
+        self.busy_until = until;
     }
 
-    /// The end of the app's busy lease.
+    /// Returns the end of the app's busy lease.
     pub fn held(&self) -> Option<Moment> {
-        self.held
+        self.busy_until
     }
 
-    /// When to call [`Drain::advance`]; `None` if no timer is pending.
+    /// Returns when to call [`Drain::advance`], or `None` if no timer is pending.
     pub fn due(&self) -> Option<Moment> {
         match self.state {
-            State::Hooked { watched, .. } => Some(watched),
-            State::Quiet { began, last } => {
-                let due = last + self.rules.quiet;
-                let due = self.rules.longest.map_or(due, |longest| due.min(began + longest));
-                Some(self.held.map_or(due, |held| due.max(held)))
+            State::Hooked { term_deadline, .. } => Some(term_deadline),
+            State::Quiet { began, quiet_since } => {
+                let mut due = quiet_since + self.rules.quiet;
+                if let Some(longest) = self.rules.longest {
+                    due = due.min(began + longest);
+                }
+                if let Some(busy_until) = self.busy_until {
+                    due = due.max(busy_until);
+                }
+                Some(due)
             }
             State::Serving | State::Closing | State::Closed => None,
         }
     }
 
-    /// Runs the timer, and returns the resulting phase.
+    /// Moves to the next state if the timer has expired, and returns the resulting phase.
     pub fn advance(&mut self, now: Moment) -> Phase {
         if self.due().is_some_and(|due| due <= now) {
             match self.state {
                 State::Hooked { .. } => {
                     self.state = State::Serving;
-                    self.called_off += 1;
+                    self.cancelled_drains += 1;
                 }
                 State::Quiet { .. } => self.state = State::Closing,
                 State::Serving | State::Closing | State::Closed => {}

@@ -1,4 +1,7 @@
 //! Readiness probing of an app: the probe schedule and the thresholds for its results.
+//!
+//! A *check* decides whether the app is ready, by making one or more *attempts*. An eager check
+//! repeats its attempts in quick succession, so that it notices at once when a starting app is ready.
 
 use model::moment::Moment;
 use std::time::Duration;
@@ -7,19 +10,20 @@ use std::time::Duration;
 pub const EAGER_EVERY: Duration = Duration::from_millis(50);
 /// The timeout of an eager attempt, as in Knative.
 pub const EAGER_ATTEMPT_MAX: Duration = Duration::from_millis(100);
-/// The deadline of an eager check, as in Knative.
+/// The longest duration of an eager check, as in Knative.
 pub const EAGER_MAX: Duration = Duration::from_secs(10);
-/// Kubernetes' default `timeoutSeconds`.
+/// The default timeout of an attempt that is not eager, as for Kubernetes' `timeoutSeconds`.
 pub const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
-/// Whether a probe's final response shows that the app is ready.
+/// Returns whether a probe's final response shows that the app is ready.
 #[doc(hidden)]
 pub fn passes(status: u16) -> bool {
     (200..400).contains(&status)
 }
 
-/// The pause before the next probe of an app that has been responding "not ready"
-/// for so long. Unlike a refused connection, each such probe costs the app work.
+/// Returns the pause before the next probe of an app that has been responding "not ready" for `unready_for`.
+///
+/// The pause grows because each response costs the app work, unlike a refused connection.
 pub fn backoff(unready_for: Duration) -> Duration {
     (unready_for / 8).clamp(Duration::from_millis(5), Duration::from_millis(150))
 }
@@ -27,9 +31,10 @@ pub fn backoff(unready_for: Duration) -> Duration {
 /// The mode of a readiness check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
-    /// Retries rapidly until enough consecutive attempts pass. For probes without a period (Knative's "aggressive").
+    /// The check retries rapidly until enough consecutive attempts pass. Probes without a period use this mode, which
+    /// Knative calls "aggressive".
     Eager {
-        /// Successes in a row that are needed (`successThreshold`).
+        /// The required number of consecutive successes (`successThreshold`).
         threshold: u32,
     },
     /// One attempt decides. The kubelet repeats the check and applies the thresholds.
@@ -40,7 +45,7 @@ pub enum Manner {
 }
 
 impl Manner {
-    /// From the settings of a Kubernetes probe, where 0 stands for absent.
+    /// Chooses the mode from the settings of a Kubernetes probe, in which 0 means unset.
     pub fn new(period_seconds: u32, timeout_seconds: u32, success_threshold: u32) -> Manner {
         if period_seconds == 0 {
             return Manner::Eager { threshold: success_threshold.max(1) };
@@ -49,6 +54,7 @@ impl Manner {
         Manner::Once { limit }
     }
 
+    /// Returns the timeout of one attempt.
     pub fn attempt_max(self) -> Duration {
         match self {
             Manner::Eager { .. } => EAGER_ATTEMPT_MAX,
@@ -57,15 +63,17 @@ impl Manner {
     }
 }
 
-/// Consecutive successes. They carry over between checks, so a ready app need not reach `threshold` each time.
+/// A count of consecutive successes. It carries over between checks, so one success confirms an app that is ready.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Streak(u32);
+pub struct Streak {
+    successes: u32,
+}
 
 impl Streak {
-    /// Counts an attempt; true when enough have passed.
+    /// Counts an attempt, and returns whether at least `threshold` attempts in a row have now passed.
     pub fn note(&mut self, passed: bool, threshold: u32) -> bool {
-        self.0 = if passed { self.0.saturating_add(1) } else { 0 };
-        passed && self.0 >= threshold
+        self.successes = if passed { self.successes.saturating_add(1) } else { 0 };
+        passed && self.successes >= threshold
     }
 }
 
@@ -73,31 +81,33 @@ impl Streak {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Eager {
     began: Moment,
-    failed: u32,
+    failures: u32,
 }
 
 impl Eager {
     /// Starts a check, whose first attempt is due immediately.
     pub fn new(now: Moment) -> Eager {
-        Eager { began: now, failed: 0 }
+        Eager { began: now, failures: 0 }
     }
 
+    /// Counts a failed attempt.
     pub fn failed(&mut self) {
-        self.failed = self.failed.saturating_add(1);
+        self.failures = self.failures.saturating_add(1);
     }
 
+    /// Returns the number of failed attempts.
     pub fn failures(&self) -> u32 {
-        self.failed
+        self.failures
     }
 
-    /// The check's deadline.
+    /// Returns the check's deadline.
     pub fn ends(&self) -> Moment {
         self.began + EAGER_MAX
     }
 
-    /// When to retry after an attempt that began at `attempt`; `None` past the deadline.
-    pub fn next(&self, attempt: Moment, now: Moment) -> Option<Moment> {
-        let next = now.max(attempt + EAGER_EVERY);
+    /// Returns when to make the next attempt, or `None` if the deadline would have passed by then.
+    pub fn next(&self, last_attempt_began: Moment, now: Moment) -> Option<Moment> {
+        let next = now.max(last_attempt_began + EAGER_EVERY);
         (next < self.ends()).then_some(next)
     }
 }
