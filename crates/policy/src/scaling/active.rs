@@ -5,37 +5,39 @@ use model::compat::Compat;
 use model::moment::Moment;
 use std::time::Duration;
 
-/// Whether a revision serves requests: the status and reason of the condition.
+/// Whether a revision serves requests. The words in parentheses are the condition's status or reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Active {
     /// Pods are wanted and not enough are ready (`Unknown`).
     Starting(Starting),
     /// Enough pods are ready (`True`).
     Yes,
-    /// No pod is wanted, though some may still be there (`False`).
+    /// No pod is wanted, though some may still be running (`False`).
     No(Idle),
 }
 
+/// The reason for [`Active::Starting`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Starting {
-    /// Newly created, with no decision yet (empty reason).
+    /// The revision is new, and has had no decision yet (empty reason).
     New,
     /// Requests are held while pods start (`Queued`).
     Queued,
 }
 
-/// Kinds of [`Active::No`].
+/// The reason for [`Active::No`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idle {
+    /// The revision gets no requests (`NoTraffic`).
     NoTraffic,
-    /// It did not start in time (`TimedOut`).
+    /// The revision did not start in time (`TimedOut`).
     TimedOut,
     /// The stored condition has no reason.
     Unsaid,
 }
 
 impl Active {
-    /// The condition's status: `True`, `False` or `Unknown`.
+    /// Returns the condition's status: `True`, `False` or `Unknown`.
     pub const fn status(self) -> &'static str {
         match self {
             Active::Starting(_) => "Unknown",
@@ -44,7 +46,7 @@ impl Active {
         }
     }
 
-    /// The condition's reason; empty where there is none.
+    /// Returns the condition's reason, or an empty string if it has none.
     pub const fn reason(self) -> &'static str {
         match self {
             Active::Starting(Starting::New) | Active::Yes | Active::No(Idle::Unsaid) => "",
@@ -53,10 +55,8 @@ impl Active {
             Active::No(Idle::TimedOut) => "TimedOut",
         }
     }
-}
 
-impl Active {
-    /// Parses the condition's status and reason; `None` for an invalid status.
+    /// Parses the condition's status and reason. Returns `None` for an invalid status.
     pub fn parse(status: &str, reason: &str) -> Option<Active> {
         Some(match (status, reason) {
             ("Unknown", "") => Active::Starting(Starting::New),
@@ -81,17 +81,18 @@ pub struct Activity {
 /// The inputs of a state transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Pods wanted, after bounds; -1 = unknown, 0 = none.
+    /// The desired pods after the scale bounds, or -1 if unknown.
     pub want: i32,
+    /// The ready pods.
     pub ready: u32,
-    /// Lower bound (`min-scale`; 0 when no route leads to the revision).
+    /// `min-scale`, or 0 if no route leads to the revision.
     pub min_scale: i32,
-    /// Pods to reach once (`initial-scale`).
+    /// `initial-scale`: the ready pods that a new revision must reach once.
     pub initial_scale: i32,
 }
 
 impl Activity {
-    /// The state of a new revision: starting, and not initialized.
+    /// Returns the state of a new revision: starting, and not initialized.
     pub fn new(now: Moment) -> Activity {
         Activity::restore(Active::Starting(Starting::New), now, false)
     }
@@ -105,34 +106,33 @@ impl Activity {
         self.active
     }
 
-    /// The last transition. A change of reason alone counts as one.
+    /// Returns the time of the last transition. A change of the reason alone counts as a transition.
     pub fn since(&self) -> Moment {
         self.since
     }
 
-    /// The time since the last transition.
+    /// Returns the time since the last transition.
     pub fn lasts(&self, now: Moment) -> Duration {
         now.since(self.since)
     }
 
-    /// True once the initial scale was reached; never reverts
-    /// (`ScaleTargetInitialized`).
+    /// Whether the initial scale has ever been reached (Knative's `ScaleTargetInitialized`).
     pub fn initialized(&self) -> bool {
         self.initialized
     }
 
-    /// How many ready pods make it active.
-    pub fn enough(&self, seen: &Standing) -> i32 {
-        let least = if self.initialized { 1 } else { seen.initial_scale };
-        seen.min_scale.max(least)
+    /// Returns how many ready pods the revision needs to be active.
+    pub fn enough(&self, standing: &Standing) -> i32 {
+        let needed = if self.initialized { 1 } else { standing.initial_scale };
+        standing.min_scale.max(needed)
     }
 
     /// Moves to the next state, and returns whether the state changed.
-    pub fn settle(&mut self, seen: &Standing, now: Moment, compat: Compat) -> bool {
-        let enough = self.enough(seen);
-        let ready = i64::from(seen.ready) >= i64::from(enough);
-        let next = next(self.active, seen.want, ready, enough, compat);
-        self.initialized |= ready;
+    pub fn settle(&mut self, standing: &Standing, now: Moment, compat: Compat) -> bool {
+        let needed = self.enough(standing);
+        let has_enough_pods = i64::from(standing.ready) >= i64::from(needed);
+        let next = next_state(self.active, standing.want, has_enough_pods, needed, compat);
+        self.initialized |= has_enough_pods;
         let changed = next != self.active;
         if changed {
             self.active = next;
@@ -142,26 +142,25 @@ impl Activity {
     }
 }
 
-fn next(active: Active, want: i32, ready: bool, enough: i32, compat: Compat) -> Active {
-    let unknown = want < 0;
-    if want == 0 || enough <= 0 {
-        return match active {
-            Active::Starting(_) if enough > 0 => Active::No(Idle::TimedOut),
-            _ => idle(active, compat),
-        };
+/// Returns the state that follows `current`. The revision needs `needed` ready pods to be active.
+fn next_state(current: Active, want: i32, has_enough_pods: bool, needed: i32, compat: Compat) -> Active {
+    if want == 0 || needed <= 0 {
+        // A starting revision wants zero pods only after its progress deadline has passed.
+        let start_timed_out = matches!(current, Active::Starting(_)) && needed > 0;
+        return if start_timed_out { Active::No(Idle::TimedOut) } else { idle_state(current, compat) };
     }
-    match active {
-        Active::No(_) if unknown && ready => active,
-        Active::No(_) if unknown => idle(active, compat),
-        _ if ready => Active::Yes,
-        _ => Active::Starting(Starting::Queued),
+    // An unknown pod count does not wake an idle revision.
+    if want < 0 && matches!(current, Active::No(_)) {
+        return if has_enough_pods { current } else { idle_state(current, compat) };
     }
+    if has_enough_pods { Active::Yes } else { Active::Starting(Starting::Queued) }
 }
 
-/// The idle state. Knative overwrites `TimedOut` within a second; the default mode keeps it until the next start.
-fn idle(active: Active, compat: Compat) -> Active {
-    match (active, compat) {
-        (Active::No(Idle::TimedOut), Compat::Better) => active,
+/// Returns the idle state that follows `current`. Knative overwrites the reason `TimedOut` within a second. The
+/// default mode keeps that reason until the next start.
+fn idle_state(current: Active, compat: Compat) -> Active {
+    match (current, compat) {
+        (Active::No(Idle::TimedOut), Compat::Better) => current,
         _ => Active::No(Idle::NoTraffic),
     }
 }

@@ -1,7 +1,8 @@
-//! A revision's last decision, and the rules for when to publish a new one and which stats trigger
-//! one immediately.
+//! Keeps a revision's last decision. It also says whether a new decision must be published, and whether a stat
+//! triggers a decision before the next tick.
 
-use crate::scale::{Decision, whole};
+use super::rates::truncate;
+use crate::scale::Decision;
 use model::compat::Compat;
 use model::revision::ScaleSpec;
 
@@ -16,16 +17,17 @@ pub struct Status {
 }
 
 impl Status {
-    /// The status before any decision, as if the initial scale were ready and idle.
+    /// Returns the status before any decision, as if the initial scale were ready and idle.
     pub fn initial(spec: &ScaleSpec, compat: Compat) -> Status {
         let burst = spec.target_burst_capacity;
-        let excess =
-            if burst == -1.0 || burst == 0.0 { burst } else { f64::from(spec.initial_scale) * spec.total - burst };
-        Status { desired: -1, excess_burst_capacity: whole(excess, compat) }
+        // A burst capacity of -1 always asks for the activator and 0 never does, whatever the pods' capacity.
+        let is_path_fixed = burst == -1.0 || burst == 0.0;
+        let excess = if is_path_fixed { burst } else { f64::from(spec.initial_scale) * spec.total - burst };
+        Status { desired: -1, excess_burst_capacity: truncate(excess, compat) }
     }
 
-    /// Stores a decision (`None` if none was made). Returns whether to publish it: the pod count changed, or the excess
-    /// burst capacity changed sign (0 counts as positive).
+    /// Stores the latest decision, if one was made. Returns true if it must be published, because the pod count has
+    /// changed or the excess burst capacity has changed its sign. Zero counts as positive.
     pub fn inform(&mut self, latest: Option<Status>) -> bool {
         let Some(latest) = latest else { return false };
         let path_may_change = (latest.excess_burst_capacity < 0) != (self.excess_burst_capacity < 0);
@@ -34,8 +36,8 @@ impl Status {
         changed
     }
 
-    /// Whether a stat triggers an immediate decision: it shows load while no pods are desired. Unlike Knative, the
-    /// default mode also does this before the first decision.
+    /// Whether a stat triggers an immediate decision, because it shows load while no pods are desired. In the default
+    /// mode, unlike in Knative, load also triggers a revision's first decision.
     pub fn poke(&self, average_concurrency: f64, compat: Compat) -> bool {
         match compat {
             Compat::Strict => self.desired == 0 && average_concurrency != 0.0,

@@ -4,9 +4,9 @@
 use super::wish_bounds::WishBounds;
 use crate::collect::{Collection, Load};
 use crate::decider::Status;
-use crate::limit::Overrides;
+use crate::limit::{Overrides, Steps};
 use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
-use crate::scaling::backlog::{Backlog, Size};
+use crate::scaling::backlog::{Backlog, PodBounds};
 use crate::scaling::doze;
 use crate::scaling::needs::NeedState;
 use crate::signal::{Combined, Demand, Requests, Signals, Situation};
@@ -17,8 +17,10 @@ use model::revision::{Bounds, ScaleSpec};
 use model::service::ServiceSpec;
 use std::time::Duration;
 
-/// State transitions per evaluation; going idle and scaling to zero are separate ones.
+/// The most scale-to-zero steps in one evaluation. Going idle and scaling to zero take one step each.
 const STEPS_MAX: usize = 4;
+
+const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
 
 /// The inputs of an evaluation other than load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +42,7 @@ pub struct ScaleInputs {
 pub struct ScalerState<'a> {
     /// The load windows.
     pub collection: &'a mut Collection,
-    /// The backlog, and what is learned of the service.
+    /// The backlog of waiting requests, and the service's learned profile.
     pub backlog: &'a mut Backlog,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: &'a mut Memory,
@@ -55,7 +57,7 @@ pub struct ScalerState<'a> {
 pub struct Evaluation {
     /// The desired pods, before bounds.
     pub decision: Result<Decision, Undecided>,
-    /// What to order.
+    /// The pod count and the request path to order.
     pub verdict: ZeroVerdict,
 }
 
@@ -67,15 +69,17 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let (observed, size) = observe(spec, inputs, &mut state, compat, now);
+    let (observed, backlog) = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide_at_least(size, &spec.scale, &observed, &overrides, state.memory, now);
-    conclude(decision, spec, (&spec.scale, spec.bounds), inputs, state, now)
+    let decision = scale::decide_with_backlog(backlog, &spec.scale, &observed, &overrides, state.memory, now);
+    conclude(decision, spec, &spec.scale, spec.bounds, inputs, state, now)
 }
 
-/// Like [`evaluate`], for a revision with signals, which only the default mode has. `ordered` is
-/// the last order's pod count. The decision's limits are those of the request load, and the
-/// [`Demand`] continues from there. The verdict leaves out pods that only another service's need keeps.
+/// Like [`evaluate`], for a revision with signals. Only the default mode has signals. `ordered` is the pod count of
+/// the last order.
+///
+/// The decision lists the limits on the request load, and the [`Demand`] lists the rules that applied after them. The
+/// verdict leaves out pods that run only because another service needs this one.
 pub fn evaluate_with_signals(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,
@@ -85,99 +89,133 @@ pub fn evaluate_with_signals(
     needs: &NeedState,
     now: Moment,
 ) -> (Evaluation, Demand) {
-    const NO_LOAD: Load = Load::Average { stable: 0.0, panic: 0.0 };
     let requests = signals.spec.requests;
-    let (mut observed, size) = observe(spec, inputs, &mut state, Compat::Better, now);
-    let reported = matches!(observed.load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite());
-    if !reported {
+    let is_worker = requests == Requests::Never;
+    let (mut observed, backlog) = observe(spec, inputs, &mut state, Compat::Better, now);
+    let is_load_reported = is_finite(observed.load);
+    if !is_load_reported {
         observed.load = NO_LOAD;
     }
-    // The signals' pods would count as request load through the scale-down rate, so `behavior`
-    // replaces that limit.
-    let mut scale = ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale };
-    let mut bounds = spec.bounds;
-    if requests != Requests::Scale {
-        scale.panic_threshold = f64::INFINITY;
-    }
-    let mut decision = scale::decide_at_least(size, &scale, &observed, &Overrides::NONE, state.memory, now);
-    let max_pods = match requests {
-        Requests::Scale => i32::MAX,
-        Requests::Wake => 1,
-        Requests::Never => 0,
-    };
     // Without ready pods the activator holds and reports every request, so no report means no load.
-    let known = reported || inputs.ready == 0 || requests == Requests::Never;
-    let by_requests = if known { decision.ok().map(|made| made.desired.clamp(0, max_pods)) } else { None };
+    let is_load_known = is_load_reported || inputs.ready == 0 || is_worker;
+
+    let mut scale = scale_spec_with_signals(spec, requests);
+    let mut decision = scale::decide_with_backlog(backlog, &scale, &observed, &Overrides::NONE, state.memory, now);
+    let max_by_requests = max_pods_by_requests(requests);
+    let by_requests = match &decision {
+        Ok(decision) if is_load_known => Some(decision.desired.clamp(0, max_by_requests)),
+        _ => None,
+    };
+
     let current = ordered.unwrap_or(inputs.ready.saturating_add(inputs.starting));
     let current = i32::try_from(current).unwrap_or(i32::MAX);
     let situation = Situation { revision: spec, current, by_requests, floor: inputs.floor, needs };
     let Combined { demand, own_pods } = signals.demand(&situation, now);
-    if let Ok(made) = &mut decision {
-        made.desired = own_pods;
-        for step in std::mem::take(&mut made.why.steps).iter() {
-            made.why.steps.change(step.limit, step.from.min(max_pods), step.to.min(max_pods));
-        }
-        made.panic &= requests == Requests::Scale;
-        if requests == Requests::Never {
-            made.excess_burst_capacity = -1;
-        } else if !known {
+
+    if let Ok(decision) = &mut decision {
+        decision.desired = own_pods;
+        decision.why.steps = cap_steps(&decision.why.steps, max_by_requests);
+        decision.panic &= requests == Requests::Scale;
+        if is_worker {
+            decision.excess_burst_capacity = -1;
+        } else if !is_load_known {
             // An unknown load must not move requests off the activator.
-            made.excess_burst_capacity = state.status.excess_burst_capacity;
+            decision.excess_burst_capacity = state.status.excess_burst_capacity;
         }
     }
-    if requests == Requests::Never {
-        // Both periods protect requests. A worker's cooldown takes their place.
+    let mut bounds = spec.bounds;
+    if is_worker {
+        // Both periods protect requests, which a worker does not get. Its cooldown takes their place.
         scale.stable_window = Duration::ZERO;
         bounds.grace = Duration::ZERO;
     }
-    (conclude(decision, spec, (&scale, bounds), inputs, state, now), demand)
+    (conclude(decision, spec, &scale, bounds, inputs, state, now), demand)
 }
 
-/// Also returns the least pods for a backlog.
+/// Whether both windows have a finite average.
+fn is_finite(load: Load) -> bool {
+    matches!(load, Load::Average { stable, panic } if stable.is_finite() && panic.is_finite())
+}
+
+/// Returns the settings that apply to the request load of a revision with signals.
+fn scale_spec_with_signals(spec: &ServiceSpec, requests: Requests) -> ScaleSpec {
+    // The scale-down rate keeps a share of all ready pods, so the request load would seem to need pods that a signal
+    // has ordered. The signals' `behavior` limits scaling down instead.
+    let mut scale = ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale };
+    if requests != Requests::Scale {
+        scale.panic_threshold = f64::INFINITY;
+    }
+    scale
+}
+
+/// Returns the most pods that the request load may ask for.
+fn max_pods_by_requests(requests: Requests) -> i32 {
+    match requests {
+        Requests::Scale => i32::MAX,
+        Requests::Wake => 1,
+        Requests::Never => 0,
+    }
+}
+
+/// Caps the pod counts in `steps` at `max_pods`, and drops the steps that then change nothing.
+fn cap_steps(steps: &Steps, max_pods: i32) -> Steps {
+    let mut capped = Steps::new();
+    for step in steps.iter() {
+        capped.change(step.limit, step.from.min(max_pods), step.to.min(max_pods));
+    }
+    capped
+}
+
+/// Reads the revision's load, and updates its backlog. Returns the observation and the backlog's bounds.
 fn observe(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,
     state: &mut ScalerState<'_>,
     compat: Compat,
     now: Moment,
-) -> (Observed, Size) {
+) -> (Observed, PodBounds) {
     let ScalerState { collection, backlog, status, .. } = state;
-    let (starting, size) = match compat {
+    let (starting, backlog_bounds) = match compat {
         Compat::Strict => (0, None),
-        Compat::Better => (inputs.starting, backlog.size(spec, inputs, status.desired, collection, now)),
+        Compat::Better => (inputs.starting, backlog.evaluate(spec, inputs, status.desired, collection, now)),
     };
     collection.release(now);
     let load = match collection.load(spec.scale.metric, now) {
         // Without pods nothing reports, but a scheduled minimum must still apply.
-        Load::NoData if inputs.floor.is_some() && !inputs.pods => Load::Average { stable: 0.0, panic: 0.0 },
+        Load::NoData if inputs.floor.is_some() && !inputs.pods => NO_LOAD,
         load => load,
     };
-    let bounds = size.map(|size| WishBounds { stable: size.most, panic: size.most });
-    (Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds }, size.unwrap_or_default())
+    let caps = backlog_bounds.map(|bounds| WishBounds { stable: bounds.max, panic: bounds.max });
+    let observed = Observed { load, ready: Ready::Pods(inputs.ready), starting, bounds: caps };
+    (observed, backlog_bounds.unwrap_or_default())
 }
 
-/// Applies the bounds and scale-to-zero to a decision.
+/// Stores a decision, and applies the scale bounds and scale-to-zero to it. `scale` and `bounds` take the place of
+/// the service's own.
 fn conclude(
     decision: Result<Decision, Undecided>,
     service: &ServiceSpec,
-    (spec, bounds): (&ScaleSpec, Bounds),
+    scale: &ScaleSpec,
+    bounds: Bounds,
     inputs: &ScaleInputs,
     state: ScalerState<'_>,
     now: Moment,
 ) -> Evaluation {
     let ScalerState { status, zero, .. } = state;
     status.inform(decision.as_ref().ok().map(Status::from));
-    let bounds = &doze::bounds(service, bounds, zero.activity(), inputs.ready.saturating_add(inputs.starting));
+    let pods = inputs.ready.saturating_add(inputs.starting);
+    let bounds = doze::extend_retention(service, bounds, zero.activity(), pods);
     let input = ZeroInput {
         desired: status.desired,
         excess_burst_capacity: status.excess_burst_capacity,
         ready: inputs.ready,
-        bounds,
-        spec,
+        bounds: &bounds,
+        spec: scale,
         path_through_activator_for: inputs.in_path_for,
         probe_ok: true,
     };
     let mut verdict = zero.step(&input, now);
+    // A recheck without delay asks for the next step at once.
     for _ in 1..STEPS_MAX {
         if verdict.recheck_after != Some(Duration::ZERO) {
             break;
@@ -185,7 +223,7 @@ fn conclude(
         verdict = zero.step(&input, now);
     }
     if verdict.want == 0 && inputs.ready > 1 && doze::is_enabled(service) {
-        // Signals can fall from many pods to none in one step, and only one dozes.
+        // With signals, the count can fall from many pods to none in one step. Only one pod should stay to doze.
         verdict.order.get_or_insert(1);
     }
     Evaluation { decision, verdict }

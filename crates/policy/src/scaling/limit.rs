@@ -1,6 +1,6 @@
 //! The limits that changed a decision, in order, as `status` and `why` show them.
 
-/// Everything that can change, or hold back, a number of pods.
+/// A rule that can change a pod count, or delay a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitKind {
     /// `max-scale-up-rate`: at most this multiple of the ready pods.
@@ -9,7 +9,7 @@ pub enum LimitKind {
     RateDown,
     /// `activation-scale`: the minimum while there is any load.
     ActivationScale,
-    /// Ignores the backlog caused by pods that are still starting.
+    /// Requests wait for pods to start, so the count follows their work instead of their concurrency.
     StartingPods,
     /// Panic mode never scales down.
     PanicFloor,
@@ -17,7 +17,7 @@ pub enum LimitKind {
     AfterPanic,
     /// The load is too close to the threshold to scale down.
     Steady,
-    /// `scale-down-delay`: a lower number must have held for that long.
+    /// `scale-down-delay`: a lower count applies only after it has lasted that long.
     DelayWindow,
     /// An [`Overrides`] bound.
     Override,
@@ -26,15 +26,15 @@ pub enum LimitKind {
     MinScale,
     MaxScale,
     ScaleToZeroOff,
-    /// A start is in progress; the number is left alone until it ends.
+    /// The revision is starting, so the count stays unchanged until the start ends.
     Starting,
     /// `progress-deadline` has passed without enough ready pods.
     StartTimedOut,
-    /// Not yet active for a whole `stable-window`: the last pod stays.
+    /// The revision has not been active for a whole `stable-window`, so its last pod stays.
     StableWindow,
-    /// Counts as idle from now on; the pods go in a later step.
+    /// The revision has just become idle. A later step removes its pods.
     MarkedIdle,
-    /// The activator has not been seen in the path, so the last pod stays.
+    /// No probe has found the activator in the request path, so the last pod stays.
     ActivatorMissing,
     /// `scale-to-zero-pod-retention-period`.
     Retention,
@@ -70,7 +70,7 @@ impl LimitKind {
         LimitKind::ALL.into_iter().find(|kind| kind.as_str() == word)
     }
 
-    /// The name used in `why`, logs, metrics and stored files. It must not change.
+    /// Returns the name used in `why`, logs, metrics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             LimitKind::RateUp => "rate-up",
@@ -97,19 +97,18 @@ impl LimitKind {
     }
 }
 
-/// One limit that applied. `from == to` when it left the number alone and only
-/// held back its execution (grace, retention).
+/// One limit that applied. `from` equals `to` if the limit only delayed the order, as the grace and retention periods
+/// do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
     pub limit: LimitKind,
-    /// Pods before it.
+    /// The pod count before the limit.
     pub from: i32,
-    /// Pods after it.
+    /// The pod count after the limit.
     pub to: i32,
 }
 
-/// The limits that applied, in order. Fixed in size, so that a decision
-/// allocates nothing.
+/// The limits that applied, in order. The list has a fixed size, so that a decision allocates nothing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Steps {
     list: [Step; Steps::CAPACITY],
@@ -117,7 +116,7 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// The most that one decision or one verdict can produce.
+    /// The most steps that one decision or one verdict can produce.
     pub const CAPACITY: usize = 8;
 
     pub const fn new() -> Steps {
@@ -142,17 +141,17 @@ impl Steps {
         to
     }
 
-    /// In the order in which they applied.
+    /// Returns the steps in the order in which they applied.
     pub fn as_slice(&self) -> &[Step] {
         &self.list[..self.len]
     }
 
-    /// In the order in which they applied.
+    /// Iterates over the steps in the order in which they applied.
     pub fn iter(&self) -> impl Iterator<Item = &Step> {
         self.as_slice().iter()
     }
 
-    /// True when the limit is among them.
+    /// Whether `limit` has applied.
     pub fn contains(&self, limit: LimitKind) -> bool {
         self.iter().any(|step| step.limit == limit)
     }
@@ -174,9 +173,9 @@ impl std::fmt::Debug for Steps {
 /// delay. If they conflict, the floor wins, as `min-scale` wins over `max-scale`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
-    /// At least this many pods; `None` = no bound.
+    /// The fewest pods, if there is a lower bound.
     pub floor: Option<i32>,
-    /// At most this many pods; `None` = no bound.
+    /// The most pods, if there is an upper bound.
     pub ceiling: Option<i32>,
 }
 
@@ -184,7 +183,7 @@ impl Overrides {
     /// No bound at all.
     pub const NONE: Overrides = Overrides { floor: None, ceiling: None };
 
-    /// The number of pods within these bounds.
+    /// Clamps `pods` to these bounds, and records any change in `steps`.
     pub fn apply(&self, pods: i32, steps: &mut Steps) -> i32 {
         let mut bounded = pods;
         if let Some(ceiling) = self.ceiling {

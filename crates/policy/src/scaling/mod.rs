@@ -9,6 +9,7 @@ pub mod evaluate;
 pub mod forecast;
 pub mod limit;
 pub mod needs;
+mod rates;
 pub mod reconciler;
 pub mod saved;
 pub mod scale;

@@ -9,7 +9,8 @@ use model::world::Path;
 
 /// The autoscaler calls these methods under its own lock, so they must not block.
 pub trait Reconciler: Send + Sync {
-    /// Called when decisions on a revision begin. `None` for one that no autoscaler has scaled yet.
+    /// Called when the autoscaler begins to scale a revision. Returns the state that the previous autoscaler left, or
+    /// `None` if the revision has never been scaled.
     fn takeover(&self, revision: &RevisionId) -> Option<Takeover>;
     /// Called after every evaluation, with the last valid decision.
     fn decided(&self, revision: &RevisionId, decision: Status);
@@ -20,7 +21,7 @@ pub trait Reconciler: Send + Sync {
 /// The state in which the previous autoscaler left a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Takeover {
-    /// Whether it is starting, active or idle.
+    /// Whether the revision is starting, active or idle.
     pub activity: Activity,
     /// The path last ordered.
     pub path: Path,
@@ -29,8 +30,8 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// The pods to keep for one stable window. The windows start empty and activators reconnect
-    /// one by one, so the first decisions would take a busy revision for idle.
+    /// Returns the pods to keep for the first stable window. The load windows start empty and activators reconnect
+    /// one by one, so the first decisions could mistake a busy revision for an idle one.
     pub fn held(&self) -> i32 {
         match self.activity.active() {
             Active::No(_) => 0,
@@ -38,15 +39,19 @@ impl Takeover {
         }
     }
 
-    /// The decision that changes nothing, to stand until there are stats. It is unknown (-1) where
-    /// no stat might ever replace it, or where a wake-up may be under way.
+    /// Returns a decision that keeps the revision as it is until stats arrive.
+    ///
+    /// The pod count is unknown (-1) if a wake-up may be under way. It is also unknown for a running revision without
+    /// ready pods, because no stat might ever arrive to replace the decision.
     pub fn decision(&self, ready: u32) -> Status {
         let desired = match self.activity.active() {
             Active::No(_) if self.replicas == 0 => 0,
             Active::Yes | Active::Starting(_) if ready > 0 && self.replicas > 0 => self.held(),
             _ => -1,
         };
-        Status { desired, excess_burst_capacity: if self.path == Path::Direct { 0 } else { -1 } }
+        // A negative excess keeps the activator in the path.
+        let excess_burst_capacity = if self.path == Path::Direct { 0 } else { -1 };
+        Status { desired, excess_burst_capacity }
     }
 }
 

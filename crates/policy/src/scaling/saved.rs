@@ -1,8 +1,8 @@
-//! The scaler state that survives a restart. The window length bounds its size, and stale state is
-//! ignored.
+//! The scaler state that survives a restart of the autoscaler. The length of the stable window bounds its size, and
+//! stale state is ignored.
 //!
-//! Without it, a new autoscaler holds the current pods for a stable window and averages over only a
-//! few seconds. Restored samples are shifted up to the present, because the downtime would
+//! Without saved state, a new autoscaler holds the current pods for a stable window and averages the load over only a
+//! few seconds. When the state is restored, the downtime is filled with the last known load, because it would
 //! otherwise count as zero load.
 
 use crate::active::Activity;
@@ -13,54 +13,61 @@ use model::moment::Moment;
 use model::world::Path;
 use std::time::Duration;
 
-/// Older state is ignored, unless its revision had no load.
+/// The age beyond which saved state is ignored, unless its revision had no load.
 pub const AGE_MAX: Duration = Duration::from_secs(600);
 
-/// The downtime is filled with the average of this many last seconds.
-const LAST: usize = 5;
+/// The downtime is filled with the average of this many of the newest samples.
+const FILL_SAMPLES: usize = 5;
 /// If reports had stopped for more seconds than this, the downtime is not filled.
 const SILENT_MAX: u32 = 2;
+/// The most seconds of load that are saved, and the most seconds of downtime that are filled.
+const SECONDS_MAX: u16 = 3600;
 
+/// One revision's saved state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Saved {
     /// When the state was saved.
     pub at: Moment,
-    /// The seconds in the windows.
+    /// The samples in the load windows.
     pub load: SavedLoad,
     /// Panic, delay-window and hysteresis state.
     pub memory: SavedMemory,
     /// The last decision.
     pub status: Status,
-    /// Starting, active or idle.
+    /// Whether the revision was starting, active or idle.
     pub activity: Activity,
-    /// Pods ordered last.
+    /// The pod count of the last order.
     pub ordered: Option<u32>,
-    /// The path ordered last.
+    /// The request path of the last order.
     pub path: Path,
 }
 
 impl Saved {
-    /// How much of it may be used `now` with that stable window.
+    /// Returns how much of this state is still fresh enough to use.
     pub fn use_of(&self, stable_window: Duration, now: Moment) -> Use {
-        match now.since(self.at) {
-            _ if self.at > now + Duration::from_secs(1) => Use::Nothing,
-            // Quiet state is saved only when it changes, so its age is not the downtime.
-            age if age > AGE_MAX && !self.is_quiet() => Use::Nothing,
-            age if age > stable_window => Use::Activity,
-            _ => Use::All,
+        let is_from_the_future = self.at > now + Duration::from_secs(1);
+        if is_from_the_future {
+            return Use::Nothing;
         }
+        let age = now.since(self.at);
+        // Quiet state is saved only when it changes, so it can be much older than the downtime is long.
+        if age > AGE_MAX && !self.is_quiet() {
+            return Use::Nothing;
+        }
+        if age > stable_window { Use::Activity } else { Use::All }
     }
 
-    /// Whether a restart from this state is as good as one from the `later`, which then need not be saved.
+    /// Whether restoring this state is as good as restoring `later`. If so, `later` need not be saved.
     #[doc(hidden)]
     pub fn stands_for(&self, later: &Saved) -> bool {
-        let lasting = |saved: &Saved| (saved.status, saved.activity, saved.ordered, saved.path);
-        self.is_quiet() && later.is_quiet() && lasting(self) == lasting(later)
+        let has_same_decision = self.status == later.status && self.activity == later.activity;
+        let has_same_order = self.ordered == later.ordered && self.path == later.path;
+        self.is_quiet() && later.is_quiet() && has_same_decision && has_same_order
     }
 
-    /// No load is left in its windows, and no earlier load holds a pod.
+    /// Whether the windows hold no load, and no earlier load still keeps a pod.
     fn is_quiet(&self) -> bool {
-        let has_load = self.load.seconds.iter().any(|second| *second != (0.0, 0.0));
+        let has_load = self.load.seconds.iter().any(|sample| *sample != (0.0, 0.0));
         !has_load && self.status.desired <= 0 && self.memory.panic_since.is_none()
     }
 }
@@ -68,56 +75,65 @@ impl Saved {
 /// How much of the saved state may be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// It is too old, or from the future.
+    /// Nothing, because the state is too old or from the future.
     Nothing,
     /// Only the activity, because the load has been unknown for more than a stable window.
     Activity,
     All,
 }
 
-/// The seconds of a revision's windows.
+/// The samples of a revision's load windows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedLoad {
-    /// Concurrency and arrivals per second, oldest first.
+    /// The concurrency and the arrivals of each second, oldest first.
     pub seconds: Vec<(f64, f64)>,
-    /// Seconds between the newest sample and the save.
+    /// The seconds between the newest sample and the save.
     pub silent: u32,
 }
 
 impl SavedLoad {
-    /// The seconds of the last `window` before `now`.
+    /// Copies the samples of the last `window` before `now`.
     pub fn of(load: &mut Collection, window: Duration, now: Moment) -> SavedLoad {
         let end = now.unix_seconds();
-        let span = i64::try_from(window.as_secs()).unwrap_or(i64::MAX).clamp(1, 3600);
-        let mut seconds: Vec<(f64, f64)> = Vec::new();
-        let mut newest = None;
-        for index in end - span + 1..=end {
-            if let Some(second) = load.second(index) {
-                seconds.push(second);
-                newest = Some(index);
+        let span = i64::try_from(window.as_secs()).unwrap_or(i64::MAX).clamp(1, SECONDS_MAX.into());
+        let mut seconds = Vec::new();
+        let mut newest = end;
+        for second in end - span + 1..=end {
+            if let Some(sample) = load.second(second) {
+                seconds.push(sample);
+                newest = second;
             }
         }
-        SavedLoad { seconds, silent: newest.map_or(0, |newest| u32::try_from(end - newest).unwrap_or(0)) }
+        SavedLoad { seconds, silent: u32::try_from(end - newest).unwrap_or(0) }
     }
 
-    /// Writes the samples, saved `at`, into empty windows. The downtime gets the average of the last few, and the
-    /// current second is left to new reports.
-    pub fn put_into(&self, load: &mut Collection, at: Moment, now: Moment) {
-        let newest = at.unix_seconds() - i64::from(self.silent);
+    /// Writes the samples into empty windows, and fills the downtime with the average of the newest samples. The
+    /// current second stays empty for new reports.
+    pub fn put_into(&self, load: &mut Collection, saved_at: Moment, now: Moment) {
+        let newest = saved_at.unix_seconds() - i64::from(self.silent);
         let count = i64::try_from(self.seconds.len()).unwrap_or(i64::MAX);
-        let mut add = |index: i64, (concurrency, rps): (f64, f64)| {
-            if concurrency.is_finite() && rps.is_finite() {
-                load.add(Moment::from_unix_millis(index.saturating_mul(1000)), concurrency, rps);
-            }
-        };
-        self.seconds.iter().zip(newest - count + 1..).for_each(|(&second, index)| add(index, second));
-        let last = &self.seconds[self.seconds.len().saturating_sub(LAST)..];
-        if self.silent > SILENT_MAX || last.is_empty() {
+        let oldest = newest - count + 1;
+        for (&(concurrency, rps), second) in self.seconds.iter().zip(oldest..) {
+            add_sample(load, second, concurrency, rps);
+        }
+
+        let recent = &self.seconds[self.seconds.len().saturating_sub(FILL_SAMPLES)..];
+        if self.silent > SILENT_MAX || recent.is_empty() {
             return;
         }
-        let mean = |of: fn(&(f64, f64)) -> f64| last.iter().map(of).sum::<f64>() / last.len() as f64;
-        let filler = (mean(|second| second.0), mean(|second| second.1));
-        (newest + 1..now.unix_seconds()).take(3600).for_each(|index| add(index, filler));
+        let mean_concurrency = recent.iter().map(|(concurrency, _)| concurrency).sum::<f64>() / recent.len() as f64;
+        let mean_rps = recent.iter().map(|(_, rps)| rps).sum::<f64>() / recent.len() as f64;
+        let downtime = newest + 1..now.unix_seconds();
+        for second in downtime.take(SECONDS_MAX.into()) {
+            add_sample(load, second, mean_concurrency, mean_rps);
+        }
+    }
+}
+
+/// Adds the load of one Unix second, unless a value is infinite or NaN.
+fn add_sample(load: &mut Collection, second: i64, concurrency: f64, rps: f64) {
+    if concurrency.is_finite() && rps.is_finite() {
+        load.add(Moment::from_unix_millis(second.saturating_mul(1000)), concurrency, rps);
     }
 }
 

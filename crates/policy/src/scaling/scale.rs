@@ -1,13 +1,17 @@
 //! Computes a revision's desired pod count with Knative's algorithm, including panic mode.
 //!
-//! [`crate::zero`] applies bounds, initial scale and scale-to-zero afterwards, so the panic and
-//! delay state holds unbounded counts. The caller keeps one [`Memory`] per revision and passes it
-//! to [`decide`] on every tick.
+//! Each load window needs its average divided by the target. Normally the stable window sets the count. The revision
+//! panics when the panic window needs `panic-threshold` times the ready pods. It then takes the higher of the two
+//! counts and does not scale down, until it has stayed below the threshold for a stable window.
+//!
+//! The caller keeps one [`Memory`] per revision and passes it to [`decide`] on every tick. [`crate::zero`] applies the
+//! scale bounds, the initial scale and scale-to-zero afterwards, so the counts in a [`Memory`] are unbounded.
 
+use super::rates::{BacklogRange, Limited, RateLimits, truncate};
 use super::wish_bounds::WishBounds;
 use crate::collect::Load;
 use crate::limit::{LimitKind, Overrides, Steps};
-use crate::scaling::backlog::Size;
+use crate::scaling::backlog::PodBounds;
 use crate::steady::Steady;
 use crate::window::DelayWindow;
 use model::compat::Compat;
@@ -19,16 +23,16 @@ use std::time::Duration;
 const TICK: Duration = Duration::from_secs(2);
 
 /// Load counts as still rising when the panic window exceeds the stable one by this factor.
-const BEHIND: f64 = 1.25;
+const RISING_RATIO: f64 = 1.25;
 
 /// The result of counting a revision's ready pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ready {
-    /// The count.
+    /// The number of ready pods.
     Pods(u32),
-    /// The revision has no list of pods yet: counts as none.
+    /// The revision has no list of pods yet, which counts as zero pods.
     NotFound,
-    /// They could not be counted: no decision.
+    /// The pods could not be counted, so no decision is made.
     Unknown,
 }
 
@@ -46,17 +50,20 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// An observation with no starting pods and no cap.
+    /// Returns an observation with no starting pods and no cap.
     pub fn new(load: Load, ready: Ready) -> Observed {
         Observed { load, ready, starting: 0, bounds: None }
     }
 }
 
-/// The concurrency above which an activator reports a burst at once, given the pods that exist and
-/// those of them that are ready. Ready pods get the panic threshold as headroom: a lower peak is
-/// ordinary noise, and deciding on it would make the count flap.
+/// Returns the concurrency above which an activator reports a burst at once. `pods` includes the `ready` ones.
+///
+/// Ready pods get the panic threshold as headroom. A lower peak is ordinary noise, and deciding on it would make the
+/// count flap.
 pub fn burst_threshold(spec: &ScaleSpec, pods: u32, ready: u32) -> f64 {
-    (f64::from(pods.max(1)) * spec.target.max(1.0)).max(f64::from(ready) * spec.target * spec.panic_threshold)
+    let target_load = f64::from(pods.max(1)) * spec.target.max(1.0);
+    let panic_load = f64::from(ready) * spec.target * spec.panic_threshold;
+    target_load.max(panic_load)
 }
 
 /// Why no decision was made. The previous one remains in force.
@@ -79,7 +86,7 @@ impl Undecided {
         all.into_iter().find(|kind| kind.as_str() == word)
     }
 
-    /// The name used in `why`, logs and metrics.
+    /// Returns the name used in `why`, logs and metrics.
     pub const fn as_str(self) -> &'static str {
         match self {
             Undecided::NoData => "no-data",
@@ -90,7 +97,7 @@ impl Undecided {
     }
 }
 
-/// The state kept between decisions.
+/// The state that a revision keeps between decisions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Memory {
     panic_since: Option<Moment>,
@@ -114,19 +121,19 @@ pub struct SavedMemory {
     pub after_panic: Option<i32>,
     /// Hysteresis state.
     pub steady: Steady,
-    /// Bucket and value of each candidate of the delay window, oldest first.
+    /// The pod counts that the delay window holds, each after the index of its bucket, oldest first.
     pub delay: Vec<(i64, i32)>,
 }
 
-/// How many pods, and why.
+/// The desired pod count, and the reasons for it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Decision {
     /// Desired pods, before bounds.
     pub desired: i32,
-    /// Spare load beyond `target-burst-capacity`; the activator may leave the
-    /// path only when it is not negative.
+    /// The ready pods' spare capacity minus `target-burst-capacity`. While it is negative, the activator stays in the
+    /// request path.
     pub excess_burst_capacity: i32,
-    /// True while in panic.
+    /// Whether the revision is in panic mode.
     pub panic: bool,
     /// The highest desired count since panic began.
     pub max_panic_pods: i32,
@@ -160,14 +167,14 @@ pub struct Why {
 }
 
 impl Memory {
-    /// Heap memory in use.
+    /// Returns the heap memory in use.
     pub fn heap_bytes(&self) -> usize {
         self.delay.as_ref().map_or(0, DelayWindow::heap_bytes)
     }
 
-    /// For a revision first seen `now` with `ready` pods (0 when they could
-    /// not be counted). With two or more it starts in panic, so that a
-    /// restarted autoscaler takes no pod away for a stable window.
+    /// Returns the state for a revision that the autoscaler has just found. `ready` is 0 if the pods could not be
+    /// counted. A revision with two or more pods starts in panic mode, so that a restarted autoscaler removes no pod
+    /// for a stable window.
     pub fn new(spec: &ScaleSpec, ready: u32, now: Moment, compat: Compat) -> Memory {
         Memory {
             panic_since: (ready > 1).then_some(now),
@@ -204,142 +211,184 @@ impl Memory {
         }
     }
 
-    /// The `scale-down-delay` that it follows: that of the last decision, or,
-    /// in strict mode, of the first one.
+    /// Returns the `scale-down-delay` in use. Strict mode keeps the value that the revision had at first.
     pub fn delay(&self) -> Duration {
         self.delay_length
     }
 
-    /// When the panic threshold was last reached; `None` outside panic mode.
+    /// Returns when the panic threshold was last reached, or `None` outside panic mode.
     pub fn panic_since(&self) -> Option<Moment> {
         self.panic_since
     }
 
-    /// The highest desired count since panic began.
+    /// Returns the highest desired count since panic began.
     pub fn max_panic_pods(&self) -> i32 {
         self.max_panic_pods
     }
 
     /// Resizes the delay window and keeps its samples. Strict mode, like Knative, ignores changes
     /// of the setting.
-    fn follow_delay(&mut self, wanted: Duration) {
-        if self.compat == Compat::Strict || wanted == self.delay_length {
+    fn set_delay(&mut self, delay: Duration) {
+        if self.compat == Compat::Strict || delay == self.delay_length {
             return;
         }
-        self.delay_length = wanted;
+        self.delay_length = delay;
         match &mut self.delay {
-            Some(window) if !wanted.is_zero() => window.resize(wanted),
-            place => *place = delay_window(wanted),
+            Some(window) if !delay.is_zero() => window.resize(delay),
+            _ => self.delay = delay_window(delay),
         }
+    }
+
+    /// Enters or extends panic mode if `ratio` reaches the threshold, and leaves it after a stable window below.
+    fn update_panic_mode(&mut self, spec: &ScaleSpec, ratio: f64, now: Moment) {
+        if ratio >= spec.panic_threshold {
+            self.panic_since = Some(now);
+        } else if let Some(since) = self.panic_since
+            && since + spec.stable_window < now
+        {
+            self.panic_since = None;
+            self.after_panic = (self.compat == Compat::Better).then_some(self.max_panic_pods);
+            self.max_panic_pods = 0;
+        }
+    }
+
+    /// Updates the pods that are retained after a panic, given the pods that each window needs.
+    ///
+    /// The retained count follows the panic window until the stable window catches up. It grows only while the load is
+    /// still rising.
+    fn update_after_panic(&mut self, by_stable: i32, by_panic: i32) {
+        let Some(retained) = self.after_panic else { return };
+        let is_rising = f64::from(by_panic) > f64::from(by_stable) * RISING_RATIO;
+        let retained = if is_rising { by_panic } else { retained.min(by_panic) };
+        let is_still_needed = self.panic_since.is_none() && retained > by_stable;
+        self.after_panic = is_still_needed.then_some(retained);
+    }
+
+    /// Raises `desired` to the pods that a current or a recent panic keeps.
+    fn keep_panic_pods(&mut self, desired: i32, caps: Option<WishBounds>, steps: &mut Steps) -> i32 {
+        if self.panic_since.is_some() {
+            // The cap falls once a backlog has drained, so the panic does not keep the pods that only drained it.
+            let cap = caps.map_or(i32::MAX, |caps| caps.panic);
+            self.max_panic_pods = self.max_panic_pods.min(cap).max(desired);
+            steps.change(LimitKind::PanicFloor, desired, self.max_panic_pods)
+        } else if let Some(retained) = self.after_panic {
+            steps.change(LimitKind::AfterPanic, desired, retained)
+        } else {
+            desired
+        }
+    }
+
+    /// Raises `desired` to the pods that hysteresis and `scale-down-delay` keep.
+    fn delay_scale_down(
+        &mut self,
+        mut desired: i32,
+        spec: &ScaleSpec,
+        sample: Sample,
+        steps: &mut Steps,
+        now: Moment,
+    ) -> i32 {
+        if self.compat == Compat::Better {
+            let may_hold = self.panic_since.is_none() && spec.reachable;
+            let min_age = may_hold.then_some(spec.stable_window);
+            let load_in_pods = (sample.stable / spec.target, sample.panic / spec.target);
+            let held = self.steady.hold(desired, load_in_pods, min_age, now);
+            desired = steps.change(LimitKind::Steady, desired, held);
+        }
+        if spec.reachable
+            && let Some(delay) = &mut self.delay
+        {
+            let highest = delay.record(now, desired);
+            desired = steps.change(LimitKind::DelayWindow, desired, highest);
+        }
+        desired
     }
 }
 
 fn delay_window(delay: Duration) -> Option<DelayWindow> {
-    (!delay.is_zero()).then(|| DelayWindow::new(delay, TICK))
+    if delay.is_zero() { None } else { Some(DelayWindow::new(delay, TICK)) }
 }
 
 /// Computes the desired pod count for one tick.
 ///
 /// # Errors
-/// [`Undecided`] when there is nothing to decide on; `memory` is then as before.
+/// Returns [`Undecided`] if the load or the ready pods are unknown. `memory` is then unchanged.
 pub fn decide(
     spec: &ScaleSpec,
-    seen: &Observed,
+    observed: &Observed,
     overrides: &Overrides,
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
-    decide_at_least(Size::default(), spec, seen, overrides, memory, now)
+    decide_with_backlog(PodBounds::default(), spec, observed, overrides, memory, now)
 }
 
-/// Like [`decide`], but a panic orders at least the pods that a backlog needs.
-pub(crate) fn decide_at_least(
-    size: Size,
+/// Like [`decide`], but orders at least the backlog's minimum if the revision panics or the backlog is urgent.
+pub(super) fn decide_with_backlog(
+    backlog: PodBounds,
     spec: &ScaleSpec,
-    seen: &Observed,
+    observed: &Observed,
     overrides: &Overrides,
     memory: &mut Memory,
     now: Moment,
 ) -> Result<Decision, Undecided> {
-    let (stable, panic, ready) = usable(seen, memory.compat)?;
-    memory.follow_delay(spec.scale_down_delay);
+    let compat = memory.compat;
+    let sample = validate(observed, compat)?;
+    let Sample { stable, panic, ready } = sample;
+    memory.set_delay(spec.scale_down_delay);
 
-    let pods = f64::from(ready.max(1));
-    let better = memory.compat == Compat::Better;
-    let bounds = if better { seen.bounds } else { None };
+    // Strict mode, like Knative, ignores starting pods and backlogs.
+    let starting = if compat == Compat::Better { observed.starting } else { 0 };
+    let caps = if compat == Compat::Better { observed.bounds } else { None };
+
     let wish_stable = (stable / spec.target).ceil();
     let wish_panic = (panic / spec.target).ceil();
-    let ratio = wish_panic / pods;
-    panic_mode(spec, ratio, memory, now);
-
-    let rates = Rates::new(spec, pods, if better { ready.saturating_add(seen.starting) } else { ready });
+    let ratio = wish_panic / f64::from(ready.max(1));
+    memory.update_panic_mode(spec, ratio, now);
     let in_panic = memory.panic_since.is_some();
-    // Up to the panic's own floor, that floor is the reason for the count.
-    let least = if in_panic && size.least > memory.max_panic_pods { size.least } else { 0 };
-    let least_if_stable = if size.is_urgent && !in_panic { size.least } else { 0 };
-    let by_stable =
-        rates.limit(wish_stable, bounds.map(|bounds| (least_if_stable, bounds.stable)), spec, memory.compat);
-    let by_panic = rates.limit(wish_panic, bounds.map(|bounds| (least, bounds.panic)), spec, memory.compat);
-    let held = match memory.after_panic {
-        Some(held) if !in_panic => after_panic(held, &by_stable, &by_panic),
-        _ => None,
-    };
-    memory.after_panic = held;
+
+    let stable_min = if backlog.is_urgent && !in_panic { backlog.min } else { 0 };
+    // If the panic already keeps as many pods as the backlog needs, the steps should name the panic as the reason.
+    let panic_min = if in_panic && backlog.min > memory.max_panic_pods { backlog.min } else { 0 };
+    let stable_range = caps.map(|caps| BacklogRange { min: stable_min, max: caps.stable });
+    let panic_range = caps.map(|caps| BacklogRange { min: panic_min, max: caps.panic });
+
+    let rates = RateLimits::new(spec, ready, starting);
+    let by_stable = rates.apply(wish_stable, stable_range, spec, compat);
+    let by_panic = rates.apply(wish_panic, panic_range, spec, compat);
+    memory.update_after_panic(by_stable.pods, by_panic.pods);
     let by_panic_window = in_panic && by_panic.pods > by_stable.pods;
     let Limited { pods, mut steps } = if by_panic_window { by_panic } else { by_stable };
 
-    let mut desired = pods;
-    if in_panic {
-        // Pods that were ordered to drain a backlog are not kept for the panic.
-        let most = bounds.map_or(i32::MAX, |bounds| bounds.panic);
-        memory.max_panic_pods = memory.max_panic_pods.min(most).max(desired);
-        desired = steps.change(LimitKind::PanicFloor, desired, memory.max_panic_pods);
-    } else if let Some(held) = held {
-        desired = steps.change(LimitKind::AfterPanic, desired, held);
-    }
-    if better {
-        let after = (!in_panic && spec.reachable).then_some(spec.stable_window);
-        desired = steps.change(
-            LimitKind::Steady,
-            desired,
-            memory.steady.hold(desired, (stable / spec.target, panic / spec.target), after, now),
-        );
-    }
-    if spec.reachable
-        && let Some(delay) = &mut memory.delay
-    {
-        desired = steps.change(LimitKind::DelayWindow, desired, delay.record(now, desired));
-    }
-    desired = overrides.apply(desired, &mut steps);
+    let desired = memory.keep_panic_pods(pods, caps, &mut steps);
+    let desired = memory.delay_scale_down(desired, spec, sample, &mut steps, now);
+    let desired = overrides.apply(desired, &mut steps);
 
+    let target = spec.target;
     Ok(Decision {
         desired,
-        excess_burst_capacity: excess_burst_capacity(spec, ready, panic, memory.compat),
+        excess_burst_capacity: excess_burst_capacity(spec, ready, panic, compat),
         panic: in_panic,
         max_panic_pods: memory.max_panic_pods,
-        why: Why {
-            stable,
-            panic,
-            ready,
-            target: spec.target,
-            wish_stable,
-            wish_panic,
-            ratio,
-            starting: if better { seen.starting } else { 0 },
-            by_panic_window,
-            steps,
-        },
+        why: Why { stable, panic, ready, target, wish_stable, wish_panic, ratio, starting, by_panic_window, steps },
     })
 }
 
-/// Validates the observation. Pods are checked before load, in Knative's order.
-fn usable(seen: &Observed, compat: Compat) -> Result<(f64, f64, u32), Undecided> {
-    let ready = match seen.ready {
+/// The two load averages and the ready pods of a valid observation.
+#[derive(Clone, Copy)]
+struct Sample {
+    stable: f64,
+    panic: f64,
+    ready: u32,
+}
+
+/// Validates an observation. Like Knative, it checks the pods before the load.
+fn validate(observed: &Observed, compat: Compat) -> Result<Sample, Undecided> {
+    let ready = match observed.ready {
         Ready::Pods(pods) => pods,
         Ready::NotFound => 0,
         Ready::Unknown => return Err(Undecided::PodsUnknown),
     };
-    match seen.load {
+    match observed.load {
         Load::NoData => Err(Undecided::NoData),
         Load::NotCollecting => Err(Undecided::NotCollecting),
         Load::Average { stable, panic } => {
@@ -347,107 +396,22 @@ fn usable(seen: &Observed, compat: Compat) -> Result<(f64, f64, u32), Undecided>
             if compat == Compat::Better && !finite {
                 return Err(Undecided::NotFinite);
             }
-            Ok((stable, panic, ready))
+            Ok(Sample { stable, panic, ready })
         }
     }
 }
 
-/// Enters or extends panic at the threshold, and leaves it after a stable window below it.
-fn panic_mode(spec: &ScaleSpec, ratio: f64, memory: &mut Memory, now: Moment) {
-    if ratio >= spec.panic_threshold {
-        memory.panic_since = Some(now);
-    } else if let Some(since) = memory.panic_since
-        && since + spec.stable_window < now
-    {
-        memory.panic_since = None;
-        memory.after_panic = (memory.compat == Compat::Better).then_some(memory.max_panic_pods);
-        memory.max_panic_pods = 0;
-    }
-}
-
-/// The pods to retain after a panic, until the stable window catches up. The count follows the
-/// panic window, but exceeds `held` only while load is still rising.
-fn after_panic(held: i32, by_stable: &Limited, by_panic: &Limited) -> Option<i32> {
-    let needed = by_panic.pods;
-    let rises = f64::from(needed) > f64::from(by_stable.pods) * BEHIND;
-    (needed > by_stable.pods)
-        .then(|| if rises { needed } else { held.min(needed) })
-        .filter(|&held| held > by_stable.pods)
-}
-
-/// The range of pod counts that the scale-up and scale-down rates allow.
-struct Rates {
-    up: f64,
-    down: f64,
-}
-
-/// A rate-limited pod count, and the limits that changed it.
-struct Limited {
-    pods: i32,
-    steps: Steps,
-}
-
-impl Rates {
-    /// `pods` are ready, and `existing` may include starting ones. Knative limits scale-down by
-    /// ready pods only, so it removes all starting pods at once.
-    fn new(spec: &ScaleSpec, pods: f64, existing: u32) -> Rates {
-        let up = (spec.max_scale_up_rate * pods).ceil();
-        // An unreachable revision gets no traffic, so it may scale down at once.
-        let down = (f64::from(existing.max(1)) / spec.max_scale_down_rate).floor();
-        Rates { up, down: if spec.reachable { lower(down, up) } else { 0.0 } }
-    }
-
-    fn limit(&self, desired: f64, size: Option<(i32, i32)>, spec: &ScaleSpec, compat: Compat) -> Limited {
-        let mut steps = Steps::new();
-        let desired = match size {
-            Some((least, most)) => {
-                let wish = whole(desired, Compat::Better);
-                steps.change(LimitKind::StartingPods, wish, wish.max(least).min(most)).into()
-            }
-            None => desired,
-        };
-        let mut pods = whole(lower(higher(desired, self.down), self.up), compat);
-        if desired < self.down {
-            steps.change(LimitKind::RateDown, whole(desired, Compat::Better), pods);
-        } else if desired > self.up {
-            steps.change(LimitKind::RateUp, whole(desired, Compat::Better), pods);
-        }
-        if spec.activation_scale > 1 && desired > 0.0 && spec.activation_scale > pods {
-            pods = steps.change(LimitKind::ActivationScale, pods, spec.activation_scale);
-        }
-        Limited { pods, steps }
-    }
-}
-
-/// Like [`f64::max`], but propagates NaN as Go does.
-fn higher(a: f64, b: f64) -> f64 {
-    if a.is_nan() || b.is_nan() { f64::NAN } else { a.max(b) }
-}
-
-/// Like [`f64::min`], but propagates NaN as Go does.
-fn lower(a: f64, b: f64) -> f64 {
-    if a.is_nan() || b.is_nan() { f64::NAN } else { a.min(b) }
-}
-
-/// Spare capacity beyond the target burst capacity. Only the sign matters; NaN counts as negative,
-/// which keeps the activator in the path.
-fn excess_burst_capacity(spec: &ScaleSpec, ready: u32, panic: f64, compat: Compat) -> i32 {
+/// Returns the spare capacity beyond the target burst capacity. Only the sign matters. NaN counts as negative, which
+/// keeps the activator in the path.
+fn excess_burst_capacity(spec: &ScaleSpec, ready: u32, panic_load: f64, compat: Compat) -> i32 {
     let burst = spec.target_burst_capacity;
     if burst == 0.0 {
         0
     } else if burst > 0.0 {
-        whole((f64::from(ready) * spec.total - burst - panic).floor(), compat)
+        truncate((f64::from(ready) * spec.total - burst - panic_load).floor(), compat)
     } else {
         -1
     }
-}
-
-/// Truncates to `i32`. NaN becomes `i32::MIN`, which later means "unknown". Overflow saturates,
-/// except in strict mode, where it gives `i32::MIN` as recorded from Knative.
-pub(crate) fn whole(number: f64, compat: Compat) -> i32 {
-    // One below i32::MIN, and one above i32::MAX: both exact as f64.
-    let fits = number > -2_147_483_649.0 && number < 2_147_483_648.0;
-    if number.is_nan() || (compat == Compat::Strict && !fits) { i32::MIN } else { number as i32 }
 }
 
 #[cfg(test)]
@@ -615,7 +579,7 @@ mod tests {
             (-2.9, -2, -2),
             (f64::NAN, i32::MIN, i32::MIN),
         ] {
-            let got = (whole(number, Compat::Better), whole(number, Compat::Strict));
+            let got = (truncate(number, Compat::Better), truncate(number, Compat::Strict));
             assert_eq!(got, (better, strict), "{number}");
         }
     }

@@ -1,30 +1,31 @@
 //! Hysteresis: stops the pod count from flapping when load sits at the boundary between two counts.
 //!
-//! A scale-down is deferred while the load stays within a band of a count that has been stable for
-//! a while. Holding spends a budget proportional to total pod-seconds, so a real drop in load is
-//! followed once that budget runs out.
+//! A count that has lasted for a while is held as long as the load almost needs it. Each held pod spends credit, and
+//! the revision earns credit as a small share of its pod-seconds. After a real drop in load the credit runs out, and
+//! the count follows.
 
 use model::moment::Moment;
 use std::time::Duration;
 
 /// The count is held while the load is within this fraction of needing it.
 const BAND: f64 = 0.05;
-/// The load is falling, and no count is held, if the panic window is this fraction below the stable one.
-const FALLING: f64 = 0.1;
-/// Share of all pod-seconds that may go into holding.
-const SHARE: f64 = 0.035;
-/// The initial and the largest budget, in seconds per desired pod.
-const FIRST: f64 = 6.0;
-const MOST: f64 = 60.0;
-/// Caps the interval between two decisions in the budget's accounting.
-const APART_MAX: Duration = Duration::from_secs(10);
+/// If the stable average exceeds the panic average by this fraction, the load is falling and no count is held.
+const FALLING_MARGIN: f64 = 0.1;
+/// The share of all pod-seconds that a revision earns as credit.
+const CREDIT_SHARE: f64 = 0.035;
+/// The credit with which a revision wakes, in seconds per desired pod.
+const CREDIT_INITIAL: f64 = 6.0;
+/// The most credit, in seconds per desired pod.
+const CREDIT_MAX: f64 = 60.0;
+/// A longer time between two decisions earns and spends no more credit than this.
+const ELAPSED_MAX: Duration = Duration::from_secs(10);
 
-/// The last pod count, and the budget for holding it.
+/// The last pod count, and the credit for holding it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Steady {
     /// The last pod count.
     pub pods: i32,
-    /// The remaining budget, in pod-seconds.
+    /// The remaining credit, in pod-seconds.
     pub credit: f64,
     /// The time of the last decision.
     pub at: Option<Moment>,
@@ -35,27 +36,43 @@ pub struct Steady {
 impl Steady {
     /// Returns the previous count if it should be held, otherwise `desired`.
     ///
-    /// `load` and `newest` are the stable and panic averages, in pods. A count is held only once it has lasted for
-    /// `after`; `None` disables holding.
-    pub fn hold(&mut self, desired: i32, (load, newest): (f64, f64), after: Option<Duration>, now: Moment) -> i32 {
-        let apart = self.at.map_or(Duration::ZERO, |at| now.since(at).min(APART_MAX)).as_secs_f64();
-        let most = f64::from(desired.max(1));
-        if self.pods == 0 && desired > 0 {
-            self.credit = self.credit.max(FIRST * most);
-        }
-        self.credit = (self.credit + SHARE * most * apart).min(MOST * most);
+    /// `load` has the stable and the panic average, each divided by the target. A count is held only once it has
+    /// lasted for `min_age`. Without a `min_age`, no count is held.
+    pub fn hold(&mut self, desired: i32, load: (f64, f64), min_age: Option<Duration>, now: Moment) -> i32 {
+        let elapsed = self.at.map_or(Duration::ZERO, |at| now.since(at).min(ELAPSED_MAX)).as_secs_f64();
         self.at = Some(now);
-        let falls = newest * (1.0 + FALLING) < load;
-        let near = !falls && (load * (1.0 + BAND)).ceil() >= f64::from(self.pods);
-        let long = after.is_some_and(|after| self.since.is_some_and(|since| now.since(since) >= after));
-        let cost = f64::from(self.pods.saturating_sub(desired)) * apart;
-        if long && desired > 0 && desired < self.pods && near && cost <= self.credit {
+        self.earn_credit(desired, elapsed);
+
+        let (stable, panic) = load;
+        let is_scale_down = desired > 0 && desired < self.pods;
+        let is_falling = panic * (1.0 + FALLING_MARGIN) < stable;
+        let is_almost_needed = (stable * (1.0 + BAND)).ceil() >= f64::from(self.pods);
+        let is_old_enough = min_age.is_some_and(|min_age| self.has_lasted(min_age, now));
+        let should_hold = is_scale_down && !is_falling && is_almost_needed && is_old_enough;
+
+        let cost = f64::from(self.pods.saturating_sub(desired)) * elapsed;
+        if should_hold && cost <= self.credit {
             self.credit -= cost;
         } else if desired != self.pods {
             self.pods = desired;
             self.since = Some(now);
         }
         self.pods
+    }
+
+    /// Adds the credit that the `desired` pods have earned in `elapsed` seconds.
+    fn earn_credit(&mut self, desired: i32, elapsed: f64) {
+        let pods = f64::from(desired.max(1));
+        let is_waking = self.pods == 0 && desired > 0;
+        if is_waking {
+            self.credit = self.credit.max(CREDIT_INITIAL * pods);
+        }
+        self.credit = (self.credit + CREDIT_SHARE * pods * elapsed).min(CREDIT_MAX * pods);
+    }
+
+    /// Whether the count has been unchanged for `duration`.
+    fn has_lasted(&self, duration: Duration, now: Moment) -> bool {
+        self.since.is_some_and(|since| now.since(since) >= duration)
     }
 }
 

@@ -12,13 +12,13 @@ use model::revision::{Bounds, ScaleSpec};
 use model::world::Path;
 use std::time::Duration;
 
-/// Added to `progress-deadline`, so that the platform reports a failed start before we abandon it.
+/// The time added to `progress-deadline`, so that the platform reports a failed start before the autoscaler gives up.
 const START_SLACK: Duration = Duration::from_secs(30);
 
-/// Recheck delay for a revision that goes idle with the activator already ordered into its path.
+/// The delay until the next step, if a revision goes idle while the last order already has the activator in its path.
 const IDLE_RECHECK: Duration = Duration::from_secs(3);
 
-/// Whether a verdict used the probe of the activator.
+/// The result of the probe that checks whether the activator is in the request path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// The probe was not needed.
@@ -37,12 +37,13 @@ pub struct Verdict {
     pub order: Option<u32>,
     /// Re-evaluate after this delay at the latest.
     pub recheck_after: Option<Duration>,
-    /// Whether the probe was used.
+    /// The result of the activator's probe, if it was needed.
     pub probe: Probe,
     /// The limits that acted, in order.
     pub steps: Steps,
 }
 
+/// The result of [`ZeroState::step`]: a [`Verdict`], the request path, and whether the state changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZeroVerdict {
     /// Desired pods, or -1 if unknown. It can be 0 while the last pods are retained.
@@ -55,24 +56,26 @@ pub struct ZeroVerdict {
     pub activators: u32,
     /// Re-evaluate after this delay at the latest.
     pub recheck_after: Option<Duration>,
-    /// Whether the probe was used.
+    /// The result of the activator's probe, if it was needed.
     pub probe: Probe,
-    /// True when the revision turned active, idle or starting in this step.
+    /// Whether the revision turned active, idle or starting in this step.
     pub changed: bool,
     /// The limits that acted, in order.
     pub steps: Steps,
 }
 
+/// The inputs of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct ZeroInput<'a> {
     /// Desired pods before bounds, or -1 before the first decision.
     pub desired: i32,
-    /// Spare load of the decision ([`crate::scale::Decision::excess_burst_capacity`]).
+    /// See [`crate::scale::Decision::excess_burst_capacity`].
     pub excess_burst_capacity: i32,
+    /// The ready pods.
     pub ready: u32,
     /// Scale bounds and scale-to-zero settings.
     pub bounds: &'a Bounds,
-    /// Input of the decision.
+    /// The settings with which the decision was made.
     pub spec: &'a ScaleSpec,
     /// How long the activator has been in the request path; `None` if it is not known to be.
     pub path_through_activator_for: Option<Duration>,
@@ -90,22 +93,22 @@ pub struct ZeroState {
 }
 
 impl ZeroState {
-    /// The state of a new revision: starting, and behind the activator.
+    /// Returns the state of a new revision: starting, and behind the activator.
     pub fn new(now: Moment, compat: Compat) -> ZeroState {
         ZeroState::restore(Activity::new(now), Path::Activator, compat)
     }
 
-    /// The state of an existing revision after a restart.
+    /// Returns the state of an existing revision after a restart.
     pub fn restore(activity: Activity, path: Path, compat: Compat) -> ZeroState {
         ZeroState { activity, path, desired_scale: None, compat }
     }
 
-    /// Whether it is starting, active or idle.
+    /// Returns whether the revision is starting, active or idle.
     pub fn activity(&self) -> &Activity {
         &self.activity
     }
 
-    /// The number of pods to show as wanted; `None` before the first step.
+    /// Returns the desired pod count to display, or `None` before the first step.
     pub fn desired_scale(&self) -> Option<i32> {
         self.desired_scale
     }
@@ -117,17 +120,15 @@ impl ZeroState {
         let standing = Standing {
             want: verdict.want,
             ready: input.ready,
-            min_scale: lower_bound(input),
+            min_scale: min_scale(input),
             initial_scale: input.spec.initial_scale,
         };
         let changed = self.activity.settle(&standing, now, self.compat);
         self.desired_scale = Some(shown_scale(self.desired_scale, verdict.want));
         let turned_idle = changed && matches!(self.activity.active(), Active::No(_));
-        let recheck_after = match self.compat {
-            // Continue towards zero now instead of waiting for the next tick.
-            Compat::Better if turned_idle => Some(Duration::ZERO),
-            _ => verdict.recheck_after,
-        };
+        // The default mode continues towards zero at once instead of waiting for the next tick.
+        let continues_at_once = turned_idle && self.compat == Compat::Better;
+        let recheck_after = if continues_at_once { Some(Duration::ZERO) } else { verdict.recheck_after };
         ZeroVerdict {
             want: verdict.want,
             order: verdict.order,
@@ -155,13 +156,13 @@ pub fn next_path(path: Path, want: i32, excess_burst_capacity: i32, ready: u32, 
     }
 }
 
-/// Requests bypass the activator only if pods are desired and can absorb a burst.
+/// Returns the direct path if pods are desired and can absorb a burst, and the path through the activator otherwise.
 pub fn wanted_path(want: i32, excess_burst_capacity: i32) -> Path {
     if want > 0 && excess_burst_capacity >= 0 { Path::Direct } else { Path::Activator }
 }
 
-/// How many activators should serve a revision: enough for what its pods can
-/// carry and the burst on top (`activator-capacity`), at least 2.
+/// Returns how many activators should serve a revision. Each carries `activator-capacity`, and together they must
+/// cover the ready pods' capacity plus a burst. The result is at least 2.
 pub fn num_activators(ready: u32, spec: &ScaleSpec) -> u32 {
     const FEWEST: u32 = 2;
     let burst = spec.target_burst_capacity;
@@ -173,7 +174,7 @@ pub fn num_activators(ready: u32, spec: &ScaleSpec) -> u32 {
     FEWEST.max((load / spec.activator_capacity).ceil() as u32)
 }
 
-/// The desired count to display; an unknown value does not replace a known one.
+/// Returns the desired count to display. An unknown count does not replace a known one.
 pub fn shown_scale(before: Option<i32>, want: i32) -> i32 {
     match before {
         Some(known) if want < 0 && known >= 0 => known,
@@ -195,140 +196,140 @@ pub enum Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetMissing;
 
-/// The replica count to write to `target`, or `None` if no write is needed.
+/// Returns the replica count to write to `target`, or `None` if no write is needed.
 ///
 /// # Errors
 /// [`TargetMissing`] if there is an order but no target.
 pub fn patch(order: Option<u32>, target: Target) -> Result<Option<u32>, TargetMissing> {
-    let current = match (order, target) {
-        (None, _) => return Ok(None),
-        (Some(_), Target::Missing) => return Err(TargetMissing),
-        (Some(_), Target::Unset) => 1,
-        (Some(_), Target::Pods(pods)) => i64::from(pods),
+    let Some(ordered) = order else { return Ok(None) };
+    let current = match target {
+        Target::Missing => return Err(TargetMissing),
+        Target::Unset => 1,
+        Target::Pods(pods) => i64::from(pods),
     };
-    Ok(order.filter(|&ordered| i64::from(ordered) != current))
+    if i64::from(ordered) == current { Ok(None) } else { Ok(Some(ordered)) }
 }
 
-/// Applies the bounds and the scale-to-zero rules. `ordered` is the path last ordered.
-pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, ordered: Path, now: Moment, compat: Compat) -> Verdict {
-    let starting = matches!(activity.active(), Active::Starting(_));
-    if input.desired < 0 && !starting {
-        return Verdict::hold(input.desired, Steps::new());
+/// Applies the bounds and the scale-to-zero rules. `path` is the path last ordered.
+pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, path: Path, now: Moment, compat: Compat) -> Verdict {
+    let is_starting = matches!(activity.active(), Active::Starting(_));
+    if input.desired < 0 && !is_starting {
+        return Verdict::keep_order(input.desired, Steps::new());
     }
     let mut steps = Steps::new();
     let want = within_bounds(input, activity, compat, &mut steps);
     if want > 0 {
-        return Verdict::go(want, steps);
+        return Verdict::scale_to(want, steps);
     }
     if !input.bounds.scale_to_zero {
         steps.push(LimitKind::ScaleToZeroOff, 0, 1);
-        return Verdict::go(1, steps);
+        return Verdict::scale_to(1, steps);
     }
-    let lasts = activity.lasts(now);
+    let time_in_state = activity.lasts(now);
     match activity.active() {
-        Active::Starting(_) => start_in_progress(input, lasts, compat, steps),
-        Active::Yes => still_active(input, lasts, ordered, steps),
-        Active::No(_) => last_pods(input, lasts, steps),
+        Active::Starting(_) => zero_while_starting(input, time_in_state, compat, steps),
+        Active::Yes => zero_while_active(input, time_in_state, path, steps),
+        Active::No(_) => zero_while_idle(input, time_in_state, steps),
     }
 }
 
-/// `min-scale`, which does not apply to an unreachable revision.
-fn lower_bound(input: &ZeroInput<'_>) -> i32 {
+/// Returns `min-scale`, or 0 for an unreachable revision.
+fn min_scale(input: &ZeroInput<'_>) -> i32 {
     if input.spec.reachable { input.bounds.min_scale } else { 0 }
 }
 
-/// Clamps the desired count. If the bounds conflict the minimum wins; in Knative it wins only when
-/// the count is below it.
+/// Clamps the desired count to the scale bounds. If the bounds conflict, the minimum wins. In strict mode, as in
+/// Knative, the minimum wins only when the count is below it.
 fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, steps: &mut Steps) -> i32 {
-    let mut least = lower_bound(input).max(0);
-    let mut kind = LimitKind::MinScale;
-    let initial = input.spec.initial_scale;
-    if initial > least.max(1) && !activity.initialized() && input.spec.reachable {
-        least = initial;
-        kind = LimitKind::InitialScale;
+    let mut min = min_scale(input).max(0);
+    let mut min_kind = LimitKind::MinScale;
+    let needs_initial_scale = !activity.initialized() && input.spec.reachable;
+    if needs_initial_scale && input.spec.initial_scale > min.max(1) {
+        min = input.spec.initial_scale;
+        min_kind = LimitKind::InitialScale;
     }
-    if input.desired < least {
+    if input.desired < min {
         // Raising "unknown" to 0 is not reported as a limit.
-        if least > 0 {
-            steps.push(kind, input.desired, least);
+        if min > 0 {
+            steps.push(min_kind, input.desired, min);
         }
-        return least;
+        return min;
     }
-    let most = match (input.bounds.max_scale, compat) {
-        (..=0, _) => i32::MAX,
-        (most, Compat::Strict) => most,
-        (most, Compat::Better) => most.max(least),
+    let max_scale = if input.bounds.max_scale > 0 { input.bounds.max_scale } else { i32::MAX };
+    let max = match compat {
+        Compat::Strict => max_scale,
+        Compat::Better => max_scale.max(min),
     };
-    steps.change(LimitKind::MaxScale, input.desired, input.desired.min(most))
+    steps.change(LimitKind::MaxScale, input.desired, input.desired.min(max))
 }
 
-/// Zero pods are desired during a start: wait for the progress deadline first.
-fn start_in_progress(input: &ZeroInput<'_>, lasts: Duration, compat: Compat, mut steps: Steps) -> Verdict {
-    let limit = input.bounds.progress_deadline.saturating_add(START_SLACK);
-    let over = match compat {
-        Compat::Strict => lasts > limit,
-        Compat::Better => lasts >= limit,
+/// Handles a starting revision that needs no pods. Its pods stay until the progress deadline has passed.
+fn zero_while_starting(input: &ZeroInput<'_>, starting_for: Duration, compat: Compat, mut steps: Steps) -> Verdict {
+    let timeout = input.bounds.progress_deadline.saturating_add(START_SLACK);
+    let has_timed_out = match compat {
+        Compat::Strict => starting_for > timeout,
+        Compat::Better => starting_for >= timeout,
     };
-    if over {
+    if has_timed_out {
         steps.push(LimitKind::StartTimedOut, 0, 0);
-        return Verdict::go(0, steps);
+        return Verdict::scale_to(0, steps);
     }
     steps.push(LimitKind::Starting, 0, -1);
     let recheck = match compat {
-        Compat::Strict => limit,
-        Compat::Better => limit - lasts,
+        Compat::Strict => timeout,
+        Compat::Better => timeout - starting_for,
     };
-    Verdict { recheck_after: Some(recheck), ..Verdict::hold(-1, steps) }
+    Verdict { recheck_after: Some(recheck), ..Verdict::keep_order(-1, steps) }
 }
 
-/// Zero pods are desired while active: keep one, and go idle after a stable window of activity.
-fn still_active(input: &ZeroInput<'_>, lasts: Duration, ordered: Path, mut steps: Steps) -> Verdict {
+/// Handles an active revision that needs no pods. It keeps one pod until it has been active for a stable window, and
+/// then goes idle.
+fn zero_while_active(input: &ZeroInput<'_>, active_for: Duration, path: Path, mut steps: Steps) -> Verdict {
     let window = input.spec.stable_window;
-    if lasts < window {
+    if active_for < window {
         steps.push(LimitKind::StableWindow, 0, 1);
-        return Verdict { recheck_after: Some(window - lasts), ..Verdict::go(1, steps) };
+        return Verdict { recheck_after: Some(window - active_for), ..Verdict::scale_to(1, steps) };
     }
     steps.push(LimitKind::MarkedIdle, 0, 0);
-    let recheck_after = (ordered == Path::Activator).then_some(IDLE_RECHECK);
-    Verdict { recheck_after, ..Verdict::hold(0, steps) }
+    let recheck_after = (path == Path::Activator).then_some(IDLE_RECHECK);
+    Verdict { recheck_after, ..Verdict::keep_order(0, steps) }
 }
 
-/// Removes an idle revision's last pods once the activator is in the path and the grace and
-/// retention periods have passed.
-fn last_pods(input: &ZeroInput<'_>, lasts: Duration, mut steps: Steps) -> Verdict {
-    // With unlimited burst capacity the activator is always in the path.
-    let probe = match (input.spec.target_burst_capacity == -1.0, input.probe_ok) {
-        (true, _) => Probe::Unused,
-        (false, true) => Probe::Passed,
-        (false, false) => {
-            steps.push(LimitKind::ActivatorMissing, 0, 0);
-            return Verdict { probe: Probe::Failed, ..Verdict::hold(0, steps) };
-        }
-    };
-    let grace = input.bounds.grace;
+/// Handles an idle revision that needs no pods. Its last pods are removed once the activator is in the path and the
+/// retention and grace periods have passed.
+fn zero_while_idle(input: &ZeroInput<'_>, idle_for: Duration, mut steps: Steps) -> Verdict {
+    let is_activator_always_in_path = input.spec.target_burst_capacity == -1.0;
+    if !is_activator_always_in_path && !input.probe_ok {
+        steps.push(LimitKind::ActivatorMissing, 0, 0);
+        return Verdict { probe: Probe::Failed, ..Verdict::keep_order(0, steps) };
+    }
+    let probe = if is_activator_always_in_path { Probe::Unused } else { Probe::Passed };
+
     let retention = if input.spec.reachable { input.bounds.retention } else { Duration::ZERO };
-    let in_path = input.path_through_activator_for.unwrap_or_default();
-    let (held_by, remaining) = if lasts >= grace.max(retention) {
-        return Verdict { probe, ..Verdict::go(0, steps) };
-    } else if lasts < retention {
-        (LimitKind::Retention, retention - lasts)
-    } else if in_path >= grace {
-        return Verdict { probe, ..Verdict::go(0, steps) };
-    } else {
-        (LimitKind::Grace, grace - in_path)
-    };
-    steps.push(held_by, 0, 0);
-    Verdict { probe, recheck_after: Some(remaining), ..Verdict::hold(0, steps) }
+    if idle_for < retention {
+        steps.push(LimitKind::Retention, 0, 0);
+        return Verdict { probe, recheck_after: Some(retention - idle_for), ..Verdict::keep_order(0, steps) };
+    }
+    // The grace period runs from when the revision went idle or the activator entered its path, whichever came first.
+    let grace = input.bounds.grace;
+    let in_path_for = input.path_through_activator_for.unwrap_or_default();
+    if idle_for < grace && in_path_for < grace {
+        steps.push(LimitKind::Grace, 0, 0);
+        return Verdict { probe, recheck_after: Some(grace - in_path_for), ..Verdict::keep_order(0, steps) };
+    }
+    Verdict { probe, ..Verdict::scale_to(0, steps) }
 }
 
 impl Verdict {
-    fn hold(want: i32, steps: Steps) -> Verdict {
+    /// Returns a verdict that leaves the previous order in force.
+    fn keep_order(want: i32, steps: Steps) -> Verdict {
         Verdict { want, order: None, recheck_after: None, probe: Probe::Unused, steps }
     }
 
-    fn go(want: i32, steps: Steps) -> Verdict {
+    /// Returns a verdict that orders `want` pods.
+    fn scale_to(want: i32, steps: Steps) -> Verdict {
         debug_assert!(want >= 0, "an unknown number is never ordered");
-        Verdict { order: u32::try_from(want).ok(), ..Verdict::hold(want, steps) }
+        Verdict { order: u32::try_from(want).ok(), ..Verdict::keep_order(want, steps) }
     }
 }
 

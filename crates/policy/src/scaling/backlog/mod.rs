@@ -1,15 +1,23 @@
 //! Sizes a service for its work while requests wait.
 //!
-//! Waiting requests count as concurrency, so Knative orders more pods the longer a pod takes to
-//! start. While there is a backlog, the count is instead the pods that serve the arrivals and drain
-//! it: the [`Sum`]. Where that sum cannot be trusted, Knative's count applies in part or in full.
-//! [`Case`] names these situations, and `queue` tells them apart.
+//! A *backlog* exists while more requests are in flight than the ready pods have slots. *Knative's count* is all those
+//! requests divided by the target, so it grows for as long as a pod takes to start. This module instead orders the
+//! [`Sum`]: the pods that serve the new arrivals and also drain the queue.
+//!
+//! The sum depends on an estimate of the request duration. Where that estimate cannot be trusted, a part of Knative's
+//! count applies as a *fallback*. [`Case`] names these situations.
+//!
+//! On each evaluation, `track` follows the backlog through the seconds that have passed, `queue` picks the case, and
+//! `sum` and `fallback` compute the two counts. `docs/design/scaling.md` has a worked example.
 
 mod estimate;
+mod fallback;
 mod queue;
 mod seconds;
+mod sum;
 #[cfg(test)]
 mod tests;
+mod track;
 
 pub use estimate::{Check, Estimate, UnderBacklog, Work};
 pub use model::profile::{self, Profile};
@@ -21,56 +29,58 @@ use model::moment::Moment;
 use model::revision::{Metric, WindowSpec};
 use model::service::{Pod, ServiceSpec};
 use model::stat::Stat;
-use queue::{HEADROOM, Queue};
-use seconds::{BACK_MAX, BURST_SECONDS, Seconds, slots_per_pod};
+use queue::Queue;
+use seconds::{Seconds, slots_per_pod};
 use std::time::Duration;
 
-/// A batch may grow by this factor after its first seconds.
-const STRAGGLERS: f64 = 1.1;
-
-/// What decides the pod count during and after a backlog.
+/// The situation that decides the pod count during and after a backlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// The pods confirm the estimate: the sum.
+    /// The ready pods confirm the estimate, so the sum applies alone.
     Work,
-    /// No pod is ready to confirm it: the sum, and a few pods in case it is wrong.
+    /// No pod is ready to confirm the estimate. The fallback is a few pods, in case the estimate is wrong.
     Waking,
-    /// There is no estimate: a bounded guess.
+    /// There is no estimate. The fallback is a bounded guess.
     Unmeasured,
-    /// The first pod takes much longer to start than the profile says, which puts all of it in doubt: that guess too.
+    /// The first pod takes much longer to start than the profile says, so the whole profile is in doubt. The fallback
+    /// is the same guess as without an estimate.
     SlowStart,
-    /// No pod is ready and arrivals have stopped, so Knative's count cannot grow: much of it.
+    /// No pod is ready and arrivals have stopped. Knative's count cannot grow any more, so much of it applies.
     Batch,
-    /// The pods complete too few requests for the estimate: Knative's count, in steps.
+    /// The pods complete too few requests for the estimate. The fallback rises to Knative's count in steps.
     Contradicted,
-    /// The queue stays level, so its clients may wait for each response: one step towards Knative's count.
+    /// The queue stays level, so its clients may be waiting for each response. The fallback is one step towards
+    /// Knative's count.
     Level,
-    /// Arrivals follow the responses, and so understate the load: Knative's count.
+    /// Clients send a request only after a response, so the arrivals understate the load. Knative's count applies.
     ClosedLoop,
-    /// A burst follows a backlog within a stable window: Knative's count, for a burst like the earlier ones.
+    /// A burst follows a backlog within a stable window. Knative's count applies, up to a bound that the earlier
+    /// backlogs set.
     Recurring,
-    /// Requests would time out during a second start: Knative's count.
+    /// Requests would time out if a second round of pods had to start. Knative's count applies.
     WaitLimit,
-    /// The backlog is gone, but still in the windows: the present load.
+    /// The backlog is gone, but the windows still hold it. The current load sets the count.
     Drained,
     /// The windows hold a single request, which a second pod cannot serve.
     OneRequest,
 }
 
-/// The pods that serve the arrivals and drain the queue. Times are seconds.
+/// The pods that serve the arrivals and drain the queue, with the terms of that calculation.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sum {
-    /// Arrivals per second.
+    /// The arrivals per second.
     pub rate: f64,
-    /// The time that a request takes.
+    /// The seconds that a request takes.
     pub duration: f64,
     /// The requests that wait now.
     pub queue: f64,
-    /// The requests that will wait when the next pod is ready.
+    /// The requests that will be waiting when the next pod is ready.
     pub waiting: f64,
-    /// The time in which to drain them, and the slots that this takes.
+    /// The seconds in which to drain the `waiting` requests.
     pub drain: f64,
+    /// The slots that drain them in that time.
     pub draining: f64,
+    /// The resulting pod count, before rounding.
     pub pods: f64,
 }
 
@@ -78,38 +88,39 @@ pub struct Sum {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sizing {
     pub case: Case,
-    /// `None` without a backlog, or without an estimate.
+    /// The sum, if there is both a backlog and an estimate.
     pub sum: Option<Sum>,
     /// The pods that the case needs.
     pub pods: i32,
-    /// Those, or the pods that are kept if they are more.
+    /// The cap on the decision: `pods`, or more if existing pods should stay.
     pub most: i32,
 }
 
-/// The bounds of the pod count while the windows hold a backlog.
+/// The bounds on the pod count while the windows hold a backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Size {
-    /// What is ordered at once, since the windows lag behind a backlog.
-    pub(crate) least: i32,
-    /// Whether `least` also applies without a panic.
-    pub(crate) is_urgent: bool,
-    pub(crate) most: i32,
+pub(super) struct PodBounds {
+    /// The pods to order at once, because the windows' averages lag behind a backlog.
+    pub(super) min: i32,
+    /// Whether `min` also applies outside panic mode.
+    pub(super) is_urgent: bool,
+    pub(super) max: i32,
 }
 
 /// A backlog that has not drained yet.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Current {
-    /// Its first second.
+    /// The Unix second in which the backlog began.
     pub first: i64,
-    /// The most arrivals in one of its seconds.
+    /// The most arrivals in one second of the backlog.
     pub peak: f64,
-    /// Whether arrivals had stopped when there last was no ready pod.
+    /// Whether arrivals had stopped at the last evaluation without a ready pod.
     pub has_paused: bool,
 }
 
-/// One revision's state. Times are Unix seconds.
+/// One revision's backlog and learned profile. Fields of type `i64` are Unix seconds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Backlog {
+    /// The estimate of the request duration.
     pub estimate: Estimate,
     /// Whether pods report their load. Otherwise the duration is learned from the activators' totals.
     pub pods_report: bool,
@@ -117,28 +128,28 @@ pub struct Backlog {
     pub start: Option<f64>,
     /// When the oldest of the starting pods was created.
     pub starting_since: Option<Moment>,
-    /// The ready pods at the last evaluation, and when that number changed.
+    /// The ready pods at the last evaluation, and the second in which that number last changed.
     pub ready: (u32, i64),
     /// The second of the last evaluation.
     pub evaluated: Option<i64>,
+    /// The current backlog, if there is one.
     pub current: Option<Current>,
     /// The last second in which an activator reported a burst.
     pub burst_reported: Option<i64>,
     /// The last second with a backlog.
     pub last: Option<i64>,
-    /// The highest [`Current::peak`] of the backlogs that have ended, until a stable window passes without any.
+    /// The highest [`Current::peak`] of the earlier backlogs. It is forgotten after a stable window without a backlog.
     pub earlier_peak: Option<f64>,
-    /// The pods that each second of the stable window needed, apart from those that only drained a backlog.
+    /// The pods that each second of the stable window needed, not counting pods that only drained a backlog.
     pub needed: DelayWindow,
-    /// The same for the panic window's seconds without a backlog.
+    /// The pods that each second of the panic window needed. A second with a backlog counts as 0.
     pub recent: DelayWindow,
-    /// The last evaluation's, for `why`. Decisions do not read it.
+    /// The result of the last evaluation, for `why`. Decisions do not read it.
     pub sizing: Option<Sizing>,
 }
 
 impl Backlog {
     pub fn new(windows: &WindowSpec) -> Backlog {
-        let of = |window| DelayWindow::new(window, Duration::from_secs(1));
         Backlog {
             estimate: Estimate::default(),
             pods_report: false,
@@ -150,8 +161,8 @@ impl Backlog {
             burst_reported: None,
             last: None,
             earlier_peak: None,
-            needed: of(windows.stable),
-            recent: of(windows.panic),
+            needed: DelayWindow::new(windows.stable, Duration::from_secs(1)),
+            recent: DelayWindow::new(windows.panic, Duration::from_secs(1)),
             sizing: None,
         }
     }
@@ -165,6 +176,7 @@ impl Backlog {
         self.needed.heap_bytes() + self.recent.heap_bytes()
     }
 
+    /// Returns the learned times, rounded for storage.
     pub fn profile(&self) -> Profile {
         Profile {
             request: self.estimate.duration().and_then(profile::rounded),
@@ -173,185 +185,141 @@ impl Backlog {
         }
     }
 
-    /// Takes `profile` as the first guess. It weighs as much as one request.
+    /// Takes a stored profile as the first guess. Its request duration weighs as much as one measured request.
     pub fn assume(&mut self, profile: Profile) {
-        self.estimate.past =
-            profile.request.map_or(self.estimate.past, |time| Work { seconds: time.as_secs_f64(), requests: 1.0 });
-        self.estimate.longest =
-            profile.longest.or(profile.request).map(|time| time.as_secs_f64()).or(self.estimate.longest);
-        self.start = profile.start.map(|time| time.as_secs_f64()).or(self.start);
-    }
-
-    /// Learns the start time from pods that have become ready.
-    pub fn set_pods(&mut self, before: &[Pod], after: &[Pod]) {
-        let starting =
-            |pods: &'_ [Pod]| pods.iter().filter(|pod| pod.is_starting()).min_by_key(|pod| pod.since).cloned();
-        // One sample for each change is enough, and keeps this linear in the pods.
-        if let Some(old) = starting(before)
-            && let Some(new) = after.iter().find(|pod| pod.name == old.name && pod.takes_requests())
-        {
-            let took = new.since.since(old.since).as_secs_f64();
-            // A slow start may be a download that does not recur, so a quicker one counts at once.
-            self.start = Some(self.start.map_or(took, |start| start.midpoint(took).min(took)));
+        if let Some(request) = profile.request {
+            self.estimate.past = Work { seconds: request.as_secs_f64(), requests: 1.0 };
         }
-        self.starting_since = starting(after).map(|pod| pod.since);
+        if let Some(longest) = profile.longest.or(profile.request) {
+            self.estimate.longest = Some(longest.as_secs_f64());
+        }
+        if let Some(start) = profile.start {
+            self.start = Some(start.as_secs_f64());
+        }
     }
 
-    /// Learns the request duration from the report of a pod, or of all of them.
+    /// Learns the start time from a change in the list of pods.
+    pub fn set_pods(&mut self, before: &[Pod], after: &[Pod]) {
+        // Only the oldest starting pod is measured. One sample per change is enough, and keeps the cost linear.
+        if let Some(starting) = oldest_starting(before)
+            && let Some(ready) = after.iter().find(|pod| pod.name == starting.name && pod.takes_requests())
+        {
+            let took = ready.since.since(starting.since).as_secs_f64();
+            // A slower start counts only by half, because it may include a one-time download. A quicker start replaces
+            // the known time.
+            self.start = Some(self.start.map_or(took, |known| known.midpoint(took).min(took)));
+        }
+        self.starting_since = oldest_starting(after).map(|pod| pod.since);
+    }
+
+    /// Learns the request duration from a stat that covers the load of that many `pods`.
     pub fn pod_reported(&mut self, stat: &Stat, spec: &ServiceSpec, pods: u32) {
         self.pods_report = true;
-        // Beyond their capacity, requests wait inside the pods, which is not part of their duration.
-        let served = match self.estimate.duration() {
+        // Requests beyond the pods' slots wait inside the pods, and that wait is not part of their duration.
+        let in_flight = match self.estimate.duration() {
             Some(_) => stat.average_concurrency.min(f64::from(pods) * slots_per_pod(spec)),
             None => stat.average_concurrency,
         };
-        self.estimate.note(served, stat.request_count);
+        self.estimate.record(in_flight, stat.request_count);
     }
 
-    /// Takes in the seconds up to `now`, and returns the pods that the work needs. It is `None` if
-    /// the windows hold no backlog. `desired` is the last decision.
-    pub(crate) fn size(
+    /// Advances the state to `now`, and returns the bounds on the pod count. Returns `None` if the load windows alone
+    /// should decide. `desired` is the pod count of the last decision.
+    pub(super) fn evaluate(
         &mut self,
         spec: &ServiceSpec,
         inputs: &ScaleInputs,
         desired: i32,
         load: &mut Collection,
         now: Moment,
-    ) -> Option<Size> {
+    ) -> Option<PodBounds> {
         load.settle();
         let seconds = Seconds { load, spec };
-        let second = now.unix_seconds();
-        // A platform takes a moment to create the pods of the last decision.
-        let existing = i32::try_from(inputs.ready.saturating_add(inputs.starting)).unwrap_or(i32::MAX).max(desired);
+        let created = i32::try_from(inputs.ready.saturating_add(inputs.starting)).unwrap_or(i32::MAX);
+        // Ordered pods count as existing, because a platform takes a moment to create them.
+        let existing = created.max(desired);
         if self.evaluated.is_none() {
-            // A restarted autoscaler cannot know what the pods that it finds were ordered for.
+            // A restarted autoscaler cannot know why the existing pods were ordered, so it counts them all as needed.
             self.needed.record(now, existing);
         }
         self.catch_up(&seconds, inputs.ready, now);
 
-        self.sizing = self.sizing(&seconds, inputs, existing, now);
-        let Sizing { case, most, .. } = self.sizing?;
+        self.sizing = self.size(&seconds, inputs, existing, now);
+        let Sizing { case, most: max, .. } = self.sizing?;
         let windows_lag = self.current.is_some() && spec.scale.metric == Metric::Concurrency && case != Case::Recurring;
-        let least = if windows_lag { whole(seconds.full_count(second)).min(most) } else { 0 };
-        Some(Size { least, is_urgent: case == Case::WaitLimit, most })
+        let min = if windows_lag { round_up(seconds.knative_count(now.unix_seconds())).min(max) } else { 0 };
+        Some(PodBounds { min, is_urgent: case == Case::WaitLimit, max })
     }
 
-    /// `existing` pods are ready, starting or ordered. `None` leaves the count to the windows.
-    fn sizing(&mut self, seconds: &Seconds<'_>, inputs: &ScaleInputs, existing: i32, now: Moment) -> Option<Sizing> {
-        let second = now.unix_seconds();
-        let counts_queue = seconds.spec.scale.metric == Metric::Concurrency;
-        if counts_queue && seconds.spec.scale.target < 1.0 && existing <= 1 && seconds.has_one_request(now) {
+    /// Picks the case and computes its pods. `existing` counts the pods that are ready, starting or ordered.
+    fn size(&mut self, seconds: &Seconds<'_>, inputs: &ScaleInputs, existing: i32, now: Moment) -> Option<Sizing> {
+        let scale = &seconds.spec.scale;
+        let scales_on_concurrency = scale.metric == Metric::Concurrency;
+        // With a target below 1, a single request would ask for several pods.
+        let has_fractional_target = scales_on_concurrency && scale.target < 1.0;
+        if has_fractional_target && existing <= 1 && seconds.has_one_request(now) {
             return Some(Sizing { case: Case::OneRequest, sum: None, pods: 1, most: 1 });
         }
-        let recent = self.recent.largest().unwrap_or(0).max(1);
+        let recently_needed = self.recent.largest().unwrap_or(0).max(1);
         let Some(current) = self.current else {
-            let pods = whole(seconds.full_count(second));
-            let kept = self.needed.largest().unwrap_or(0).min(existing);
-            let sizing = Sizing { case: Case::Drained, sum: None, pods, most: pods.max(kept).max(recent) };
-            return self.had_backlog(seconds.spec, second).then_some(sizing);
+            return self.size_after_backlog(seconds, existing, recently_needed, now);
         };
-        // Streams that are older than the autoscaler have no arrivals to size for.
-        let has_only_old_streams =
-            self.pods_report && inputs.ready > 0 && current.peak == 0.0 && self.estimate.past.requests == 0.0;
-        // A queue does not inflate the arrival rate, so that metric needs no guess.
-        if has_only_old_streams || !counts_queue && self.estimate.duration().is_none() {
+
+        // Streams that began before the autoscaler started have no arrivals to size for.
+        let has_no_arrivals = current.peak == 0.0 && self.estimate.past.requests == 0.0;
+        if has_no_arrivals && self.pods_report && inputs.ready > 0 {
             return None;
         }
-        let queue = Queue { state: self, current, seconds, inputs, now };
+        // A queue does not inflate the arrival rate, so a revision that scales on that rate needs no guess.
+        if !scales_on_concurrency && self.estimate.duration().is_none() {
+            return None;
+        }
+
+        let queue = Queue { backlog: self, current, seconds, inputs, now };
         let case = queue.case();
         let sum = self.estimate.duration().map(|duration| queue.sum(duration));
         let fallback = queue.fallback(case);
-        self.needed.record(now, whole(queue::kept(case, fallback)));
-        let pods = whole(sum.map_or(fallback, |sum| sum.pods.max(fallback)));
-        // No pod is cancelled while requests wait.
-        Some(Sizing { case, sum, pods, most: pods.max(existing).max(recent) })
+        self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback)));
+        let pods = round_up(sum.map_or(fallback, |sum| sum.pods.max(fallback)));
+        // The cap includes the existing pods, so that no pod is cancelled while requests wait.
+        Some(Sizing { case, sum, pods, most: pods.max(existing).max(recently_needed) })
     }
 
-    /// Takes in the seconds since the last evaluation.
-    fn catch_up(&mut self, seconds: &Seconds<'_>, ready: u32, now: Moment) {
+    /// Sizes for the current load, if the stable window still holds a backlog that has drained.
+    fn size_after_backlog(
+        &self,
+        seconds: &Seconds<'_>,
+        existing: i32,
+        recently_needed: i32,
+        now: Moment,
+    ) -> Option<Sizing> {
         let second = now.unix_seconds();
-        let from = self.evaluated.unwrap_or(second).clamp(second - BACK_MAX, second);
-        // Pods that became ready since the last evaluation did not serve the seconds before.
-        // Those that a restarted autoscaler finds did.
-        let slots = seconds.slots(self.evaluated.map_or(ready, |_| self.ready.0.min(ready)));
-        (from..second).for_each(|ended| self.end_second(seconds, ended, slots));
-        if second > from {
-            self.estimate.update((second - from) as f64, seconds.slots(ready));
-        }
-        if ready != self.ready.0 {
-            self.ready = (ready, second);
-        }
-        self.evaluated = Some(second);
-        self.needed.release(now);
-        self.recent.release(now);
-
-        self.follow(seconds, second, slots);
-        self.estimate.set_backlog(self.current.is_some());
-        if let Some(current) = &mut self.current
-            && ready == 0
-        {
-            let has_arrivals = seconds.arrived(second).max(seconds.arrived(second - 1)) >= 0.5;
-            // A trickle pauses too, but does not arrive all at once.
-            let burst = seconds.in_flight(second.min(current.first + BURST_SECONDS));
-            let came_at_once = seconds.in_flight(second) <= burst * STRAGGLERS;
-            current.has_paused = !has_arrivals && (came_at_once || current.has_paused);
-        }
-    }
-
-    /// Begins, continues or ends the current backlog with this second.
-    fn follow(&mut self, seconds: &Seconds<'_>, second: i64, slots: f64) {
-        let continues = self.current.is_some() && seconds.in_flight(second - 1) > slots;
-        if !continues && seconds.in_flight(second) <= slots {
-            if let Some(ended) = self.current.take() {
-                self.earlier_peak = Some(ended.peak.max(self.earlier_peak.unwrap_or(0.0)));
-            }
-            return;
-        }
         if !self.had_backlog(seconds.spec, second) {
-            self.earlier_peak = None;
+            return None;
         }
-        let current = self.current.get_or_insert(Current { first: second, peak: 0.0, has_paused: false });
-        current.peak = current.peak.max(seconds.arrived(second));
-        self.last = Some(second);
+        let pods = round_up(seconds.knative_count(second));
+        let kept = self.needed.largest().unwrap_or(0).min(existing);
+        Some(Sizing { case: Case::Drained, sum: None, pods, most: pods.max(kept).max(recently_needed) })
     }
 
-    /// Whether the stable window holds a backlog.
+    /// Whether there was a backlog in the stable window that ends with `second`.
     fn had_backlog(&self, spec: &ServiceSpec, second: i64) -> bool {
         self.last.is_some_and(|last| second.abs_diff(last) <= spec.windows.stable.as_secs())
     }
-
-    /// Notes the pods that a second needed.
-    fn end_second(&mut self, seconds: &Seconds<'_>, second: i64, slots: f64) {
-        let at = Moment::from_unix_millis(second.saturating_mul(1000));
-        let in_flight = seconds.in_flight(second);
-        self.follow(seconds, second, slots);
-        if let Some(current) = self.current {
-            let rate = seconds.rate(current.first, second).mean;
-            let duration = self.estimate.duration().unwrap_or(0.0);
-            let for_rate = seconds.pods(in_flight.min(rate * duration), rate) * HEADROOM;
-            // A burst may come back, and should then wait much less than for a start.
-            let drain = queue::drain_time(self.start.unwrap_or(0.0));
-            let for_burst = queue::slots_to_drain(current.peak, duration, drain) / seconds.slots(1);
-            self.needed.record(at, whole(for_rate.max(for_burst)));
-            self.recent.record(at, 0);
-        } else if in_flight > 0.0 || self.last.is_some() {
-            let pods = whole(seconds.pods(seconds.reported(second), seconds.arrived(second)));
-            self.needed.record(at, pods);
-            self.recent.record(at, pods);
-            if !self.pods_report {
-                self.estimate.note(seconds.reported(second), seconds.arrived(second));
-            }
-        }
-    }
 }
 
-/// Whether the last reports in a settled `load` exceed the slots of the `ready` pods.
+/// Whether the requests in flight exceed the slots of the `ready` pods. `load` must be [settled](Collection::settle).
 pub fn has_queue(spec: &ServiceSpec, ready: u32, load: &Collection, now: Moment) -> bool {
     let seconds = Seconds { load, spec };
     seconds.in_flight(now.unix_seconds()) > seconds.slots(ready)
 }
 
-fn whole(pods: f64) -> i32 {
+fn oldest_starting(pods: &[Pod]) -> Option<&Pod> {
+    pods.iter().filter(|pod| pod.is_starting()).min_by_key(|pod| pod.since)
+}
+
+/// Rounds up to whole pods.
+fn round_up(pods: f64) -> i32 {
     // `as` saturates, and maps NaN to 0. The margin keeps rounding errors from adding a pod.
     (pods - 1e-9).ceil() as i32
 }

@@ -60,7 +60,7 @@ fn young_requests_do_not_shorten_the_duration_during_a_backlog_and_old_ones_leng
     let mut estimate = Estimate { past: Work { seconds: 3.0, requests: 1.0 }, ..Estimate::default() };
     estimate.set_backlog(true);
     let durations = [100.0, 0.0, 0.0, 0.0].map(|began| {
-        estimate.note(100.0, began);
+        estimate.record(100.0, began);
         estimate.update(1.0, 100.0);
         estimate.duration().unwrap()
     });
@@ -77,7 +77,7 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
         let inputs = ScaleInputs { ready: 0, starting, pods: true, floor: None, in_path_for: None };
         let sizes = (1..=5_u8).map(|second| {
             load.add(at(second.into()), 200.0 * f64::from(second), 200.0);
-            backlog.size(&spec, &inputs, desired, &mut load, at(second.into())).unwrap().most
+            backlog.evaluate(&spec, &inputs, desired, &mut load, at(second.into())).unwrap().max
         });
         sizes.fold(0, |_, last| last)
     };
@@ -92,7 +92,7 @@ fn a_restarted_autoscaler_sees_a_backlog_only_beyond_the_ready_pods() {
         let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
         load.add(at(1), in_flight, 10.0);
         let inputs = ScaleInputs { ready: 2, starting: 0, pods: true, floor: None, in_path_for: None };
-        assert_eq!(Backlog::new(&spec.windows).size(&spec, &inputs, 3, &mut load, at(1)).is_some(), has_backlog);
+        assert_eq!(Backlog::new(&spec.windows).evaluate(&spec, &inputs, 3, &mut load, at(1)).is_some(), has_backlog);
     }
 }
 
@@ -106,10 +106,10 @@ fn absurd_loads_and_clock_steps_do_not_panic() {
         for (ready, second) in [0, 1, u32::MAX].into_iter().cycle().zip([0, 1, 2, 3, 9_000_000_000, -9_000_000_000, 4])
         {
             load.add(at(second), in_flight, arrived);
-            backlog.estimate.note(in_flight, arrived);
+            backlog.estimate.record(in_flight, arrived);
             let inputs = ScaleInputs { ready, starting: ready, pods: true, floor: None, in_path_for: None };
-            let size = backlog.size(&spec, &inputs, -1, &mut load, at(second));
-            assert!(size.is_none_or(|size| (0..=size.most).contains(&size.least)));
+            let size = backlog.evaluate(&spec, &inputs, -1, &mut load, at(second));
+            assert!(size.is_none_or(|size| (0..=size.max).contains(&size.min)));
             let _ = backlog.profile();
         }
     }

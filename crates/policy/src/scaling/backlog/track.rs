@@ -1,0 +1,105 @@
+//! Follows a revision's load second by second, to find when a backlog begins and ends.
+//!
+//! It also records the pods that each second needed. Those pods stay for a while after the backlog has drained.
+
+use super::seconds::{BURST_SECONDS, LOOKBACK_MAX, Seconds};
+use super::sum::{HEADROOM, drain_time, slots_to_drain};
+use super::{Backlog, Current, round_up};
+use model::moment::Moment;
+
+/// Requests still count as one batch if their number grows by this factor after the first seconds.
+const BATCH_GROWTH_MAX: f64 = 1.1;
+
+impl Backlog {
+    /// Processes the seconds since the last evaluation, including the current one.
+    pub(super) fn catch_up(&mut self, seconds: &Seconds<'_>, ready: u32, now: Moment) {
+        let second = now.unix_seconds();
+        let from = self.evaluated.unwrap_or(second).clamp(second - LOOKBACK_MAX, second);
+        let (ready_before, _) = self.ready;
+        // Pods that became ready since the last evaluation did not serve the seconds in between. At the first
+        // evaluation after a restart, the ready pods have been serving all along.
+        let serving = if self.evaluated.is_some() { ready_before.min(ready) } else { ready };
+        let slots = seconds.slots(serving);
+
+        for past_second in from..second {
+            self.update_current(seconds, past_second, slots);
+            self.record_needed_pods(seconds, past_second);
+        }
+        if second > from {
+            self.estimate.update((second - from) as f64, seconds.slots(ready));
+        }
+        if ready != ready_before {
+            self.ready = (ready, second);
+        }
+        self.evaluated = Some(second);
+        self.needed.release(now);
+        self.recent.release(now);
+
+        self.update_current(seconds, second, slots);
+        self.estimate.set_backlog(self.current.is_some());
+        if let Some(current) = &mut self.current
+            && ready == 0
+        {
+            current.has_paused = have_arrivals_paused(current, seconds, second);
+        }
+    }
+
+    /// Begins, continues or ends the current backlog, depending on the load in `second`.
+    fn update_current(&mut self, seconds: &Seconds<'_>, second: i64, slots: f64) {
+        // A backlog ends only when the load of the second before also fitted into the slots.
+        let continues = self.current.is_some() && seconds.in_flight(second - 1) > slots;
+        if !continues && seconds.in_flight(second) <= slots {
+            if let Some(ended) = self.current.take() {
+                self.earlier_peak = Some(ended.peak.max(self.earlier_peak.unwrap_or(0.0)));
+            }
+            return;
+        }
+        if !self.had_backlog(seconds.spec, second) {
+            self.earlier_peak = None;
+        }
+        let current = self.current.get_or_insert(Current { first: second, peak: 0.0, has_paused: false });
+        current.peak = current.peak.max(seconds.arrivals(second));
+        self.last = Some(second);
+    }
+
+    /// Records the pods that a past second needed. If the pods send no reports, a second without a backlog also feeds
+    /// the estimate.
+    fn record_needed_pods(&mut self, seconds: &Seconds<'_>, second: i64) {
+        let at = Moment::from_unix_millis(second.saturating_mul(1000));
+        if let Some(current) = self.current {
+            let pods = self.pods_to_keep(current, seconds, second);
+            self.needed.record(at, round_up(pods));
+            self.recent.record(at, 0);
+        } else if seconds.in_flight(second) > 0.0 || self.last.is_some() {
+            let concurrency = seconds.concurrency(second);
+            let arrivals = seconds.arrivals(second);
+            let pods = round_up(seconds.pods_for(concurrency, arrivals));
+            self.needed.record(at, pods);
+            self.recent.record(at, pods);
+            if !self.pods_report {
+                self.estimate.record(concurrency, arrivals);
+            }
+        }
+    }
+
+    /// Returns the pods that are still useful after the current backlog has drained.
+    fn pods_to_keep(&self, current: Current, seconds: &Seconds<'_>, second: i64) -> f64 {
+        let rate = seconds.arrival_rate(current.first, second).mean;
+        let duration = self.estimate.duration().unwrap_or(0.0);
+        let concurrency = seconds.in_flight(second).min(rate * duration);
+        let for_arrivals = seconds.pods_for(concurrency, rate) * HEADROOM;
+        // If the burst comes back, its requests should wait much less than a pod takes to start.
+        let drain = drain_time(self.start.unwrap_or(0.0));
+        let for_burst = slots_to_drain(current.peak, duration, drain) / seconds.slots(1);
+        for_arrivals.max(for_burst)
+    }
+}
+
+/// Whether the backlog's requests came as one batch, and no more are arriving.
+fn have_arrivals_paused(current: &Current, seconds: &Seconds<'_>, second: i64) -> bool {
+    let has_arrivals = seconds.recent_arrivals(second) >= 0.5;
+    // A slow trickle of requests also has seconds without arrivals, but its queue keeps growing.
+    let first_batch = seconds.in_flight(second.min(current.first + BURST_SECONDS));
+    let came_at_once = seconds.in_flight(second) <= first_batch * BATCH_GROWTH_MAX;
+    !has_arrivals && (came_at_once || current.has_paused)
+}
