@@ -8,8 +8,8 @@
 //! - starting pods do not become ready, and during scale-to-zero surplus pods are gone by the next
 //!   decision.
 
-mod ahead;
 mod search;
+mod simulation;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -36,7 +36,7 @@ pub struct Course<'a> {
     pub compat: Compat,
     /// The load windows.
     pub collection: Collection,
-    /// The backlog, and what is learned of the service.
+    /// The backlog of waiting requests, and the service's learned profile.
     pub backlog: Backlog,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: Memory,
@@ -68,9 +68,9 @@ pub struct Beat {
 /// A load threshold, bracketed to four significant digits.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Edge {
-    /// This load leads to the change.
+    /// A load that causes the change.
     pub does: f64,
-    /// This load does not cause the change within the same time.
+    /// The neighbouring load, which does not cause the change within the same time.
     pub does_not: f64,
 }
 
@@ -100,14 +100,14 @@ pub struct Change {
     pub pods: u32,
 }
 
-/// What would change a decision.
+/// The loads that would change a revision's pod count.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Forecast {
     /// Scale-ups, the quickest first.
     pub more: Vec<Change>,
     /// The limit that prevents scaling up, if no load would add pods.
     pub more_held: Option<LimitKind>,
-    /// Scale-downs, with the one to zero last.
+    /// Scale-downs, ending with the change to zero pods.
     pub fewer: Vec<Change>,
     /// The limit that prevents scaling down, if no idle period would remove pods.
     pub fewer_held: Option<LimitKind>,
@@ -117,31 +117,39 @@ pub struct Forecast {
     pub cut_short: bool,
 }
 
-/// Looks ahead from `now`. `floor` returns the scheduled minimum at a time.
+/// Computes the forecast from `now` on. `floor` returns the scheduled minimum scale at a given time.
 pub fn forecast<F>(course: &Course<'_>, beat: Beat, floor: F, now: Moment) -> Forecast
 where
     F: FnMut(Moment) -> Option<i32> + Clone,
 {
     let mut search = Search::new(course, beat, floor, latency(course, now), now);
-    let mut found = Forecast::default();
+    let mut forecast = Forecast::default();
     if course.ordered == 0 {
-        found.more.extend(search.first_request());
+        forecast.more.extend(search.first_request());
     } else {
-        search.more(&mut found);
-        search.fewer(&mut found);
+        search.find_scale_ups(&mut forecast);
+        search.find_scale_downs(&mut forecast);
     }
-    let panic = course.collection.windows_of(course.spec.scale.metric).1.average(now).max(0.0);
-    let settled = search.settled(Duration::ZERO);
-    found.as_now = Some((panic, search.run(panic, settled, Direction::Either).change(When::Any)));
-    found.cut_short = search.is_exhausted();
-    found
+
+    let (_, panic_window) = course.collection.windows_of(course.spec.scale.metric);
+    let current_load = panic_window.average(now).max(0.0);
+    let within = search.settling_seconds(Duration::ZERO);
+    let outcome = search.simulate(current_load, within, Direction::Either);
+    forecast.as_now = Some((current_load, outcome.change(When::Any)));
+    forecast.cut_short = search.is_exhausted();
+    forecast
 }
 
-/// The mean request latency in seconds, by Little's law over the stable window.
+/// Returns the mean request latency in seconds, by Little's law over the stable window. Without load it returns 1.
 fn latency(course: &Course<'_>, now: Moment) -> f64 {
-    let sum = |metric| course.collection.windows_of(metric).0.seconds(now).into_iter().flatten().sum::<f64>();
-    let concurrency = sum(Metric::Concurrency);
-    let arrived = sum(Metric::Rps);
-    let mean = concurrency / arrived;
+    let request_seconds = stable_total(course, Metric::Concurrency, now);
+    let requests = stable_total(course, Metric::Rps, now);
+    let mean = request_seconds / requests;
     if mean.is_finite() && mean > 0.0 { mean } else { 1.0 }
+}
+
+/// Returns the sum of a metric's samples in the stable window.
+fn stable_total(course: &Course<'_>, metric: Metric, now: Moment) -> f64 {
+    let (stable_window, _) = course.collection.windows_of(metric);
+    stable_window.seconds(now).into_iter().flatten().sum()
 }

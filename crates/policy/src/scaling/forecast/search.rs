@@ -1,30 +1,34 @@
-//! Searches for the load at which a decision changes.
+//! Searches for the load at which the pod count changes.
+//!
+//! A threshold is found by binary search over the numbered loads in [`super::steps`], with one simulation for each load
+//! that is tried. All simulations of a forecast share one work budget.
 
-use super::ahead::Ahead;
-use super::steps::{load, max_load, step_of, steps};
+use super::simulation::Simulation;
+use super::steps::{STEP_MAX, load_at, max_load, step_of};
 use super::{Beat, Change, Course, Edge, Forecast, When};
 use crate::limit::LimitKind;
 use model::moment::Moment;
 use model::revision::{Aggregation, Metric};
 use std::time::Duration;
 
-/// No forecast looks further ahead.
+/// The longest time that a forecast looks ahead.
 const HORIZON_MAX: Duration = Duration::from_secs(4 * 3600);
 /// The work budget of one forecast, roughly in nanoseconds of a release build.
-const WORK_MAX: u64 = 1_000_000_000;
-/// The cost of one evaluation, and of each second in a weighted window.
+const BUDGET: u64 = 1_000_000_000;
+/// The cost of one evaluation.
 const EVALUATION_COST: u64 = 300;
-const SECOND_COST: u64 = 2;
-/// The shortest time that a load is held, in seconds.
-const SHORTEST: u32 = 2;
-/// How many thresholds are tried where decisions are not monotonic.
-const EDGES_MAX: u32 = 4;
+/// The further cost of an evaluation for each second in a weighted window.
+const WEIGHTED_SECOND_COST: u64 = 2;
+/// The shortest time for which a load is simulated, in seconds.
+const SECONDS_MIN: u32 = 2;
+/// The most binary searches for one threshold. Several are needed where decisions are not monotonic in the load.
+const SEARCHES_MAX: u32 = 4;
 
-/// Which changes are looked for.
+/// The kind of change in the pod count that a search looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
-    More,
-    Fewer,
+    Up,
+    Down,
     Either,
 }
 
@@ -32,194 +36,217 @@ pub(super) enum Direction {
 pub(super) struct Search<'a, F> {
     pub(super) course: &'a Course<'a>,
     pub(super) beat: Beat,
+    /// Returns the scheduled minimum scale at a given time.
     pub(super) floor: F,
     pub(super) now: Moment,
     /// The mean request latency in seconds.
     latency: f64,
     /// The remaining work budget.
-    work: u64,
+    budget: u64,
 }
 
 /// The result of simulating one load.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Outcome {
-    /// The first change in the searched direction, as seconds and pods.
-    changed: Option<(u32, u32)>,
-    /// The limit that acted last.
-    held: Option<LimitKind>,
+    /// The first new order, if it went in the searched direction.
+    order: Option<NewOrder>,
+    /// The last limit that applied.
+    limit: Option<LimitKind>,
+}
+
+/// An order for `pods` that came after `seconds` of simulated load.
+#[derive(Clone, Copy, Debug)]
+struct NewOrder {
+    seconds: u32,
+    pods: u32,
 }
 
 impl Outcome {
+    /// Returns the change in the pod count, if there was one, with `when` as its cause.
     pub(super) fn change(self, when: When) -> Option<Change> {
-        self.changed.map(|(seconds, pods)| Change { when, seconds, pods })
+        self.order.map(|NewOrder { seconds, pods }| Change { when, seconds, pods })
     }
 }
 
 impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
     pub(super) fn new(course: &'a Course<'a>, beat: Beat, floor: F, latency: f64, now: Moment) -> Search<'a, F> {
-        Search { course, beat, floor, now, latency, work: WORK_MAX }
+        Search { course, beat, floor, now, latency, budget: BUDGET }
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
-        self.work == 0
+        self.budget == 0
     }
 
+    /// Returns the change that a single request causes in a revision at zero.
     pub(super) fn first_request(&self) -> Option<Change> {
         if !self.course.status.poke(1.0, self.course.compat) {
             return None;
         }
-        let mut ahead = Ahead::new(self);
-        ahead.course.collection.add(self.now, 1.0, 1.0);
-        ahead.evaluate(self.now);
-        (ahead.course.ordered > 0).then_some(Change {
-            when: When::FirstRequest,
-            seconds: 0,
-            pods: ahead.course.ordered,
-        })
+        let mut simulation = Simulation::new(self);
+        simulation.course.collection.add(self.now, 1.0, 1.0);
+        simulation.evaluate(self.now);
+        let pods = simulation.course.ordered;
+        (pods > 0).then_some(Change { when: When::FirstRequest, seconds: 0, pods })
     }
 
-    pub(super) fn more(&mut self, found: &mut Forecast) {
+    /// Adds the loads that cause a scale-up at once, within the panic window, and within the stable window.
+    pub(super) fn find_scale_ups(&mut self, forecast: &mut Forecast) {
         let windows = &self.course.spec.windows;
-        let whole = |span: Duration| u32::try_from(span.as_secs()).unwrap_or(u32::MAX);
-        for seconds in [SHORTEST, whole(windows.panic), whole(windows.stable)] {
-            let seconds = seconds.max(SHORTEST);
-            let Some(change) = self.edge(seconds, Direction::More) else { continue };
-            let is_known = |other: &Change| match (other.when, change.when) {
-                (When::Above(known), When::Above(new)) => {
-                    other.seconds == change.seconds || known.does <= new.does * 1.01
-                }
-                (known, new) => known == new,
-            };
-            if !found.more.iter().any(is_known) {
-                found.more.push(change);
+        for within in [SECONDS_MIN, whole_seconds(windows.panic), whole_seconds(windows.stable)] {
+            let Some(change) = self.threshold(within.max(SECONDS_MIN), Direction::Up) else { continue };
+            if !forecast.more.iter().any(|quicker| is_redundant(&change, quicker)) {
+                forecast.more.push(change);
             }
         }
-        if found.more.is_empty() {
-            let settled = whole(windows.stable);
-            found.more_held = self.run(max_load(), settled, Direction::More).held;
+        if forecast.more.is_empty() {
+            forecast.more_held = self.simulate(max_load(), whole_seconds(windows.stable), Direction::Up).limit;
         }
     }
 
-    pub(super) fn fewer(&mut self, found: &mut Forecast) {
-        let idle = self.run(0.0, seconds(HORIZON_MAX), Direction::Fewer);
-        let Some(first) = idle.change(When::Nothing) else {
-            found.fewer_held = idle.held;
+    /// Adds the highest load that causes a scale-down, and the scale-downs that follow if no request arrives.
+    pub(super) fn find_scale_downs(&mut self, forecast: &mut Forecast) {
+        let without_load = self.simulate(0.0, whole_seconds(HORIZON_MAX), Direction::Down);
+        let Some(when_idle) = without_load.change(When::Nothing) else {
+            forecast.fewer_held = without_load.limit;
             return;
         };
-        let within = self.settled(Duration::from_secs(u64::from(first.seconds)));
-        match self.edge(within, Direction::Fewer) {
-            Some(change @ Change { when: When::Any, .. }) => found.fewer.push(change),
-            edge => {
-                found.fewer.extend(edge.filter(|edge| edge.when != When::Nothing));
-                found.fewer.push(first);
+        let within = self.settling_seconds(Duration::from_secs(u64::from(when_idle.seconds)));
+        match self.threshold(within, Direction::Down) {
+            Some(change) if change.when == When::Any => forecast.fewer.push(change),
+            Some(change) if change.when != When::Nothing => forecast.fewer.extend([change, when_idle]),
+            _ => forecast.fewer.push(when_idle),
+        }
+        if when_idle.pods > 0 {
+            forecast.fewer.extend(self.scale_to_zero());
+        }
+    }
+
+    /// Returns the change to zero pods if no request arrives.
+    fn scale_to_zero(&mut self) -> Option<Change> {
+        let mut simulation = Simulation::new(self);
+        while simulation.course.ordered > 0 && simulation.elapsed < whole_seconds(HORIZON_MAX) {
+            if !self.charge_evaluation() {
+                break;
             }
+            simulation.advance(0.0, 0.0);
         }
-        if first.pods > 0 {
-            found.fewer.extend(self.zero());
-        }
+        let change = Change { when: When::Nothing, seconds: simulation.elapsed, pods: 0 };
+        (simulation.course.ordered == 0).then_some(change)
     }
 
-    /// The change to zero pods if no request arrives.
-    fn zero(&mut self) -> Option<Change> {
-        let mut ahead = Ahead::new(self);
-        while ahead.course.ordered > 0 && ahead.fed < seconds(HORIZON_MAX) && self.spend() {
-            ahead.next(0.0, 0.0);
-        }
-        let change = Change { when: When::Nothing, seconds: ahead.fed, pods: 0 };
-        (ahead.course.ordered == 0).then_some(change)
-    }
-
-    /// Seconds until past load no longer affects decisions.
-    pub(super) fn settled(&self, at_least: Duration) -> u32 {
+    /// Returns the seconds until past load no longer affects decisions, plus `extra`.
+    pub(super) fn settling_seconds(&self, extra: Duration) -> u32 {
         let spec = &self.course.spec.scale;
-        seconds((at_least + spec.stable_window * 2 + spec.scale_down_delay).min(HORIZON_MAX))
+        whole_seconds((extra + spec.stable_window * 2 + spec.scale_down_delay).min(HORIZON_MAX))
     }
 
-    /// The load threshold for a change within `within` seconds.
-    fn edge(&mut self, within: u32, direction: Direction) -> Option<Change> {
-        let up = direction == Direction::More;
-        let (always, never) = if up { (steps(), None) } else { (0, Some(steps())) };
-        self.changes(always, within, direction)?;
-        if let Some(change) = self.changes(never.unwrap_or(0), within, direction) {
-            return Some(Change { when: When::Any, seconds: change.0, pods: change.1 });
+    /// Finds the load at which the pod count begins to change in `direction` within `within` seconds.
+    fn threshold(&mut self, within: u32, direction: Direction) -> Option<Change> {
+        let is_up = direction == Direction::Up;
+        // The highest load is the most likely to cause a scale-up, and zero load the most likely to cause a scale-down.
+        let most_likely = if is_up { STEP_MAX } else { 0 };
+        let least_likely = if is_up { 0 } else { STEP_MAX };
+        self.order_at(most_likely, within, direction)?;
+        if let Some(NewOrder { seconds, pods }) = self.order_at(least_likely, within, direction) {
+            return Some(Change { when: When::Any, seconds, pods });
         }
-        let mut does = always;
-        let mut does_not = never.unwrap_or(0);
-        for _ in 0..EDGES_MAX {
+
+        // The step `does` causes the change, and the step `does_not` does not.
+        let mut does = most_likely;
+        for _ in 0..SEARCHES_MAX {
+            let mut does_not = least_likely;
             while does.abs_diff(does_not) > 1 {
                 let middle = does.midpoint(does_not);
-                match self.changes(middle, within, direction) {
+                match self.order_at(middle, within, direction) {
                     Some(_) => does = middle,
                     None => does_not = middle,
                 }
             }
-            // Decisions are not always monotonic, so another threshold may lie beyond this one.
-            let off = if up { step_of(load(does) * 0.99) } else { step_of(load(does) * 1.01) };
-            if self.changes(off, within, direction).is_some() && does > 0 {
-                does = off;
-                does_not = if up { 0 } else { steps() };
+            // Decisions are not always monotonic. If a load 1 % beyond this threshold also causes the change, the
+            // search continues from that load.
+            let factor = if is_up { 0.99 } else { 1.01 };
+            let beyond = step_of(load_at(does) * factor);
+            if self.order_at(beyond, within, direction).is_some() && does > 0 {
+                does = beyond;
                 continue;
             }
-            let (seconds, pods) = self.changes(does, within, direction)?;
-            let edge = Edge { does: load(does), does_not: load(does_not) };
-            let when = match (up, does) {
-                (true, _) => When::Above(edge),
-                (false, 0) => When::Nothing,
-                (false, _) => When::Below(edge),
+
+            let NewOrder { seconds, pods } = self.order_at(does, within, direction)?;
+            if self.is_exhausted() {
+                return None;
+            }
+            let edge = Edge { does: load_at(does), does_not: load_at(does_not) };
+            let when = if is_up {
+                When::Above(edge)
+            } else if does == 0 {
+                When::Nothing
+            } else {
+                When::Below(edge)
             };
-            return (!self.is_exhausted()).then_some(Change { when, seconds, pods });
+            return Some(Change { when, seconds, pods });
         }
         None
     }
 
-    fn changes(&mut self, step: u32, within: u32, direction: Direction) -> Option<(u32, u32)> {
-        self.run(load(step), within, direction).changed
+    /// Simulates the load of `step`, and returns the new order if the pod count changes in `direction`.
+    fn order_at(&mut self, step: u32, within: u32, direction: Direction) -> Option<NewOrder> {
+        self.simulate(load_at(step), within, direction).order
     }
 
-    /// Holds a load until the pod count changes in either direction, or for `within` seconds.
-    pub(super) fn run(&mut self, load: f64, within: u32, direction: Direction) -> Outcome {
+    /// Simulates a constant load until the pod count changes in either direction, or for `within` seconds.
+    pub(super) fn simulate(&mut self, load: f64, within: u32, direction: Direction) -> Outcome {
         let (concurrency, rps) = match self.course.spec.scale.metric {
             Metric::Concurrency => (load, load / self.latency),
             Metric::Rps => (load * self.latency, load),
         };
-        let mut ahead = Ahead::new(self);
-        let before = ahead.course.ordered;
-        let mut held = None;
-        while self.spend() {
-            held = ahead.next(concurrency, rps);
-            let now = ahead.course.ordered;
-            if now != before {
-                let matches = match direction {
-                    Direction::More => now > before,
-                    Direction::Fewer => now < before,
+        let mut simulation = Simulation::new(self);
+        let pods_before = simulation.course.ordered;
+        let mut limit = None;
+        while self.charge_evaluation() {
+            limit = simulation.advance(concurrency, rps);
+            let pods = simulation.course.ordered;
+            if pods != pods_before {
+                let is_searched_for = match direction {
+                    Direction::Up => pods > pods_before,
+                    Direction::Down => pods < pods_before,
                     Direction::Either => true,
                 };
-                if !matches {
-                    return Outcome { changed: None, held: None };
+                if !is_searched_for {
+                    return Outcome { order: None, limit: None };
                 }
-                return Outcome { changed: Some((ahead.fed, now)), held };
+                return Outcome { order: Some(NewOrder { seconds: simulation.elapsed, pods }), limit };
             }
-            if ahead.fed >= within {
+            if simulation.elapsed >= within {
                 break;
             }
         }
-        Outcome { changed: None, held }
+        Outcome { order: None, limit }
     }
 
     /// Charges one evaluation to the budget. Returns false when the budget is exhausted.
-    fn spend(&mut self) -> bool {
+    fn charge_evaluation(&mut self) -> bool {
         let windows = &self.course.spec.windows;
         let cost = match windows.aggregation {
             Aggregation::Linear => EVALUATION_COST,
             Aggregation::WeightedExponential => {
-                EVALUATION_COST + SECOND_COST * (windows.stable + windows.panic).as_secs()
+                EVALUATION_COST + WEIGHTED_SECOND_COST * (windows.stable + windows.panic).as_secs()
             }
         };
-        self.work = self.work.saturating_sub(cost);
-        self.work > 0
+        self.budget = self.budget.saturating_sub(cost);
+        self.budget > 0
     }
 }
 
-fn seconds(span: Duration) -> u32 {
+/// Whether a scale-up adds nothing to a `quicker` one, because it takes the same time or needs almost as much load.
+fn is_redundant(change: &Change, quicker: &Change) -> bool {
+    match (change.when, quicker.when) {
+        (When::Above(edge), When::Above(quicker_edge)) => {
+            change.seconds == quicker.seconds || quicker_edge.does <= edge.does * 1.01
+        }
+        _ => change.when == quicker.when,
+    }
+}
+
+fn whole_seconds(span: Duration) -> u32 {
     u32::try_from(span.as_secs()).unwrap_or(u32::MAX)
 }

@@ -9,49 +9,53 @@ use model::world::Path;
 use std::time::Duration;
 
 /// A copy of a revision's state that advances in simulated time.
-pub(super) struct Ahead<'a, F> {
+pub(super) struct Simulation<'a, F> {
     pub(super) course: Course<'a>,
+    /// Returns the scheduled minimum scale at a given time.
     floor: F,
-    next: Moment,
-    every: Duration,
-    /// The last second that was reported.
+    next_evaluation: Moment,
+    /// The time between two evaluations.
+    interval: Duration,
+    /// The last Unix second for which load was reported.
     second: i64,
-    /// Seconds reported so far.
-    pub(super) fed: u32,
+    /// The seconds of load that have been simulated so far.
+    pub(super) elapsed: u32,
 }
 
-impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
-    pub(super) fn new(search: &Search<'a, F>) -> Ahead<'a, F> {
-        Ahead {
+impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Simulation<'a, F> {
+    pub(super) fn new(search: &Search<'a, F>) -> Simulation<'a, F> {
+        Simulation {
             course: search.course.clone(),
             floor: search.floor.clone(),
-            next: search.beat.next,
-            every: search.beat.every.max(Duration::from_millis(1)),
+            next_evaluation: search.beat.next,
+            interval: search.beat.every.max(Duration::from_millis(1)),
             second: search.now.unix_seconds(),
-            fed: 0,
+            elapsed: 0,
         }
     }
 
-    /// Feeds reports up to the next evaluation and runs it. Returns the last limit that applied.
-    pub(super) fn next(&mut self, concurrency: f64, rps: f64) -> Option<LimitKind> {
-        let at = self.next;
+    /// Reports the load for each second up to the next evaluation, and runs that evaluation. Stops early if a report
+    /// wakes the revision. Returns the last limit that applied.
+    pub(super) fn advance(&mut self, concurrency: f64, rps: f64) -> Option<LimitKind> {
+        let at = self.next_evaluation;
         while self.second < at.unix_seconds() {
             self.second += 1;
-            self.fed += 1;
-            let begins = Moment::from_unix_millis(self.second.saturating_mul(1000));
-            self.course.collection.add(begins, concurrency, rps);
+            self.elapsed += 1;
+            let reported_at = Moment::from_unix_millis(self.second.saturating_mul(1000));
+            self.course.collection.add(reported_at, concurrency, rps);
             if self.course.status.poke(concurrency, self.course.compat) {
-                let ordered = self.course.ordered;
-                let held = self.evaluate(begins);
-                if self.course.ordered != ordered {
-                    return held;
+                let ordered_before = self.course.ordered;
+                let limit = self.evaluate(reported_at);
+                if self.course.ordered != ordered_before {
+                    return limit;
                 }
             }
         }
-        self.next = at + self.every;
+        self.next_evaluation = at + self.interval;
         self.evaluate(at)
     }
 
+    /// Runs one evaluation and carries out its order. Returns the last limit that applied.
     pub(super) fn evaluate(&mut self, at: Moment) -> Option<LimitKind> {
         let course = &mut self.course;
         let inputs = ScaleInputs {
@@ -77,18 +81,24 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Ahead<'a, F> {
             Path::Activator => Some(course.in_path_since.unwrap_or(at)),
             Path::Direct => None,
         };
-        let last = |steps: Steps| steps.iter().last().map(|step| step.limit);
-        last(verdict.steps).or_else(|| decision.ok().and_then(|made| last(made.why.steps)))
+        // The verdict's limits apply after the decision's.
+        last_limit(&verdict.steps).or_else(|| last_limit(&decision.ok()?.why.steps))
     }
+}
+
+fn last_limit(steps: &Steps) -> Option<LimitKind> {
+    steps.as_slice().last().map(|step| step.limit)
 }
 
 impl Course<'_> {
     /// Removes surplus pods, starting ones first.
     fn remove_surplus(&mut self, wanted: u32) {
         let excess = self.ready.saturating_add(self.starting).saturating_sub(wanted);
-        let of_starting = excess.min(self.starting);
-        self.starting -= of_starting;
-        self.ready -= excess - of_starting;
-        self.pods = self.pods && (self.ready > 0 || self.starting > 0 || wanted > 0);
+        let cancelled = excess.min(self.starting);
+        self.starting -= cancelled;
+        self.ready -= excess - cancelled;
+        if self.ready == 0 && self.starting == 0 && wanted == 0 {
+            self.pods = false;
+        }
     }
 }
