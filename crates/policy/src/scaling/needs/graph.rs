@@ -1,19 +1,24 @@
-//! The graph of needs, over numbered nodes. Each of its walks takes time linear in the edges.
+//! The graph of needs. Each node is a revision, and each edge leads from a dependant to one of its dependencies.
+//!
+//! Nodes are indices. Every walk takes time linear in the number of edges.
 
 use std::collections::{HashSet, VecDeque};
 
-/// What a node asks of its dependencies.
+/// A node's own state, which decides whether it keeps its dependencies running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
+    /// The node has no pods, and keeps no dependency running.
     Asleep,
-    /// It has no demand of its own, but still has a pod. It keeps only the dependencies that it awaits.
+    /// The node has no demand of its own, but still has a pod. It keeps only the dependencies that it awaits.
     HasPods,
+    /// The node dozes. It keeps all its dependencies, which may doze too.
     Dozing,
+    /// The node has demand of its own. It keeps all its dependencies awake.
     Active,
 }
 
 impl State {
-    /// The name in diagnostics and stored files. It must not change.
+    /// Returns the name in diagnostics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             State::Asleep => "asleep",
@@ -24,37 +29,44 @@ impl State {
     }
 
     pub fn parse(name: &str) -> Option<State> {
-        [State::Asleep, State::HasPods, State::Dozing, State::Active].into_iter().find(|it| it.as_str() == name)
+        [State::Asleep, State::HasPods, State::Dozing, State::Active].into_iter().find(|state| state.as_str() == name)
     }
 }
 
+/// An edge from a dependant to one of its dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edge {
+    /// The dependency.
     pub to: usize,
+    /// Whether the dependant's first pod waits until the dependency is ready.
     pub is_awaited: bool,
 }
 
-/// The node that keeps another from zero, and in which capacity.
+/// A node that keeps another node from scaling to zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keeper {
     pub node: usize,
+    /// The state of `node`.
     pub state: State,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Graph {
+    /// The edges that leave each node.
     edges: Vec<Vec<Edge>>,
     is_dependency: Vec<bool>,
 }
 
 impl Graph {
-    /// Takes the edges that leave each node.
+    /// Builds the graph from the edges that leave each node.
     ///
     /// # Panics
-    /// If an edge leads to no node.
+    /// If an edge leads to a node that does not exist.
     pub fn new(edges: Vec<Vec<Edge>>) -> Graph {
         let mut is_dependency = vec![false; edges.len()];
-        edges.iter().flatten().for_each(|edge| is_dependency[edge.to] = true);
+        for edge in edges.iter().flatten() {
+            is_dependency[edge.to] = true;
+        }
         Graph { edges, is_dependency }
     }
 
@@ -63,78 +75,103 @@ impl Graph {
         self.is_dependency[node]
     }
 
-    /// The keeper of each node, given the state of each. No node keeps itself through a cycle.
+    /// Returns the keeper of each node, given the state of each node.
+    ///
+    /// An active keeper is preferred to a dozing one, and a dozing one to one that only has pods. No node keeps itself
+    /// through a cycle.
     pub fn spread(&self, states: &[State]) -> Vec<Option<Keeper>> {
-        // A node passes on two sources at most. At least one of them differs from any node behind it.
-        let mut reached_by = vec![[None::<usize>; 2]; self.edges.len()];
-        let nodes_in = |state| (0..states.len()).filter(move |node| states[*node] == state);
-        for state in [State::Active, State::Dozing] {
-            let mut queue: VecDeque<_> = nodes_in(state).map(|source| (source, source)).collect();
-            while let Some((node, source)) = queue.pop_front() {
-                for edge in self.edges[node].iter().filter(|edge| edge.to != source) {
-                    let sources = &mut reached_by[edge.to];
-                    if !sources.contains(&Some(source))
-                        && let Some(free) = sources.iter_mut().find(|place| place.is_none())
-                    {
-                        *free = Some(source);
-                        queue.push_back((edge.to, source));
-                    }
-                }
-            }
+        // Each node records only the first two sources that reach it, which keeps the walk linear. One source would not
+        // be enough: a node further on may be that source itself, and must then be reached by another.
+        let mut reached_by = vec![[None; 2]; self.edges.len()];
+        self.walk_from(nodes_in(State::Active, states), &mut reached_by);
+        self.walk_from(nodes_in(State::Dozing, states), &mut reached_by);
+
+        let mut keepers = Vec::with_capacity(reached_by.len());
+        for [first_source, _] in reached_by {
+            keepers.push(first_source.map(|node| Keeper { node, state: states[node] }));
         }
-        let keeper = |[first, _]: [Option<usize>; 2]| first.map(|node| Keeper { node, state: states[node] });
-        let mut keepers: Vec<_> = reached_by.into_iter().map(keeper).collect();
-        for node in nodes_in(State::HasPods) {
-            for awaited in self.awaited(node) {
-                keepers[awaited].get_or_insert(Keeper { node, state: State::HasPods });
+        for node in nodes_in(State::HasPods, states) {
+            for dependency in self.awaited(node) {
+                keepers[dependency].get_or_insert(Keeper { node, state: State::HasPods });
             }
         }
         keepers
     }
 
-    /// Whether the node and all that it needs are more than `most` nodes.
-    pub fn reaches_more_than(&self, node: usize, most: usize) -> bool {
-        let mut seen = HashSet::from([node]);
-        let mut stack = vec![node];
-        while seen.len() <= most
-            && let Some(node) = stack.pop()
-        {
-            stack.extend(self.edges[node].iter().map(|edge| edge.to).filter(|to| seen.insert(*to)));
+    /// Walks breadth first from all `sources`, and records each source at the other nodes that it reaches. A source
+    /// does not pass a node that has already recorded two.
+    fn walk_from(&self, sources: impl Iterator<Item = usize>, reached_by: &mut [[Option<usize>; 2]]) {
+        let mut queue: VecDeque<_> = sources.map(|source| (source, source)).collect();
+        while let Some((node, source)) = queue.pop_front() {
+            for edge in &self.edges[node] {
+                let recorded = &mut reached_by[edge.to];
+                if edge.to == source || recorded.contains(&Some(source)) {
+                    continue;
+                }
+                if let Some(free) = recorded.iter_mut().find(|entry| entry.is_none()) {
+                    *free = Some(source);
+                    queue.push_back((edge.to, source));
+                }
+            }
         }
-        seen.len() > most
     }
 
-    /// The awaited edges that lie on a cycle of such edges, as pairs of nodes. None of these nodes could start.
+    /// Whether `node` and its direct and indirect dependencies are more than `limit` nodes.
+    pub fn reaches_more_than(&self, node: usize, limit: usize) -> bool {
+        let mut visited = HashSet::from([node]);
+        let mut stack = vec![node];
+        while visited.len() <= limit
+            && let Some(node) = stack.pop()
+        {
+            for edge in &self.edges[node] {
+                if visited.insert(edge.to) {
+                    stack.push(edge.to);
+                }
+            }
+        }
+        visited.len() > limit
+    }
+
+    /// Returns the awaited edges that form cycles, each as its dependant and its dependency. The nodes of such a cycle
+    /// would wait for each other forever.
     pub fn deadlocks(&self) -> HashSet<(usize, usize)> {
-        // Kosaraju's algorithm: in this order, the reversed edges lead only within a strongly connected component.
-        let pairs = || (0..self.edges.len()).flat_map(|from| self.awaited(from).map(move |to| (from, to)));
+        let components = self.components();
+        self.awaited_edges().filter(|(from, to)| components[*from] == components[*to]).collect()
+    }
+
+    /// Labels each node with its strongly connected component of awaited edges, by Kosaraju's algorithm.
+    fn components(&self) -> Vec<Option<usize>> {
         let mut awaited_by = vec![Vec::new(); self.edges.len()];
-        pairs().for_each(|(from, to)| awaited_by[to].push(from));
+        for (from, to) in self.awaited_edges() {
+            awaited_by[to].push(from);
+        }
+        // In reverse post-order, a root's component is the unlabelled nodes that it reaches over reversed edges.
         let mut components = vec![None; self.edges.len()];
-        for first in self.post_order().into_iter().rev() {
-            let mut stack = vec![first];
+        for root in self.post_order().into_iter().rev() {
+            let mut stack = vec![root];
             while let Some(node) = stack.pop() {
                 if components[node].is_none() {
-                    components[node] = Some(first);
+                    components[node] = Some(root);
                     stack.extend(&awaited_by[node]);
                 }
             }
         }
-        pairs().filter(|(from, to)| components[*from] == components[*to]).collect()
+        components
     }
 
-    /// All nodes, in the order in which a depth-first search along the awaited edges leaves them.
+    /// Returns all nodes in the order in which a depth-first search along the awaited edges finishes them.
     fn post_order(&self) -> Vec<usize> {
-        let mut is_seen = vec![false; self.edges.len()];
+        let mut is_visited = vec![false; self.edges.len()];
         let mut order = Vec::new();
-        for first in 0..self.edges.len() {
-            if std::mem::replace(&mut is_seen[first], true) {
+        for root in 0..self.edges.len() {
+            if is_visited[root] {
                 continue;
             }
-            let mut stack = vec![(first, self.awaited(first))];
-            while let Some((node, awaited)) = stack.last_mut() {
-                if let Some(next) = awaited.find(|next| !is_seen[*next]) {
-                    is_seen[next] = true;
+            is_visited[root] = true;
+            let mut stack = vec![(root, self.awaited(root))];
+            while let Some((node, dependencies)) = stack.last_mut() {
+                if let Some(next) = dependencies.find(|next| !is_visited[*next]) {
+                    is_visited[next] = true;
                     stack.push((next, self.awaited(next)));
                 } else {
                     order.push(*node);
@@ -145,7 +182,18 @@ impl Graph {
         order
     }
 
+    /// Returns the dependencies that `node` awaits.
     fn awaited(&self, node: usize) -> impl Iterator<Item = usize> {
         self.edges[node].iter().filter(|edge| edge.is_awaited).map(|edge| edge.to)
     }
+
+    /// Returns every awaited edge as its dependant and its dependency.
+    fn awaited_edges(&self) -> impl Iterator<Item = (usize, usize)> {
+        (0..self.edges.len()).flat_map(|from| self.awaited(from).map(move |to| (from, to)))
+    }
+}
+
+/// Returns the nodes that are in `state`.
+fn nodes_in(state: State, states: &[State]) -> impl Iterator<Item = usize> {
+    (0..states.len()).filter(move |node| states[*node] == state)
 }

@@ -1,8 +1,8 @@
 //! Services that need each other wake together and sleep together.
 //!
-//! Each revision first gets its own order, as if nothing needed it. A [`Graph`] spreads that demand to the
-//! dependencies, and [`NeedState::keep`] then raises their orders. Raised orders spread nothing, so a cycle reaches
-//! zero. A platform asks [`start`] whether a first pod must wait for a dependency.
+//! Each revision first gets its *own order*, as if no other service needed it. A [`Graph`] spreads that demand to the
+//! dependencies, and [`NeedState::keep`] then raises their orders. Only own orders spread, so services that need each
+//! other in a cycle still scale to zero. A platform asks [`start`] whether a first pod must wait for a dependency.
 
 mod graph;
 pub mod start;
@@ -22,17 +22,18 @@ pub const RULE: &str = "needs";
 /// What other services ask of a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Need {
-    /// No service lists it.
+    /// No service lists the revision in its needs.
     #[default]
     None,
-    /// Services list it, and none of them runs. They would wake it, so even a worker without triggers can sleep.
+    /// The revision has dependants, but none of them runs. They would wake it, so even a worker without triggers can
+    /// scale to zero.
     Idle,
-    /// This service needs it, directly or through others.
+    /// `service` needs the revision now, directly or through other services. `state` is the state of `service`.
     By { service: Arc<str>, state: State },
 }
 
 impl Need {
-    /// The service that needs the revision now.
+    /// Returns the service that needs the revision now.
     pub fn by(&self) -> Option<&Arc<str>> {
         match self {
             Need::By { service, .. } => Some(service),
@@ -40,60 +41,74 @@ impl Need {
         }
     }
 
+    /// Whether a service needs the revision now.
     pub fn is_current(&self) -> bool {
         self.by().is_some()
     }
 
-    /// An active dependant may call at any moment, so its dependencies stay at full speed.
+    /// Whether the revision may doze. It may not while a dependant is active, because that dependant can call it at any
+    /// moment.
     pub fn allows_doze(&self) -> bool {
         !matches!(self, Need::By { state: State::Active, .. })
     }
 }
 
-/// What a revision keeps of its dependants between evaluations.
+/// What a revision remembers about its dependants between evaluations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeedState {
     pub need: Need,
-    /// The pods that the need keeps, if those are more than the revision's own order.
+    /// The pods that run for the dependants, if they exceed the revision's own order.
     pub kept: Option<u32>,
 }
 
 impl NeedState {
-    /// Applies the need after an evaluation. `own` is the revision's own order, and `by_signals` the count of its
-    /// signals if it has any.
-    pub fn keep(&mut self, view: &ServiceView, own: &mut Option<u32>, by_signals: Option<i32>) {
+    /// Updates [`NeedState::kept`] after an evaluation. `by_signals` is the pod count that the revision's signals ask
+    /// for, if it has signals.
+    ///
+    /// A needed revision that has neither an order nor a pod gets an `own_order` of zero. Otherwise the pod that starts
+    /// for its dependants would later count as its own demand.
+    pub fn keep(&mut self, view: &ServiceView, own_order: &mut Option<u32>, by_signals: Option<i32>) {
         self.kept = None;
         if !self.need.is_current() {
             return;
         }
-        // Without an order of its own, the pod that the need starts would later pass for its own demand.
-        if !has_staying_pod(view) {
-            own.get_or_insert(0);
+        if own_order.is_none() && !has_staying_pod(view) {
+            *own_order = Some(0);
         }
         let pods = needed_pods(&view.spec, by_signals);
-        if own.is_some_and(|own| own < pods) {
+        if own_order.is_some_and(|own_pods| own_pods < pods) {
             self.kept = Some(pods);
         }
     }
 }
 
-/// A revision without signals gets one pod. Its scale-down rate would turn more into demand of its own.
+/// Returns the pods to run while another service needs the revision.
 fn needed_pods(spec: &ServiceSpec, by_signals: Option<i32>) -> u32 {
-    let pods = by_signals.map_or(1, |pods| pods.max(spec.scale.activation_scale));
-    let most = if spec.bounds.max_scale > 0 { spec.bounds.max_scale } else { i32::MAX };
-    pods.clamp(1, most).unsigned_abs()
+    let pods = match by_signals {
+        Some(pods) => pods.max(spec.scale.activation_scale),
+        // The scale-down rate keeps a share of the ready pods, so more pods would count as the revision's own demand.
+        None => 1,
+    };
+    let max = if spec.bounds.max_scale > 0 { spec.bounds.max_scale } else { i32::MAX };
+    pods.clamp(1, max).unsigned_abs()
 }
 
-/// What a revision asks of its dependencies. `own` is its own order, and `dozes` whether that is for a doze.
-pub fn state(view: &ServiceView, own: Option<u32>, dozes: bool) -> State {
-    // Pods that a new autoscaler finds count as wanted until it has decided.
-    let is_wanted = own.map_or_else(|| has_staying_pod(view), |pods| pods > 0) && !view.paused;
-    match is_wanted {
-        _ if view.is_kept_awake => State::Active,
-        true if dozes => State::Dozing,
-        true => State::Active,
-        false if view.pods.is_empty() => State::Asleep,
-        false => State::HasPods,
+/// Returns the revision's state in the [`Graph`]. `dozes` says whether `own_order` only keeps a dozing pod.
+pub fn state(view: &ServiceView, own_order: Option<u32>, dozes: bool) -> State {
+    if view.is_kept_awake {
+        return State::Active;
+    }
+    let wants_pods = match own_order {
+        Some(pods) => pods > 0,
+        // Until a new autoscaler has decided, the pods that it finds count as wanted.
+        None => has_staying_pod(view),
+    };
+    if wants_pods && !view.paused {
+        if dozes { State::Dozing } else { State::Active }
+    } else if view.pods.is_empty() {
+        State::Asleep
+    } else {
+        State::HasPods
     }
 }
 

@@ -1,7 +1,7 @@
-//! What keeps a service's first pod from starting: a dependency that is not ready, or that cannot start.
+//! Finds the dependencies that keep a service's first pod from starting, because they are not ready or cannot start.
 //!
-//! Each function looks dependencies up with `find`. One that it does not find is not Zeroscale's to start, so
-//! nothing waits for it.
+//! Each function looks dependencies up with its argument `find`. Zeroscale does not start a dependency that `find`
+//! does not know, so no pod waits for such a dependency.
 
 use model::revision::RevisionId;
 use model::service::Dependency;
@@ -9,61 +9,73 @@ use model::world::TroubleKind;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-/// How far a revision has come, as its platform sees it.
+/// How far a revision's start has come, as its platform sees it.
 #[derive(Clone, Debug)]
 pub struct Progress {
-    /// The name by which others need it.
+    /// The name under which other services list the revision in their needs.
     pub name: Arc<str>,
     pub needs: Arc<[Dependency]>,
-    /// It has a pod that is not terminating.
+    /// Whether the revision has a pod that is not terminating.
     pub has_started: bool,
     pub is_ready: bool,
-    /// Why its own pods do not start.
+    /// Why the revision's own pods do not start.
     pub failure: Option<(TroubleKind, String)>,
 }
 
-/// The names of the dependencies that the revision's first pod waits for.
+/// Returns the names of the dependencies that the revision's first pod waits for.
 pub fn waiting_for(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progress>) -> Vec<Arc<str>> {
     let unready = awaited(revision).filter_map(find).filter(|dependency| !dependency.is_ready);
     unready.map(|dependency| dependency.name).collect()
 }
 
-/// Why the revision has no ready pod, with the dependency that is the likely cause.
+/// Returns why the revision cannot start. The message names the dependency that is the likely cause, if there is one.
 ///
-/// A dependency that is not awaited may be optional, so its failure alone fails no request.
+/// A dependency that is not awaited may be optional. It is therefore blamed only if the revision's own pods fail too.
 pub fn failure(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progress>) -> Option<(TroubleKind, String)> {
-    let Some((kind, own)) = &revision.failure else {
-        return Some((TroubleKind::StartFailed, awaited_failure(revision, &find)?));
+    let Some((kind, message)) = &revision.failure else {
+        let cause = awaited_failure(revision, &find)?;
+        return Some((TroubleKind::StartFailed, cause));
     };
     let dependencies = revision.needs.iter().filter_map(|dependency| find(&dependency.revision));
     let unready: Vec<_> = dependencies.filter(|dependency| !dependency.is_ready).collect();
-    if let Some(cause) = unready.iter().find_map(cannot_start) {
+    if let Some(cause) = unready.iter().find_map(describe_failure) {
         return Some((TroubleKind::StartFailed, cause));
     }
-    let hint = unready.first().map(|dependency| format!("it needs {}, which is not ready; ", dependency.name));
-    Some((*kind, hint.unwrap_or_default() + own))
+    let message = match unready.first() {
+        Some(dependency) => format!("it needs {}, which is not ready; {message}", dependency.name),
+        None => message.clone(),
+    };
+    Some((*kind, message))
 }
 
-/// The nearest failure among what the revision waits for, and what that waits for in turn.
+/// Describes the nearest failure among the dependencies that the revision waits for, directly or indirectly.
 fn awaited_failure(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progress>) -> Option<String> {
-    let mut seen = HashSet::new();
+    let mut visited = HashSet::new();
     let mut queue: VecDeque<_> = awaited(revision).cloned().collect();
     while let Some(id) = queue.pop_front() {
-        let Some(dependency) = find(&id).filter(|dependency| !dependency.is_ready) else { continue };
-        if let Some(cause) = cannot_start(&dependency) {
+        let Some(dependency) = find(&id) else { continue };
+        if dependency.is_ready {
+            continue;
+        }
+        if let Some(cause) = describe_failure(&dependency) {
             return Some(cause);
         }
-        queue.extend(awaited(&dependency).filter(|next| seen.insert((*next).clone())).cloned());
+        for next in awaited(&dependency) {
+            if visited.insert(next.clone()) {
+                queue.push_back(next.clone());
+            }
+        }
     }
     None
 }
 
-fn cannot_start(dependency: &Progress) -> Option<String> {
+/// Returns the message for a dependant, if `dependency` cannot start.
+fn describe_failure(dependency: &Progress) -> Option<String> {
     let (_, cause) = dependency.failure.as_ref()?;
     Some(format!("it needs {}, which cannot start: {cause}", dependency.name))
 }
 
-/// Empty once the revision has a pod: only the first one waits.
+/// Returns the dependencies that the revision waits for. Only its first pod waits, so there are none once it has a pod.
 fn awaited(revision: &Progress) -> impl Iterator<Item = &RevisionId> {
     let needs = if revision.has_started { &[] } else { &revision.needs[..] };
     needs.iter().filter(|dependency| dependency.is_awaited).map(|dependency| &dependency.revision)
