@@ -1,4 +1,4 @@
-//! Each signal's demand in one decision, and how that became the pod count.
+//! Explains one decision: the pods that each signal asked for, and the rules that turned them into the pod count.
 
 use super::Requests;
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use std::time::Duration;
 /// The signals' part of a decision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Demand {
-    /// The part that requests play.
+    /// How requests affect the pod count.
     pub requests: Requests,
     /// Pods that the request load needs; `None` while it is unknown.
     pub by_requests: Option<i32>,
     /// The resources, then the triggers.
     pub signals: Vec<SignalDemand>,
-    /// What changed the count, in order, starting from `by_requests`: the rule, and the pods
-    /// before and after it.
+    /// The rules that changed the count, in order, starting from `by_requests`. Each entry has the rule, the pods
+    /// before it and the pods after it.
     pub steps: Vec<(Rule, i32, i32)>,
     /// How much of the cooldown is left, if it is running.
     pub cooldown: Option<Duration>,
@@ -32,18 +32,19 @@ pub struct SignalDemand {
     pub state: State,
     /// The unit of `value` and `target`.
     pub unit: Unit,
-    /// Its value, if it has a current one.
+    /// The signal's current value, if it has one.
     pub value: Option<f64>,
-    /// Its target, if that is known.
+    /// The signal's target, if it is known.
     pub target: Option<f64>,
-    /// Pods that it needs. `None` if it fails, or if nothing keeps the revision from zero.
+    /// The pods that the signal asks for. `None` if the signal fails, or if the revision is scaling to zero.
     pub pods: Option<i32>,
     /// Failed or missed polls in a row.
     pub failures: u32,
-    /// Why it has no value.
+    /// Why the signal has no value.
     pub error: Option<Arc<str>>,
 }
 
+/// The state of one signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// A trigger that wakes the revision.
@@ -65,7 +66,7 @@ pub enum State {
 }
 
 impl State {
-    /// The name in diagnostics and stored files. It must not change.
+    /// Returns the name in diagnostics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             State::Active => "active",
@@ -79,6 +80,7 @@ impl State {
         }
     }
 
+    /// Whether the signal lacks a current value and has no fallback.
     pub(super) fn is_unknown(self) -> bool {
         matches!(self, State::Unread | State::Stale | State::Failing)
     }
@@ -87,7 +89,7 @@ impl State {
 /// The unit of a signal's value and target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Percent of the pods' requests.
+    /// Percent of the pods' resource requests.
     Percent,
     /// Cores per pod.
     Cores,
@@ -100,7 +102,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// The name in diagnostics and stored files. It must not change.
+    /// Returns the name in diagnostics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             Unit::Percent => "percent",
@@ -112,7 +114,7 @@ impl Unit {
     }
 }
 
-/// A rule that can change the count of a revision with signals, in the order in which they apply.
+/// A rule that can change the count of a revision with signals. The rules apply in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// A signal needs more pods than requests do.
@@ -148,7 +150,7 @@ impl Rule {
         Rule::Schedule,
     ];
 
-    /// The name in diagnostics and stored files. It must not change.
+    /// Returns the name in diagnostics and stored files. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             Rule::Signal => "signal",
@@ -170,7 +172,13 @@ impl Rule {
 }
 
 impl Demand {
-    /// Sets the count, and notes the rule if that changes it.
+    /// Starts a demand at the pods that the request load asks for.
+    pub(super) fn from_requests(requests: Requests, by_requests: Option<i32>, cooldown: Option<Duration>) -> Demand {
+        let pods = by_requests.unwrap_or(0);
+        Demand { requests, by_requests, signals: Vec::new(), steps: Vec::new(), cooldown, pods }
+    }
+
+    /// Sets the count to `pods`, and records the rule if the count changes.
     pub(super) fn apply(&mut self, rule: Rule, pods: i32) {
         if pods != self.pods {
             self.steps.push((rule, self.pods, pods));
@@ -178,6 +186,7 @@ impl Demand {
         }
     }
 
+    /// Like [`Demand::apply`], but never lowers the count.
     pub(super) fn raise(&mut self, rule: Rule, pods: i32) {
         self.apply(rule, pods.max(self.pods));
     }

@@ -1,8 +1,8 @@
 //! Scaling on signals other than request load: CPU, memory and triggers.
 //!
-//! A [`SignalSpec`] defines what a revision scales on, and [`Reading`]s bring the values. Both travel
-//! beside the platform's snapshot. [`Signals`] keeps the latest readings, and
-//! [`crate::evaluate::evaluate_with_signals`] decides on them and explains itself with a [`Demand`].
+//! A [`SignalSpec`] defines what a revision scales on, and [`Reading`]s bring the values. The platform sends both to
+//! the autoscaler, separately from its snapshots. [`Signals`] keeps the latest readings.
+//! [`crate::evaluate::evaluate_with_signals`] turns them into a pod count, and explains that count with a [`Demand`].
 
 mod combine;
 mod demand;

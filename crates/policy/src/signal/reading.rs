@@ -12,10 +12,10 @@ pub enum Reading {
     Trigger {
         /// [`super::TriggerSpec::name`].
         name: Arc<str>,
-        /// Its value, or why it could not be read.
+        /// The trigger's value, or why it could not be read.
         value: Result<TriggerValue, Arc<str>>,
     },
-    /// A trigger has announced that it is active. This holds until its next poll.
+    /// A trigger has announced that it is active. It counts as active until its next poll.
     Activated {
         /// [`super::TriggerSpec::name`].
         name: Arc<str>,
@@ -25,15 +25,16 @@ pub enum Reading {
 /// A revision's pods and their usage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// All pods with their requests, including those without a sample yet.
+    /// All pods with their resource requests, including pods without a sample yet.
     pub pods: Vec<Pod>,
-    /// The samples.
+    /// The pods' usage samples.
     pub metrics: Vec<PodMetrics>,
 }
 
+/// The result of a successful poll of a trigger.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TriggerValue {
-    /// The value, such as a queue's length. One that is not finite counts as a failure.
+    /// The value, such as a queue's length. A value that is not finite counts as a failure.
     pub value: f64,
     /// The target; it must be above zero.
     pub target: f64,
@@ -46,15 +47,15 @@ pub struct TriggerValue {
 /// A trigger's `metricType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MetricType {
-    /// The target is the value per pod.
+    /// The target applies to the value divided by the pods.
     #[default]
     AverageValue,
-    /// The target is the value itself.
+    /// The target applies to the whole value.
     Value,
 }
 
 impl MetricType {
-    /// KEDA's name.
+    /// Returns the name that KEDA uses.
     pub const fn as_str(self) -> &'static str {
         match self {
             MetricType::AverageValue => "AverageValue",

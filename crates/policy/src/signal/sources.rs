@@ -3,132 +3,180 @@
 use super::demand::{SignalDemand, State, Unit};
 use super::state::{TriggerState, UsageState};
 use super::{MetricType, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue};
-use crate::hpa::{Metric, MetricError, Pod, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
+use crate::hpa::{Metric, MetricError, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
 use model::moment::Moment;
 use std::time::Duration;
 
-/// How long after a pod's start the lack of a sample is normal: two of metrics-server's longest
-/// usual intervals.
+/// For this long after its start, a pod may lack a usage sample without that being an error. It is twice the longest
+/// interval at which metrics-server usually samples.
 const FIRST_SAMPLE_WITHIN: Duration = Duration::from_secs(120);
 
-/// Stands for a signal without a value, which blocks scaling down.
+/// The metric for a signal without a value. It keeps the HPA from scaling down.
 pub(super) const UNKNOWN: Metric<'static> =
     Metric::Invalid { reason: Reason::FailedGetExternalMetric, message: "there is no current reading" };
 
 /// One signal at one moment.
 pub(super) struct Source<'a> {
-    pub(super) shown: SignalDemand,
+    /// What the decision reports about the signal.
+    pub(super) report: SignalDemand,
+    /// The input for the HPA.
     pub(super) metric: Metric<'a>,
-    /// Whether it wakes the revision.
-    pub(super) active: bool,
+    /// Whether the signal wakes the revision.
+    pub(super) is_active: bool,
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn resource(
-        of: &'a ResourceSpec,
-        spec: &SignalSpec,
+    /// Returns the sources of all signals: first the resources, then the triggers.
+    pub(super) fn all(
+        spec: &'a SignalSpec,
         usage: Option<&'a UsageState>,
+        triggers: &[TriggerState],
+        current_pods: i32,
         now: Moment,
-    ) -> Self {
-        let ResourceSpec { resource, target, .. } = *of;
-        let (state, error, metric) = match usage {
-            None => (State::Unread, None, UNKNOWN),
-            Some(usage) if now.since(usage.at) >= spec.usage_max_age => (State::Stale, None, UNKNOWN),
-            Some(UsageState { value: Err(error), .. }) => (State::Failing, Some(error.clone()), UNKNOWN),
-            Some(UsageState { value: Ok(read), .. }) => {
-                let container = of.container.as_deref();
-                let pods = &read.pods[..];
-                let usage = Ok(&read.metrics[..]);
-                (State::Measured, None, Metric::Resource { resource, container, target, pods, usage })
-            }
-        };
-        let (unit, target) = match (target, resource) {
-            (ResourceTarget::Utilization(percent), _) => (Unit::Percent, f64::from(percent)),
-            (ResourceTarget::AverageValue(milli), Resource::Cpu) => (Unit::Cores, whole(milli)),
-            (ResourceTarget::AverageValue(milli), Resource::Memory) => (Unit::Bytes, whole(milli)),
-        };
-        let name = of.name().into();
-        let kind = resource.as_str().into();
-        let target = Some(target);
-        let shown = SignalDemand { name, kind, state, unit, value: None, target, pods: None, failures: 0, error };
-        Source { shown, metric, active: false }
+    ) -> Vec<Self> {
+        let resources = spec.resources.iter().map(|resource| Source::resource(resource, spec, usage, now));
+        let triggers = spec.triggers.iter().zip(triggers);
+        let triggers = triggers.map(|(trigger, state)| Source::trigger(trigger, state, spec, current_pods, now));
+        resources.chain(triggers).collect()
     }
 
+    /// Returns the source for a CPU or memory target.
+    fn resource(resource: &'a ResourceSpec, spec: &SignalSpec, usage: Option<&'a UsageState>, now: Moment) -> Self {
+        let mut report = unread_report(resource);
+        let mut metric = UNKNOWN;
+        match usage {
+            None => {}
+            Some(usage) if now.since(usage.at) >= spec.usage_max_age => report.state = State::Stale,
+            Some(UsageState { value: Err(error), .. }) => {
+                report.state = State::Failing;
+                report.error = Some(error.clone());
+            }
+            Some(UsageState { value: Ok(usage), .. }) => {
+                report.state = State::Measured;
+                metric = Metric::Resource {
+                    resource: resource.resource,
+                    container: resource.container.as_deref(),
+                    target: resource.target,
+                    pods: &usage.pods,
+                    usage: Ok(&usage.metrics),
+                };
+            }
+        }
+        Source { report, metric, is_active: false }
+    }
+
+    /// Returns the source for a trigger, given its last poll.
     pub(super) fn trigger(
-        of: &'a TriggerSpec,
-        known: &TriggerState,
+        trigger: &'a TriggerSpec,
+        poll: &TriggerState,
         spec: &SignalSpec,
-        current: i32,
+        current_pods: i32,
         now: Moment,
     ) -> Self {
-        let missed = known.missed(of, now);
-        let failures = known.failures.saturating_add(missed);
-        let fallback = spec.fallback.and_then(|fallback| fallback.pods(failures, current));
-        let read = match &known.value {
-            Some(Ok(value)) if missed == 0 => Some(value),
+        let missed_polls = poll.missed(trigger, now);
+        let failures = poll.failures.saturating_add(missed_polls);
+        let fallback = spec.fallback.and_then(|fallback| fallback.pods(failures, current_pods));
+        let error = match &poll.value {
+            Some(Err(error)) => Some(error.clone()),
             _ => None,
         };
-        let error = known.value.as_ref().and_then(|value| value.as_ref().err()).cloned();
-        let (state, metric, active) = match (read, fallback) {
-            (Some(read), _) => {
-                let state = if read.active || known.pushed { State::Active } else { State::Inactive };
-                (state, external(&of.name, read, known.ready), read.active)
-            }
-            (None, Some(replicas)) => (State::Fallback, Metric::Replicas { name: &of.name, replicas }, replicas > 0),
-            (None, None) if error.is_some() => (State::Failing, UNKNOWN, false),
-            (None, None) if known.value.is_some() => (State::Stale, UNKNOWN, false),
-            (None, None) => (State::Unread, UNKNOWN, false),
-        };
-        let shown = SignalDemand {
-            name: of.name.clone(),
-            kind: of.kind.clone(),
-            state,
-            unit: if read.is_some_and(|read| read.metric_type == MetricType::Value) {
-                Unit::Total
-            } else {
-                Unit::PerPod
-            },
-            value: read.map(|read| read.value),
-            target: read.map(|read| read.target),
+        let mut report = SignalDemand {
+            name: trigger.name.clone(),
+            kind: trigger.kind.clone(),
+            state: State::Unread,
+            unit: Unit::PerPod,
+            value: None,
+            target: None,
             pods: None,
             failures,
             error,
         };
-        Source { shown, metric, active: active || known.pushed }
+
+        if let Some(Ok(reading)) = &poll.value
+            && missed_polls == 0
+        {
+            let is_active = reading.active || poll.pushed;
+            report.state = if is_active { State::Active } else { State::Inactive };
+            report.unit = if reading.metric_type == MetricType::Value { Unit::Total } else { Unit::PerPod };
+            report.value = Some(reading.value);
+            report.target = Some(reading.target);
+            return Source { report, metric: external_metric(&trigger.name, reading, poll.ready), is_active };
+        }
+        if let Some(replicas) = fallback {
+            report.state = State::Fallback;
+            let metric = Metric::Replicas { name: &trigger.name, replicas };
+            return Source { report, metric, is_active: replicas > 0 || poll.pushed };
+        }
+        report.state = match poll.value {
+            Some(Err(_)) => State::Failing,
+            Some(Ok(_)) => State::Stale,
+            None => State::Unread,
+        };
+        Source { report, metric: UNKNOWN, is_active: poll.pushed }
     }
 
-    /// Adds what the HPA made of the metric.
-    pub(super) fn note(&mut self, proposal: &Result<Proposal, MetricError>, now: Moment) {
-        let is_new = |pod: &Pod| pod.started.is_none_or(|started| now.since(started) < FIRST_SAMPLE_WITHIN);
-        let all_new = matches!(self.metric, Metric::Resource { pods, .. } if pods.iter().all(is_new));
-        let shown = &mut self.shown;
-        shown.pods = proposal.as_ref().ok().map(|made| made.replicas.max(0));
-        match (proposal, shown.state) {
-            (Ok(made), State::Measured) => shown.value = Some(made.utilization.map_or(whole(made.usage), f64::from)),
-            (Err(error), State::Measured) if all_new && error.lacks_samples() => shown.state = State::Unread,
-            (Err(error), State::Measured) => {
-                shown.state = State::Failing;
-                shown.error = Some((*error.message).into());
-            }
-            _ => {}
+    /// Adds the HPA's result for this signal to the report.
+    pub(super) fn record_proposal(&mut self, proposal: &Result<Proposal, MetricError>, now: Moment) {
+        self.report.pods = proposal.as_ref().ok().map(|proposal| proposal.replicas.max(0));
+        // The HPA computes a value only for CPU and memory. A trigger's report already has its value.
+        if self.report.state != State::Measured {
+            return;
         }
+        match proposal {
+            Ok(proposal) => {
+                self.report.value = Some(proposal.utilization.map_or(from_milli(proposal.usage), f64::from));
+            }
+            Err(error) if error.lacks_samples() && self.has_only_new_pods(now) => self.report.state = State::Unread,
+            Err(error) => {
+                self.report.state = State::Failing;
+                self.report.error = Some((*error.message).into());
+            }
+        }
+    }
+
+    /// Whether all pods of a resource's metric are too new to need a usage sample.
+    fn has_only_new_pods(&self, now: Moment) -> bool {
+        let Metric::Resource { pods, .. } = self.metric else { return false };
+        pods.iter().all(|pod| pod.started.is_none_or(|started| now.since(started) < FIRST_SAMPLE_WITHIN))
     }
 }
 
-fn external<'a>(name: &'a str, read: &TriggerValue, ready: u32) -> Metric<'a> {
-    let target = milli(read.target).max(1);
-    let target = match read.metric_type {
+/// Returns the report for a resource that has no reading.
+fn unread_report(spec: &ResourceSpec) -> SignalDemand {
+    let (unit, target) = match (spec.target, spec.resource) {
+        (ResourceTarget::Utilization(percent), _) => (Unit::Percent, f64::from(percent)),
+        (ResourceTarget::AverageValue(milli), Resource::Cpu) => (Unit::Cores, from_milli(milli)),
+        (ResourceTarget::AverageValue(milli), Resource::Memory) => (Unit::Bytes, from_milli(milli)),
+    };
+    SignalDemand {
+        name: spec.name().into(),
+        kind: spec.resource.as_str().into(),
+        state: State::Unread,
+        unit,
+        value: None,
+        target: Some(target),
+        pods: None,
+        failures: 0,
+        error: None,
+    }
+}
+
+/// Converts a trigger's reading into an external metric. `ready` is the number of ready pods at the poll.
+fn external_metric<'a>(name: &'a str, reading: &TriggerValue, ready: u32) -> Metric<'a> {
+    let target = to_milli(reading.target).max(1);
+    let target = match reading.metric_type {
         MetricType::AverageValue => TotalTarget::AverageValue(target),
         MetricType::Value => TotalTarget::Value(target),
     };
     let ready = Some(i32::try_from(ready.max(1)).unwrap_or(i32::MAX));
-    Metric::Total { kind: TotalKind::External, name, target, value: Ok(milli(read.value).max(0)), ready }
+    Metric::Total { kind: TotalKind::External, name, target, value: Ok(to_milli(reading.value).max(0)), ready }
 }
 
-fn milli(number: f64) -> i64 {
+/// Converts a number to thousandths, in which the HPA calculates.
+fn to_milli(number: f64) -> i64 {
     (number * 1000.0).round() as i64
 }
 
-fn whole(milli: i64) -> f64 {
+fn from_milli(milli: i64) -> f64 {
     milli as f64 / 1000.0
 }

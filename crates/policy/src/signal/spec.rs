@@ -4,12 +4,13 @@ use crate::hpa::{Behavior, Resource, ResourceTarget};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Added to three polling intervals before a reading expires, to allow for a slow source.
+/// A trigger's reading expires after three polling intervals plus this time, which allows for a slow source.
 const SLACK: Duration = Duration::from_secs(10);
 
+/// A revision's signals, and the settings for scaling on them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SignalSpec {
-    /// What requests do.
+    /// How requests affect the pod count.
     pub requests: Requests,
     /// CPU and memory targets. They set the count of a running revision, but never wake it.
     pub resources: Vec<ResourceSpec>,
@@ -21,12 +22,12 @@ pub struct SignalSpec {
     pub behavior: Behavior,
     /// How long all triggers must be inactive before the revision scales to zero.
     pub cooldown: Duration,
-    /// A trigger's pod count once it has failed too often.
+    /// The pod count that a trigger asks for once it has failed too often.
     pub fallback: Option<Fallback>,
 }
 
 impl Default for SignalSpec {
-    /// No signals, and KEDA's defaults.
+    /// Returns a spec without signals, with KEDA's default settings.
     fn default() -> SignalSpec {
         SignalSpec {
             requests: Requests::Scale,
@@ -40,7 +41,7 @@ impl Default for SignalSpec {
     }
 }
 
-/// The part that requests play for a revision with signals.
+/// How requests affect the pod count of a revision with signals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requests {
     /// Request load sets a pod count, like any signal.
@@ -52,7 +53,7 @@ pub enum Requests {
 }
 
 impl Requests {
-    /// The name in diagnostics and recordings. It must not change.
+    /// Returns the name in diagnostics and recordings. It must not change.
     pub const fn as_str(self) -> &'static str {
         match self {
             Requests::Scale => "scale",
@@ -77,7 +78,7 @@ pub struct ResourceSpec {
 }
 
 impl ResourceSpec {
-    /// Its name in diagnostics: `cpu`, or `cpu/app` for one container.
+    /// Returns the name in diagnostics: `cpu`, or `cpu/app` for one container.
     pub fn name(&self) -> String {
         let resource = self.resource.as_str();
         self.container.as_ref().map_or(resource.to_owned(), |container| format!("{resource}/{container}"))
@@ -89,24 +90,24 @@ impl ResourceSpec {
 pub struct TriggerSpec {
     /// The name that its readings carry.
     pub name: Arc<str>,
-    /// Its type, such as `redis`; only shown.
+    /// The trigger's type, such as `redis`. It is only displayed.
     pub kind: Arc<str>,
-    /// How long a reading stays valid. Each further span without one counts as a failure.
+    /// How long a reading stays valid. Each such period without a new reading counts as one failure.
     pub max_age: Duration,
 }
 
 impl TriggerSpec {
-    /// A trigger that is read every `polling_interval`.
+    /// Returns a trigger that is read every `polling_interval`.
     pub fn new(name: impl Into<Arc<str>>, kind: impl Into<Arc<str>>, polling_interval: Duration) -> TriggerSpec {
         let max_age = polling_interval.saturating_mul(3).saturating_add(SLACK);
         TriggerSpec { name: name.into(), kind: kind.into(), max_age }
     }
 }
 
-/// KEDA's `fallback`.
+/// KEDA's `fallback`: the pods that a trigger asks for while it keeps failing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fallback {
-    /// It applies after more than this many failures in a row.
+    /// The fallback applies after more than this many failures in a row.
     pub failure_threshold: u32,
     /// The pod count to use.
     pub replicas: i32,
@@ -114,16 +115,17 @@ pub struct Fallback {
     pub behavior: FallbackBehavior,
 }
 
-/// `fallback.behavior`.
+/// KEDA's `fallback.behavior`: the pod count that the fallback uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FallbackBehavior {
-    /// `replicas`.
+    /// [`Fallback::replicas`].
     #[default]
     Static,
+    /// The current count.
     CurrentReplicas,
-    /// The higher of the two.
+    /// The higher of `replicas` and the current count.
     CurrentReplicasIfHigher,
-    /// The lower of the two.
+    /// The lower of `replicas` and the current count.
     CurrentReplicasIfLower,
 }
 
@@ -135,7 +137,7 @@ impl FallbackBehavior {
         FallbackBehavior::CurrentReplicasIfLower,
     ];
 
-    /// KEDA's name.
+    /// Returns the name that KEDA uses.
     pub const fn as_str(self) -> &'static str {
         match self {
             FallbackBehavior::Static => "static",
@@ -151,9 +153,12 @@ impl FallbackBehavior {
 }
 
 impl Fallback {
-    /// A trigger's pod count after `failures` in a row, if the fallback applies.
+    /// Returns a trigger's pod count after `failures` in a row, if the fallback applies.
     pub fn pods(&self, failures: u32, current: i32) -> Option<i32> {
-        (failures > self.failure_threshold).then(|| match self.behavior {
+        if failures <= self.failure_threshold {
+            return None;
+        }
+        Some(match self.behavior {
             FallbackBehavior::Static => self.replicas,
             FallbackBehavior::CurrentReplicas => current,
             FallbackBehavior::CurrentReplicasIfHigher => current.max(self.replicas),

@@ -5,8 +5,8 @@ use crate::hpa::Controller;
 use model::moment::Moment;
 use std::sync::Arc;
 
-/// Characters of an error text that are kept.
-const ERROR_MAX: usize = 400;
+/// The most characters of an error text that are kept.
+const ERROR_CHARS_MAX: usize = 400;
 
 /// What a revision with signals keeps between evaluations.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,50 +15,52 @@ pub struct Signals {
     pub spec: Arc<SignalSpec>,
     /// The latest usage reading.
     pub usage: Option<UsageState>,
-    /// One per trigger of `spec`, in its order.
+    /// The state of each trigger, in the order of `spec.triggers`.
     pub triggers: Vec<TriggerState>,
     /// The last evaluation at which a trigger was active.
     pub last_active: Option<Moment>,
-    /// Until when an absence of requests proves nothing, because the windows are younger than the
-    /// pods. `None` before the first evaluation.
+    /// Until this time, an absence of requests counts as an unknown load, because the pods were running before the load
+    /// windows began. `None` before the first evaluation.
     pub blind_until: Option<Moment>,
     /// The HPA's recent proposals and changes.
     pub controller: Controller,
 }
 
+/// The latest reading of CPU and memory usage.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UsageState {
-    /// When it arrived.
+    /// When the reading arrived.
     pub at: Moment,
     /// The usage, or the error.
     pub value: Result<Arc<Usage>, Arc<str>>,
 }
 
-/// What is known of one trigger.
+/// The result of one trigger's latest poll.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TriggerState {
-    /// When it was last polled or, before that, configured.
+    /// When the trigger was last polled or, before its first poll, when it was configured.
     pub at: Moment,
-    /// The result of that poll.
+    /// The value or the error. `None` before the first poll.
     pub value: Option<Result<TriggerValue, Arc<str>>>,
-    /// Ready pods at that poll. A `Value` target multiplies these and not the current ones, or
-    /// one reading would compound with each pod that it starts.
+    /// The ready pods at the time of the poll. A `Value` target scales this number rather than the current one.
+    /// Otherwise the same reading would ask for more pods each time that a pod became ready.
     pub ready: u32,
     /// Failed polls in a row.
     pub failures: u32,
-    /// Whether it has pushed an activation since that poll.
+    /// Whether the trigger has pushed an activation since the poll.
     pub pushed: bool,
 }
 
 impl TriggerState {
-    /// How many times its reading has expired without a new one.
+    /// Returns how many periods of `max_age` have passed without a new reading.
     pub(super) fn missed(&self, spec: &TriggerSpec, now: Moment) -> u32 {
-        u32::try_from(now.since(self.at).as_nanos() / spec.max_age.as_nanos().max(1)).unwrap_or(u32::MAX)
+        let periods = now.since(self.at).as_nanos() / spec.max_age.as_nanos().max(1);
+        u32::try_from(periods).unwrap_or(u32::MAX)
     }
 }
 
 impl Signals {
-    /// Signals without readings.
+    /// Returns signals without readings.
     pub fn new(spec: Arc<SignalSpec>, now: Moment) -> Signals {
         let mut signals = Signals {
             spec: spec.clone(),
@@ -75,12 +77,15 @@ impl Signals {
     /// Changes the settings. Triggers that keep their name and type keep their readings.
     pub fn configure(&mut self, spec: Arc<SignalSpec>, now: Moment) {
         let unread = TriggerState { at: now, value: None, ready: 0, failures: 0, pushed: false };
-        let state = |new: &TriggerSpec| {
-            let mut known = self.spec.triggers.iter().zip(&self.triggers);
-            known.find(|(old, _)| old.name == new.name && old.kind == new.kind).map_or(&unread, |found| found.1).clone()
-        };
-        self.triggers = spec.triggers.iter().map(state).collect();
+        self.triggers = spec.triggers.iter().map(|trigger| self.state_of(trigger).unwrap_or(&unread).clone()).collect();
         self.spec = spec;
+    }
+
+    /// Returns the state of the current trigger that has the same name and type as `trigger`.
+    fn state_of(&self, trigger: &TriggerSpec) -> Option<&TriggerState> {
+        let mut current = self.spec.triggers.iter().zip(&self.triggers);
+        let (_, state) = current.find(|(spec, _)| spec.name == trigger.name && spec.kind == trigger.kind)?;
+        Some(state)
     }
 
     /// Forgets past decisions and keeps the readings, for a new decider to start from.
@@ -90,30 +95,31 @@ impl Signals {
         self.controller = Controller::default();
     }
 
-    /// Stores a reading that was taken with `ready` pods. One for an unknown trigger is ignored.
+    /// Stores a reading that was taken with `ready` pods. A reading for an unknown trigger is ignored.
     pub fn observe(&mut self, reading: &Reading, ready: u32, now: Moment) {
         match reading {
-            Reading::Usage(value) => self.usage = Some(UsageState { at: now, value: value.clone().map_err(bounded) }),
+            Reading::Usage(value) => self.usage = Some(UsageState { at: now, value: value.clone().map_err(shorten) }),
             Reading::Trigger { name, value } => {
-                let Some(state) = self.trigger(name) else { return };
-                let value = value.clone().map_err(bounded).and_then(usable);
+                let Some(state) = self.trigger_mut(name) else { return };
+                let value = value.clone().map_err(shorten).and_then(validate);
                 let failures = if value.is_ok() { 0 } else { state.failures.saturating_add(1) };
-                // The decision that a push triggered may still be due, so the push must not be lost.
-                let was_pushed = std::mem::take(&mut state.pushed);
+                let was_pushed = state.pushed;
                 *state = TriggerState { at: now, value: Some(value), ready, failures, pushed: false };
+                // The decision that the push triggered may not have run yet. Starting the cooldown keeps the push
+                // from being lost.
                 if was_pushed {
                     self.last_active = Some(now);
                 }
             }
             Reading::Activated { name } => {
-                if let Some(state) = self.trigger(name) {
+                if let Some(state) = self.trigger_mut(name) {
                     state.pushed = true;
                 }
             }
         }
     }
 
-    /// Heap memory in use, without the shared settings and usage.
+    /// Returns the heap memory in use, without the shared settings and usage.
     pub fn heap_bytes(&self) -> usize {
         let Controller { recommendations, events, .. } = &self.controller;
         size_of_val(&*self.triggers)
@@ -122,24 +128,26 @@ impl Signals {
             + size_of_val(&*events.down)
     }
 
-    fn trigger(&mut self, name: &str) -> Option<&mut TriggerState> {
+    fn trigger_mut(&mut self, name: &str) -> Option<&mut TriggerState> {
         let index = self.spec.triggers.iter().position(|trigger| *trigger.name == *name)?;
         self.triggers.get_mut(index)
     }
 }
 
-fn usable(read: TriggerValue) -> Result<TriggerValue, Arc<str>> {
-    if !read.value.is_finite() {
-        return Err(format!("the value is {}", read.value).into());
+/// Turns a reading with an unusable value or target into an error.
+fn validate(reading: TriggerValue) -> Result<TriggerValue, Arc<str>> {
+    if !reading.value.is_finite() {
+        return Err(format!("the value is {}", reading.value).into());
     }
-    if !(read.target.is_finite() && read.target > 0.0) {
-        return Err(format!("the target is {}, but must be above zero", read.target).into());
+    if !(reading.target.is_finite() && reading.target > 0.0) {
+        return Err(format!("the target is {}, but must be above zero", reading.target).into());
     }
-    Ok(read)
+    Ok(reading)
 }
 
-fn bounded(error: Arc<str>) -> Arc<str> {
-    match error.char_indices().nth(ERROR_MAX) {
+/// Cuts an error text to [`ERROR_CHARS_MAX`] characters.
+fn shorten(error: Arc<str>) -> Arc<str> {
+    match error.char_indices().nth(ERROR_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &error[..end]).into(),
         None => error,
     }
