@@ -8,7 +8,7 @@ use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use model::revision::RevisionId;
 use observe::Observer;
-use policy::probing;
+use policy::discovery::probing;
 use routes::config::RouteConfig;
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use kube_watch::knative::activator::settings::{self, Network};
 use model::compat::Compat;
 use observe::request_log::Template;
 use observe::{Component, Setup};
-use policy::mesh::MeshMode;
+use policy::discovery::mesh::MeshMode;
 use runtime::config::env::Env;
 use runtime::critical;
 use runtime::shutdown::Shutdown;

@@ -1,7 +1,7 @@
 //! Process-wide counters. Per-revision series are rendered in `diagnostics::exposition`.
 
 use metrics::counter;
-use policy::collect::Dropped;
+use policy::load::collect::Dropped;
 
 /// Stats that were dropped because of invalid numbers, by `why`.
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_stat_drops_total";

@@ -19,7 +19,7 @@ use kube_watch::cluster::Cluster;
 use kube_watch::signals::Sink;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::revision::RevisionId;
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use policy::signal::{Reading, SignalSpec};
 use runtime::config::env::Env;
 use runtime::shutdown::Shutdown;

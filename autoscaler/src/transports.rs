@@ -6,7 +6,7 @@ use autoscaler::stats::forward::{Owner, Owners};
 use autoscaler::stats::scrape;
 use autoscaler::stats::websocket::Limits;
 use model::compat::Compat;
-use policy::mesh::MeshMode;
+use policy::discovery::mesh::MeshMode;
 use runtime::config::env::Env;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use model::compat::Compat;
 use model::service::Snapshot;
 use model::world::Holding;
 use parking_lot::Mutex;
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use runtime::net::fds::Budget;
 use runtime::platform::Platform;
 use runtime::shutdown::Shutdown;

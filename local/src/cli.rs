@@ -103,7 +103,7 @@ pub(crate) fn in_short_help(flag: clap::Arg, usual: &[&str]) -> clap::Arg {
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    model::duration::parse_typed(text)
+    model::duration::parse_lenient(text)
 }
 
 #[derive(Debug, Args)]

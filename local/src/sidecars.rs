@@ -9,7 +9,7 @@ use http_proxy::server::client_timeouts::ClientTimeouts;
 use http_proxy::server::worker::{Worker, Workers};
 use model::world::Protocol;
 use observe::Observer;
-use policy::probe::Manner;
+use policy::sidecar::probe::Manner;
 use queue_proxy::{Check, Config, Links, Options, Readiness, Sockets};
 use runtime::net::listen::listen;
 use runtime::shutdown::Shutdown;

@@ -6,7 +6,7 @@ use http_proxy::server::serve::Settings;
 use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
 use model::world::PodName;
-use policy::drain::Rules;
+use policy::sidecar::drain::Rules;
 use std::net::SocketAddr;
 use std::time::Duration;
 

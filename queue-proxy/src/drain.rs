@@ -4,7 +4,7 @@
 use crate::sidecar::Sidecar;
 use http_proxy::server::tunnel;
 use model::revision::NO_LIMIT;
-use model::service::USUAL_TIMEOUT;
+use model::service::DEFAULT_REQUEST_TIMEOUT;
 use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
 use std::future::pending;
@@ -39,7 +39,7 @@ pub(crate) async fn bound(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible 
         }
     } else if sidecar.config.timeouts.total == NO_LIMIT && sidecar.options.is_injected() {
         // The rest of the pod's grace period is the app's.
-        sleep(USUAL_TIMEOUT).await;
+        sleep(DEFAULT_REQUEST_TIMEOUT).await;
         tracing::warn!("requests did not finish within the drain's bound");
         sidecar.closing.stop();
         sidecar.tunnels.stop();

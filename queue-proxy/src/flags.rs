@@ -59,7 +59,7 @@ fn set(flag: &Flag, text: &str, env: &mut Env) -> Result<(), String> {
 }
 
 fn whole_seconds(text: &str) -> Result<u64, String> {
-    let timeout = duration::parse_typed(text)?;
+    let timeout = duration::parse_lenient(text)?;
     if timeout.subsec_nanos() != 0 {
         return Err(format!("`{text}` is not a whole number of seconds"));
     }

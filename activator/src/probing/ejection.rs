@@ -1,5 +1,5 @@
 //! Pod ejection: a pod that fails a request gets no more until it passes a probe.
-//! [`policy::eject`] decides how many pods may be out, and for how long.
+//! [`policy::admission::eject`] decides how many pods may be out, and for how long.
 
 use crate::probing::{free_slots, probe};
 use crate::revision::Revision;
@@ -7,9 +7,9 @@ use crate::revision::condition::Condition;
 use crate::revision::pods::Ejected;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::server::worker::Worker;
-use policy::admit::PodKey;
-use policy::eject::FailureKind;
-use policy::probing::{self, Answer};
+use policy::admission::admit::PodKey;
+use policy::admission::eject::FailureKind;
+use policy::discovery::probing::{self, Answer};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

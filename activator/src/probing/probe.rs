@@ -13,7 +13,7 @@ use http_proxy::message::headers;
 use http_proxy::server::worker::Worker;
 use hyper::body::Body as _;
 use policy::admission::retry::Repeat;
-use policy::probing::Answer;
+use policy::discovery::probing::Answer;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;

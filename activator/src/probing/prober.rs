@@ -6,7 +6,7 @@ use crate::revision::pods::Pod;
 use crate::revision::probe_budget::ProbePermit;
 use crate::revision::readiness::{Due, ProbeResult};
 use http_proxy::server::worker::Worker;
-use policy::probing::{Answer, Probe};
+use policy::discovery::probing::{Answer, Probe};
 use runtime::clock;
 use std::future::pending;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::held::HoldError;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
-use policy::admit::Refused;
+use policy::admission::admit::Refused;
 use runtime::clock;
 use std::future::poll_fn;
 use std::pin::Pin;

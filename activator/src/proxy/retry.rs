@@ -11,9 +11,9 @@ use crate::probing::ejection;
 use http_proxy::admission::limiter::{Acquisition, Permit, RequeueCause};
 use http_proxy::body::upload::Upload;
 use http_proxy::server::refusal::Refusal;
+use policy::admission::admit::PodKey;
+use policy::admission::eject::FailureKind;
 use policy::admission::retry::{Failure, Repeat};
-use policy::admit::PodKey;
-use policy::eject::FailureKind;
 
 /// What follows an attempt.
 pub(super) enum Verdict {

@@ -23,7 +23,7 @@ use http_proxy::protocol::h1::{Break, Hold};
 use http_proxy::server::refusal::Refusal;
 use model::revision::Timeouts;
 use model::world::Protocol;
-use policy::eject::FailureKind;
+use policy::admission::eject::FailureKind;
 use routes::rule::Rule;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use model::revision::Metric;
 use model::service::ServiceSpec;
 use parking_lot::Mutex;
-use policy::scale::burst_threshold;
+use policy::scaling::scale::burst_threshold;
 
 #[derive(Debug, Default)]
 pub(crate) struct Burst(Mutex<State>);

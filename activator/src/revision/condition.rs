@@ -2,7 +2,7 @@
 
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
-use policy::eject::FailureKind;
+use policy::admission::eject::FailureKind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use http::request::Parts;
 use http_proxy::message::headers::PASSTHROUGH;
 use http_proxy::message::target;
 use model::revision::RevisionId;
-use policy::names::passthrough_host;
+use policy::discovery::names::passthrough_host;
 
 /// Marks a request to a pod of this revision.
 pub(crate) fn mark(parts: &mut Parts, revision: &RevisionId) {

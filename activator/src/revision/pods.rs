@@ -9,8 +9,8 @@ use http_proxy::server::abandoned::Abandoned;
 use model::world::PodName;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
-use policy::admit::PodKey;
-use policy::eject::{self, FailureKind};
+use policy::admission::admit::PodKey;
+use policy::admission::eject::{self, FailureKind};
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -261,7 +261,7 @@ impl Pods {
         state.chosen.iter().find(|chosen| chosen.pod.address == address).map(|chosen| chosen.key)
     }
 
-    /// Suspends a failed pod as far as [`policy::eject`] allows, and returns it if the caller is to
+    /// Suspends a failed pod as far as [`policy::admission::eject`] allows, and returns it if the caller is to
     /// start probing it. `failures` gives the count in a row, this failure included.
     pub(crate) fn eject(&self, key: PodKey, kind: FailureKind, failures: fn(&Condition) -> u32) -> Option<Ejected> {
         let mut state = self.state.write();
@@ -276,14 +276,14 @@ impl Pods {
                 return (true, None);
             }
             // If several pods share the address, one failure does not condemn the others.
-            let longest = if chosen.pod.condition.is_of_many() { None } else { eject::look(kind, failures) };
+            let longest = if chosen.pod.condition.is_of_many() { None } else { eject::pause(kind, failures) };
             if longest.is_some() {
                 admission.suspend_pod(key);
             }
             (false, longest)
         });
         chosen.ejected = out || longest.is_some();
-        chosen.ejected.then(|| Ejected { key, pod: chosen.pod.clone(), rest: eject::rest(kind, failures), longest })
+        chosen.ejected.then(|| Ejected { key, pod: chosen.pod.clone(), rest: eject::backoff(kind, failures), longest })
     }
 
     /// The names of the pods that are out for failed connections or for their responses.
@@ -343,8 +343,8 @@ mod tests {
     use super::*;
     use http_proxy::admission::limiter::{Acquisition, Permit};
     use model::world::Holding;
-    use policy::admit::Bounds;
-    use policy::pick::Rule;
+    use policy::admission::admit::Bounds;
+    use policy::admission::pick::Rule;
     use tokio::sync::watch;
 
     struct Bench {

@@ -1,4 +1,4 @@
-//! Which of a revision's pods are ready and belong to this activator's share. [`policy::probing`]
+//! Which of a revision's pods are ready and belong to this activator's share. [`policy::discovery::probing`]
 //! decides; the prober task sends the probes.
 //!
 //! Locks are taken in this order: this one, the pods', the limiter's. None is held across an await.
@@ -15,12 +15,12 @@ use model::revision::RevisionId;
 use model::service::ServiceView;
 use model::world::PodName;
 use parking_lot::Mutex;
-use policy::backends::{Backends, Destination};
-use policy::eject::{self, FailureKind};
-use policy::endpoints::{Listed, Place, Seat};
-use policy::mesh::MeshMode;
-use policy::names::private_service;
-use policy::probing::{Answer, Probe, Settings, Subject, Watch};
+use policy::admission::eject::{self, FailureKind};
+use policy::discovery::backends::{Backends, Destination};
+use policy::discovery::endpoints::{Listed, Place, Seat};
+use policy::discovery::mesh::MeshMode;
+use policy::discovery::names::private_service;
+use policy::discovery::probing::{Answer, Probe, Settings, Subject, Watch};
 use runtime::clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -162,7 +162,7 @@ impl Readiness {
 
     /// Takes an unreachable pod out until it passes a probe again.
     pub(crate) fn eject(&self, pod: &Pod, select: impl Select) {
-        let rest = eject::rest(FailureKind::Unreachable, pod.condition.failed());
+        let rest = eject::backoff(FailureKind::Unreachable, pod.condition.failed());
         tracing::debug!(revision = %self.id, pod = %pod.name, ?rest, "ejected a pod");
         let destination = Destination::from(pod.address.to_string());
         self.change(select, |state, now| state.watch.doubt(&destination, rest, now));

@@ -2,7 +2,7 @@
 
 use model::world::{Holding, PodName};
 use parking_lot::Mutex;
-use policy::admit::PodKey;
+use policy::admission::admit::PodKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

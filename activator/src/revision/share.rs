@@ -4,9 +4,9 @@ use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
 use model::compat::Compat;
 use model::world::PodName;
-use policy::assign::{CAPACITY_MAX, Plan, Target, plan};
-use policy::backends::{Backends, Destination};
-use policy::endpoints::Place;
+use policy::discovery::backends::{Backends, Destination};
+use policy::discovery::endpoints::Place;
+use policy::sharding::assign::{CAPACITY_MAX, Plan, Target, plan};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

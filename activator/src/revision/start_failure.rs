@@ -5,7 +5,7 @@ use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 use model::world::{Trouble, TroubleKind};
 use parking_lot::Mutex;
-use policy::admit::Refused;
+use policy::admission::admit::Refused;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

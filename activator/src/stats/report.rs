@@ -6,7 +6,7 @@ use http_proxy::server::worker::Worker;
 use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
 use parking_lot::Mutex;
-use policy::timeline::MeterReport;
+use policy::load::timeline::MeterReport;
 use runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;

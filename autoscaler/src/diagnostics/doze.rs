@@ -21,7 +21,7 @@ pub struct DozeReport {
 
 impl DozeReport {
     pub(crate) fn of(view: &ServiceView, now: Moment) -> Option<DozeReport> {
-        let state = doze::of(view)?;
+        let state = doze::dozing_state(view)?;
         let memory = state.memory.map(|(before, after)| (mebibytes(before), mebibytes(after)));
         let (before_mib, after_mib) = memory.unzip();
         let for_seconds = now.since(state.since).as_secs_f64();

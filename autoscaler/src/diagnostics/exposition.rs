@@ -73,13 +73,13 @@ const OWN: &[Family] = &[
         Some(d.wakes as f64)
     }),
     ("zeroscale_autoscaler_dozing", "1 while the last pod dozes; only for services that may doze.", |d| {
-        doze::is_enabled(&d.view.spec).then(|| doze::of(&d.view).is_some().into())
+        doze::is_enabled(&d.view.spec).then(|| doze::dozing_state(&d.view).is_some().into())
     }),
     ("zeroscale_autoscaler_doze_before_bytes", "A dozing pod's memory before it was paged out.", |d| {
-        Some(doze::of(&d.view)?.memory?.0 as f64)
+        Some(doze::dozing_state(&d.view)?.memory?.0 as f64)
     }),
     ("zeroscale_autoscaler_doze_after_bytes", "A dozing pod's memory after its warm-up.", |d| {
-        Some(doze::of(&d.view)?.memory?.1 as f64)
+        Some(doze::dozing_state(&d.view)?.memory?.1 as f64)
     }),
 ];
 
@@ -161,7 +161,7 @@ pub(crate) fn own(rows: &[Row]) -> String {
     };
     let labels: Vec<String> = signals.clone().map(labelled).collect();
     families(SIGNALS, signals.map(|(_, signal)| signal), &labels, &mut out);
-    let dozing = rows.iter().filter_map(|row| Some((row, doze::of(&row.view)?)));
+    let dozing = rows.iter().filter_map(|row| Some((row, doze::dozing_state(&row.view)?)));
     let problems = dozing.flat_map(|(row, doze)| doze.problems.keys().map(move |reason| (row, reason)));
     let labelled =
         |(row, reason): (&Row, &String)| prometheus::labels([("revision", &row.id.to_string()), ("reason", reason)]);

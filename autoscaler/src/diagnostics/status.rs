@@ -9,8 +9,8 @@ use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
 use model::service::ServiceSpec;
 use model::settings::DOZE;
-use policy::limit::{LimitKind, Step};
 use policy::scaling::doze;
+use policy::scaling::limit::{LimitKind, Step};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Decisions in a status; `why` has more.

@@ -2,7 +2,7 @@
 //! the same terms.
 
 use model::settings::{Setting, UTILIZATION};
-use policy::limit::LimitKind;
+use policy::scaling::limit::LimitKind;
 use std::fmt::Write;
 
 const COLUMNS: usize = 80;

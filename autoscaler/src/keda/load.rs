@@ -4,7 +4,7 @@ use crate::scaler::decider::{self, Decider};
 use model::moment::Moment;
 use model::revision::Metric;
 use model::world::Path;
-use policy::collect;
+use policy::load::collect;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {

@@ -3,7 +3,7 @@
 use super::history;
 use super::schedule::Schedule;
 use model::compat::Compat;
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -137,7 +137,7 @@ impl Deciders {
             return Vec::new();
         }
         let states: Vec<_> = self.all.iter().map(|it| it.as_ref().map_or(State::Asleep, Decider::state)).collect();
-        let keepers = self.graph.as_ref().map(|graph| graph.spread(&states)).unwrap_or_default();
+        let keepers = self.graph.as_ref().map(|graph| graph.keepers(&states)).unwrap_or_default();
         let need_of = |index: usize, own: &Decider| match keepers.get(index).copied().flatten() {
             _ if let Some(holder) = &own.view.held_by => Need::By { service: holder.clone(), state: State::Active },
             Some(keeper) if let Some(decider) = &self.all[keeper.node] => {

@@ -1,5 +1,5 @@
 //! Scheduled minimum scale: a pod count between two cron expressions in a time zone. The decision
-//! sees only the resulting [`policy::limit::Overrides`].
+//! sees only the resulting [`policy::scaling::limit::Overrides`].
 
 use cronexpr::Crontab;
 use model::moment::Moment;

@@ -1,4 +1,4 @@
-//! Persists the scaler's state (`policy::saved`) across restarts.
+//! Persists the scaler's state (`policy::scaling::saved`) across restarts.
 //!
 //! The file is a bounded journal, to which the changes are added every few seconds. An invalid file is logged and
 //! ignored. The history goes to `FILE.history`, and the profiles to `FILE.profiles`.
@@ -10,11 +10,11 @@ use model::moment::Moment;
 use model::revision::RevisionId;
 use model::world;
 use parking_lot::Mutex;
-use policy::active::{Active, Activity};
-use policy::decider::Status;
-use policy::saved::{Saved, SavedLoad};
-use policy::scale::SavedMemory;
-use policy::steady::Steady;
+use policy::scaling::active::{Active, Activity};
+use policy::scaling::decider::Status;
+use policy::scaling::saved::{Saved, SavedLoad};
+use policy::scaling::scale::SavedMemory;
+use policy::scaling::steady::Steady;
 use runtime::clock;
 use runtime::shutdown::Shutdown;
 use serde::{Deserialize, Serialize};

@@ -5,11 +5,11 @@ use model::revision::{RevisionId, ScaleSpec};
 use model::service::{Pod, PodState, ServiceSpec, ServiceView};
 use model::stat::Stat;
 use model::world::Path;
-use policy::active::{Active, Activity, Idle};
-use policy::collect::Silence;
-use policy::decider::Status;
-use policy::reconciler::Takeover;
-use policy::scrape::ScrapeError;
+use policy::load::collect::Silence;
+use policy::load::scrape::ScrapeError;
+use policy::scaling::active::{Active, Activity, Idle};
+use policy::scaling::decider::Status;
+use policy::scaling::reconciler::Takeover;
 
 struct Recorder {
     takeover: Takeover,

@@ -2,8 +2,8 @@
 
 use criterion::Criterion;
 use http_proxy::admission::limiter::{Acquisition, Limiter};
-use policy::admit::{Bounds, PodKey};
-use policy::pick::Rule;
+use policy::admission::admit::{Bounds, PodKey};
+use policy::admission::pick::Rule;
 use std::future::Future;
 use std::hint::black_box;
 use std::pin::Pin;

@@ -5,13 +5,13 @@ use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, ScaleSpec, Timeouts, WindowSpec};
 use model::stat::Stat;
-use policy::collect::{Collection, Silence};
-use policy::decider::Status;
 use policy::evaluate::{ScaleInputs, ScalerState, evaluate};
+use policy::load::collect::{Collection, Silence};
 use policy::overload::Overload;
 use policy::revision::RevisionSpec;
-use policy::scale::Memory;
-use policy::zero::ZeroState;
+use policy::scaling::decider::Status;
+use policy::scaling::scale::Memory;
+use policy::scaling::zero::ZeroState;
 use std::hint::black_box;
 use std::time::Duration;
 

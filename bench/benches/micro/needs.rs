@@ -5,7 +5,7 @@ use criterion::{BenchmarkId, Criterion};
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::{Dependency, ServiceSpec, ServiceView, Snapshot};
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use criterion::Criterion;
 use model::moment::Moment;
-use policy::timeline::{Kind, Timeline};
+use policy::load::timeline::{Kind, Timeline};
 use std::hint::black_box;
 use std::time::Duration;
 

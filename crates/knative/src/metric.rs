@@ -4,7 +4,7 @@ use super::conditions::{Conditions, READY};
 use super::object::{Child, METRIC, Meta, POD_AUTOSCALER, conditions_json};
 use model::moment::Moment;
 use model::revision::WindowSpec;
-use policy::scrape::ScrapeError;
+use policy::load::scrape::ScrapeError;
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, ListParams, PartialObjectMeta};
 use kube::{Api, Client, Config, ResourceExt};
-use policy::own;
+use policy::sharding::own;
 use std::collections::BTreeSet;
 use tokio::io::{AsyncRead, AsyncWrite};
 

@@ -31,7 +31,7 @@ pub enum ParseError<'a> {
     /// A number has no unit.
     NoUnit,
     /// This unit is unknown.
-    Unit(&'a str),
+    UnknownUnit(&'a str),
     /// The duration exceeds Go's limit of 292 years.
     TooLong,
 }
@@ -56,7 +56,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// A message that quotes the invalid text.
 #[doc(hidden)]
-pub fn parse_typed(text: &str) -> Result<Duration, String> {
+pub fn parse_lenient(text: &str) -> Result<Duration, String> {
     let error = match parse(text) {
         Ok(span) => return Ok(span),
         Err(error) => error,
@@ -136,7 +136,7 @@ fn first_part<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<(u64, &'a str)
     if unit.is_empty() {
         return Err(ParseError::NoUnit);
     }
-    let &(_, unit_nanos) = units.iter().find(|(name, _)| *name == unit).ok_or(ParseError::Unit(unit))?;
+    let &(_, unit_nanos) = units.iter().find(|(name, _)| *name == unit).ok_or(ParseError::UnknownUnit(unit))?;
     let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::TooLong)? };
     let whole_nanos = whole.checked_mul(unit_nanos).ok_or(ParseError::TooLong)?;
     let nanos = whole_nanos.checked_add(fraction_nanos(fraction, unit_nanos)).ok_or(ParseError::TooLong)?;
@@ -230,10 +230,10 @@ mod tests {
         for (text, seconds) in
             [("10min", 600), ("10 min", 600), ("1h 30m", 5400), (" 1.5 Hours ", 5400), ("2 days 1 s", 172_801)]
         {
-            assert_eq!(parse_typed(text), Ok(Duration::from_secs(seconds)), "{text}");
+            assert_eq!(parse_lenient(text), Ok(Duration::from_secs(seconds)), "{text}");
         }
         for text in ["", "10", "1 0m", "1h 30", "min", "1M", "1 month", "1,5 h", "-5 min", "1h m"] {
-            assert!(parse_typed(text).unwrap_err().contains(text), "{text}");
+            assert!(parse_lenient(text).unwrap_err().contains(text), "{text}");
         }
     }
 

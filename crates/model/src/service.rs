@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Knative's default request timeout. For a service without a request timeout, this is the default limit on a drain,
 /// and on a request that makes no progress.
-pub const USUAL_TIMEOUT: Duration = Duration::from_secs(300);
+pub const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The resolved settings of one revision of a service. `settings` defines their names, ranges and defaults.
 #[derive(Clone, Debug, PartialEq)]
@@ -94,7 +94,7 @@ impl ServiceSpec {
 
     /// Returns how long a terminating pod's requests may go on.
     pub fn drain_timeout(&self) -> Duration {
-        self.request_timeout().unwrap_or(USUAL_TIMEOUT)
+        self.request_timeout().unwrap_or(DEFAULT_REQUEST_TIMEOUT)
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn follow(
     // An error means that the reconciler is gone, which stops the pod.
     while ordered.wait_for(|dozes| *dozes).await.is_ok() {
         let dozing = async {
-            sleep(doze::wait(&pod.spec(), ready_since.elapsed())).await;
+            sleep(doze::time_until_allowed(&pod.spec(), ready_since.elapsed())).await;
             doze(pod, cgroup(), host, sidecar).await;
             pending::<Infallible>().await
         };
@@ -101,7 +101,7 @@ async fn doze(pod: &PodTask, cgroup: Result<&Cgroup, &str>, host: &str, sidecar:
             state.problems.insert(reason::WARM_UP_FAILED.to_owned(), message);
         }
         let Ok(mut usage) = cgroup.usage() else { return };
-        if is_paged_out && state.memory.is_none() && doze::is_undone(before, usage) {
+        if is_paged_out && state.memory.is_none() && doze::needs_second_page_out(before, usage) {
             state.memory = Some((before, usage));
             continue;
         }

@@ -113,7 +113,7 @@ impl Probe<'_> {
         let status = response.status().as_u16();
         // Drain the response in the background: closing now would reset the app's connection.
         tokio::spawn(timeout(self.attempt, read_body(response, REST_LIMIT)));
-        if policy::probe::passes(status) { Ok(()) } else { Err(Miss::Status(status)) }
+        if policy::sidecar::probe::passes(status) { Ok(()) } else { Err(Miss::Status(status)) }
     }
 
     async fn health(&self, stream: TcpStream, service: &str) -> Result<(), String> {

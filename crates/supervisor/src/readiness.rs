@@ -93,7 +93,9 @@ pub(super) async fn until_passed(
         let mut wait = step(began.elapsed(), crowd.size());
         if miss != Miss::Refused {
             let least = if matches!(probe.check, Check::Exec(_)) { EXEC_INTERVAL } else { Duration::ZERO };
-            wait = wait.max(least).max(policy::probe::backoff(open_since.get_or_insert_with(Instant::now).elapsed()));
+            wait = wait
+                .max(least)
+                .max(policy::sidecar::probe::backoff(open_since.get_or_insert_with(Instant::now).elapsed()));
         }
         missed(miss);
         pause.wait(wait).await;

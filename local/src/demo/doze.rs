@@ -53,7 +53,7 @@ async fn show(components: &Components) -> anyhow::Result<()> {
     row("running", &get(components).await?);
     row("idle", "waiting for the window to pass");
     let settled = |world: &Snapshot| {
-        let state = world.revisions.values().find_map(|view| doze::of(view));
+        let state = world.revisions.values().find_map(|view| doze::dozing_state(view));
         state.filter(|state| state.memory.is_some() || !state.problems.is_empty()).cloned()
     };
     let mut world = components.world.clone();

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use http_proxy::client::AppProtocol;
 use http_proxy::config::head_limit::head_limit;
 use model::compat::Compat;
-use model::service::USUAL_TIMEOUT;
+use model::service::DEFAULT_REQUEST_TIMEOUT;
 use model::settings::{Given, TIMEOUT};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -107,7 +107,7 @@ impl InstanceFlags {
     pub(crate) fn given(&self) -> Given {
         let mut given = Given::default();
         if self.compat == CompatFlag::Strict {
-            given.set(&TIMEOUT, USUAL_TIMEOUT);
+            given.set(&TIMEOUT, DEFAULT_REQUEST_TIMEOUT);
         }
         given.extend(&self.settings.0);
         given

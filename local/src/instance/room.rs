@@ -5,7 +5,7 @@ use super::actions::{Action, Actions};
 use super::turns::{self, Candidate, Cost, Waiter};
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::{Pod, ServiceSpec, ServiceView, Snapshot, USUAL_TIMEOUT};
+use model::service::{DEFAULT_REQUEST_TIMEOUT, Pod, ServiceSpec, ServiceView, Snapshot};
 use policy::signal::State;
 use runtime::clock;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ fn oldest_held(actions: &Actions, snapshot: &Snapshot) -> BTreeMap<Arc<str>, Mom
 }
 
 fn wait_limit(spec: &ServiceSpec) -> Duration {
-    spec.wait_limit.unwrap_or(USUAL_TIMEOUT)
+    spec.wait_limit.unwrap_or(DEFAULT_REQUEST_TIMEOUT)
 }
 
 /// How long a held request waits for the requests of a terminating pod: as long as leaves it time for that

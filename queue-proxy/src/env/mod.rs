@@ -17,9 +17,9 @@ use http_proxy::config::http1::Http1;
 use http_proxy::message::trust::{Ranges, Trust};
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
-use model::service::USUAL_TIMEOUT;
+use model::service::DEFAULT_REQUEST_TIMEOUT;
 use observe::{Component, Identity};
-use policy::drain::Rules;
+use policy::sidecar::drain::Rules;
 use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -171,7 +171,7 @@ fn timeouts(env: &mut Env, compat: Compat) -> Timeouts {
     let total = env.required_int("REVISION_TIMEOUT_SECONDS");
     let total = match (positive(env, "REVISION_TIMEOUT_SECONDS", total, compat), compat) {
         // A ScaledService without a request timeout gets Knative's.
-        (None, Compat::Strict) if env.raw(PROGRESS_TIMEOUT).is_some() => USUAL_TIMEOUT,
+        (None, Compat::Strict) if env.raw(PROGRESS_TIMEOUT).is_some() => DEFAULT_REQUEST_TIMEOUT,
         // Knative then times out every request immediately.
         (None, Compat::Strict) => Duration::ZERO,
         (None, Compat::Better) => NO_LIMIT,

@@ -4,7 +4,7 @@ use super::*;
 use crate::readiness::{Check, Probe, Target};
 use http_proxy::config::http1::Http1;
 use http_proxy::net::tls::{CHECK_EVERY, CHECK_EVERY_STRICT, Version};
-use policy::probe::Manner;
+use policy::sidecar::probe::Manner;
 use runtime::config::errors::ConfigErrors;
 
 /// What a stock controller passes.

@@ -7,7 +7,7 @@ use http_proxy::body::Body;
 use http_proxy::message::trust::UNKNOWN_PEER;
 use http_proxy::server::side;
 use hyper::body::Incoming;
-use policy::drain::Phase;
+use policy::sidecar::drain::Phase;
 use runtime::shutdown::Shutdown;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -45,7 +45,7 @@ pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), ProbeE
 }
 
 fn passes(status: u16) -> Result<(), ProbeError> {
-    if policy::probe::passes(status) {
+    if policy::sidecar::probe::passes(status) {
         return Ok(());
     }
     Err(ProbeError::Failed(format!("HTTP probe did not respond Ready, got status code: {status}")))

@@ -16,7 +16,7 @@ use http_proxy::server::worker::Worker;
 use model::compat::Compat;
 use model::moment::Moment;
 use parking_lot::Mutex;
-use policy::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
+use policy::sidecar::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
 use share::Share;

@@ -2,7 +2,7 @@
 
 use http::header::{HeaderName, HeaderValue};
 use model::compat::Compat;
-use policy::probe::{ATTEMPT_MAX, Manner};
+use policy::sidecar::probe::{ATTEMPT_MAX, Manner};
 use serde::Deserialize;
 use serde_json::Value;
 use std::net::SocketAddr;

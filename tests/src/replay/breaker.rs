@@ -2,8 +2,8 @@
 
 use super::row::{Verdict, at, differs, int, list, located, part, same};
 use model::compat::Compat;
-use policy::admit::{self, Admission, Bounds, Claim, PodKey, Slot, Ticket};
-use policy::pick::Rule;
+use policy::admission::admit::{self, Admission, Bounds, Claim, PodKey, Slot, Ticket};
+use policy::admission::pick::Rule;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

@@ -3,10 +3,10 @@
 
 use super::row::{Miss, Verdict, at, differs, list, located, part, parts, same};
 use model::compat::Compat;
-use policy::assign::{Plan, Target, plan};
-use policy::backends::{Backends, Destination};
-use policy::endpoints::{Place, Port, Seat, Subset};
-use policy::pick::Rule;
+use policy::admission::pick::Rule;
+use policy::discovery::backends::{Backends, Destination};
+use policy::discovery::endpoints::{Place, Port, Seat, Subset};
+use policy::sharding::assign::{Plan, Target, plan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use super::spec::window_spec;
 use super::{scraping, stat_wire};
 use model::compat::Compat;
 use model::revision::Metric;
-use policy::collect::{Collection, sample_size};
+use policy::load::collect::{Collection, sample_size};
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

@@ -3,7 +3,7 @@
 use super::row::{Verdict, differs, float, list, located, part, same};
 use model::compat::Compat;
 use model::revision::ScaleSpec;
-use policy::decider::Status;
+use policy::scaling::decider::Status;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

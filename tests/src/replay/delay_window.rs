@@ -2,7 +2,7 @@
 
 use super::row::{Verdict, list, located, part, same, seconds, time};
 use model::compat::Compat;
-use policy::window::DelayWindow;
+use policy::load::window::DelayWindow;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {

@@ -2,7 +2,7 @@
 
 use super::row::{Miss, Verdict, at, int, list, located, part, same, time};
 use model::compat::Compat;
-use policy::forward::{ATTEMPTS_MAX, Outbox};
+use policy::sharding::forward::{ATTEMPTS_MAX, Outbox};
 use serde_json::Value;
 
 /// Where the original's own bound ends. It is not kept there, and kept here,

@@ -4,8 +4,8 @@
 use super::row::{Verdict, differs, list, located, part, parts, same};
 use model::compat::Compat;
 use model::revision::RevisionId;
-use policy::own::{Holder, bucket_names, bucket_of, is_bucket_host};
-use policy::subset::choose;
+use policy::sharding::own::{Holder, bucket_names, bucket_of, is_bucket_host};
+use policy::sharding::subset::choose;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {

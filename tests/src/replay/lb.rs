@@ -3,7 +3,7 @@
 use super::capacity::rule;
 use super::row::{Verdict, differs, int, list, located, part, parts, same};
 use model::compat::Compat;
-use policy::pick::{Candidate, Rule, pick};
+use policy::admission::pick::{Candidate, Rule, pick};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

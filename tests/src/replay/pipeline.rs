@@ -6,9 +6,9 @@ use super::spec::{scale_spec, window_spec};
 use model::compat::Compat;
 use model::revision::{Aggregation, ScaleSpec, WindowSpec};
 use model::stat::Stat;
-use policy::collect::{Collection, Load, Silence};
-use policy::limit::Overrides;
-use policy::scale::{Memory, Observed, Ready, decide};
+use policy::load::collect::{Collection, Load, Silence};
+use policy::scaling::limit::Overrides;
+use policy::scaling::scale::{Memory, Observed, Ready, decide};
 use serde_json::Value;
 
 struct Pipeline {

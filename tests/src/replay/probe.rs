@@ -4,10 +4,10 @@ use super::capacity::destinations;
 use super::row::{Verdict, at, differs, list, located, part, parts, same};
 use model::compat::Compat;
 use model::moment::Moment;
-use policy::backends::{Backends, Destination};
-use policy::endpoints::Listed;
-use policy::mesh::MeshMode;
-use policy::probing::{Answer, Settings, Watch};
+use policy::discovery::backends::{Backends, Destination};
+use policy::discovery::endpoints::Listed;
+use policy::discovery::mesh::MeshMode;
+use policy::discovery::probing::{Answer, Settings, Watch};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::row::{Verdict, differs, list, located, part, same, time, within};
 use model::compat::Compat;
-use policy::timeline::{Meter, MeterReport};
+use policy::load::timeline::{Meter, MeterReport};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

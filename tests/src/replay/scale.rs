@@ -3,9 +3,9 @@
 use super::row::{Verdict, at, differs, float, int, list, located, part, same, time};
 use super::spec::scale_spec;
 use model::compat::Compat;
-use policy::collect::Load;
-use policy::limit::Overrides;
-use policy::scale::{Decision, Memory, Observed, Ready, Undecided, decide};
+use policy::load::collect::Load;
+use policy::scaling::limit::Overrides;
+use policy::scaling::scale::{Decision, Memory, Observed, Ready, Undecided, decide};
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

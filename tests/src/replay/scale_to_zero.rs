@@ -6,8 +6,8 @@ use super::row::{Verdict, at, int, part, same};
 use super::serverless_service::path;
 use knative::annotations::resolve;
 use model::compat::Compat;
-use policy::active::Activity;
-use policy::zero::{self, Probe, Target, ZeroInput, patch};
+use policy::scaling::active::Activity;
+use policy::scaling::zero::{self, Probe, Target, ZeroInput, patch};
 use serde_json::Value;
 use std::time::Duration;
 

@@ -8,10 +8,10 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use model::compat::Compat;
 use model::stat::Stat;
-use policy::mesh::MeshMode;
-use policy::scrape::news::{News, Told};
-use policy::scrape::way::Way;
-use policy::scrape::{Ask, Candidate, Missed, Nothing, Outcome, PodStat, Scrape, ScrapeError};
+use policy::discovery::mesh::MeshMode;
+use policy::load::scrape::news::{News, Told};
+use policy::load::scrape::way::Way;
+use policy::load::scrape::{Ask, Candidate, Missed, Nothing, Outcome, PodStat, Scrape, ScrapeError};
 use serde_json::Value;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use knative::sks::{
 };
 use model::compat::Compat;
 use model::world::Path;
-use policy::endpoints::{Port, Subset};
+use policy::discovery::endpoints::{Port, Subset};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;

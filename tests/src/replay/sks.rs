@@ -4,9 +4,9 @@
 use super::row::{Miss, Verdict, float, part, parts, same};
 use model::compat::Compat;
 use model::revision::ScaleSpec;
-use policy::names::private_service;
-use policy::subset::choose;
-use policy::zero::num_activators;
+use policy::discovery::names::private_service;
+use policy::scaling::zero::num_activators;
+use policy::sharding::subset::choose;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {

@@ -2,7 +2,7 @@
 
 use super::row::{POW, Verdict, list, located, part, within};
 use model::compat::Compat;
-use policy::window::{decay, weighted_coefficient};
+use policy::load::window::{decay, weighted_coefficient};
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, _mode: Compat) -> Verdict {

@@ -3,7 +3,7 @@
 use super::row::{POW, Verdict, differs, exact, float, list, located, part, same, seconds, time, within};
 use model::compat::Compat;
 use model::revision::Aggregation;
-use policy::window::Window;
+use policy::load::window::Window;
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

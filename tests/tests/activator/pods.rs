@@ -4,7 +4,7 @@ use activator::Cluster;
 use model::compat::Compat;
 use model::revision::RevisionId;
 use model::world::Path;
-use policy::mesh::MeshMode;
+use policy::discovery::mesh::MeshMode;
 use policy::world::{Pod, PodPhase, RevisionView, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -155,7 +155,7 @@ async fn a_frozen_activators_requests_keep_counting_and_delay_no_decision() {
         sleep(Duration::from_millis(100)).await;
     }
     // What it said last is not good for ever, and that is too long for a test
-    // (see `policy::reporters`). It goes on, and all is as it says again.
+    // (see `policy::load::reporters`). It goes on, and all is as it says again.
     third.signal(Signal::CONT);
     let open = requests(at_third, "shared", 2).await;
     orders.come("shared", |wanted| wanted == 4).await;

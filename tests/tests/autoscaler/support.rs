@@ -3,10 +3,10 @@
 use autoscaler::scaler::state;
 use http_proxy::protocol::grpc::{Call, CallError, unary};
 use model::world::Path;
-use policy::active::{Active, Activity};
-use policy::decider::Status;
-use policy::saved::{Saved, SavedLoad};
-use policy::scale::SavedMemory;
+use policy::scaling::active::{Active, Activity};
+use policy::scaling::decider::Status;
+use policy::scaling::saved::{Saved, SavedLoad};
+use policy::scaling::scale::SavedMemory;
 use std::time::Duration;
 use tests::support::*;
 

@@ -90,7 +90,7 @@ async fn internal_headers_and_the_drain_hook_need_their_own_secrets() {
         send(program.admin, "GET /wait-for-drain HTTP/1.1\r\nhost: a\r\nx-zeroscale-secret: drain\r\n\r\n").await;
     program.logged("Attached drain handler").await;
     let fails = response(program.main, &probe).await.starts_with("HTTP/1.1 503");
-    assert!(fails || began.elapsed() >= policy::drain::HOOK_WATCH, "probes fail until the drain is cancelled");
+    assert!(fails || began.elapsed() >= policy::sidecar::drain::HOOK_WATCH, "probes fail until the drain is cancelled");
 }
 
 #[tokio::test]

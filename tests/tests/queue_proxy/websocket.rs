@@ -1,7 +1,7 @@
 //! WebSockets: many at once, half-closed, idle, and during shutdown.
 
 use model::compat::Compat;
-use policy::drain::Rules;
+use policy::sidecar::drain::Rules;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::websocket::{BINARY, CLOSE, PING, PONG, SWITCH_TO_RAW, Socket, TEXT};

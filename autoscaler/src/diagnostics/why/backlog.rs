@@ -47,7 +47,7 @@ impl BacklogReport {
             drain_slots: sum.draining,
             pods: sum.pods,
         });
-        BacklogReport { case: case.to_owned(), what: what.to_owned(), sum, pods: sizing.pods, most: sizing.most }
+        BacklogReport { case: case.to_owned(), what: what.to_owned(), sum, pods: sizing.pods, most: sizing.max_pods }
     }
 
     pub(super) fn lines(&self) -> Vec<String> {

@@ -22,16 +22,16 @@ use model::revision::{Metric, RevisionId};
 use model::service::ServiceView;
 use model::settings::{DOZE, LEARN_CAPACITY};
 use model::world::Path;
-use policy::active::Active;
-use policy::collect::Collection;
-use policy::decider::Status;
-use policy::limit::LimitKind;
-use policy::scale::Memory;
+use policy::load::collect::Collection;
+use policy::scaling::active::Active;
 use policy::scaling::backlog::{Backlog, has_queue};
 use policy::scaling::capacity;
+use policy::scaling::decider::Status;
 use policy::scaling::forecast::{self, Beat, Course, Edge, When, forecast};
+use policy::scaling::limit::LimitKind;
+use policy::scaling::scale::Memory;
+use policy::scaling::zero::ZeroState;
 use policy::signal::{Rule, SignalSpec};
-use policy::zero::ZeroState;
 use runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -178,7 +178,7 @@ impl Inquiry {
         let view = &self.view;
         let scale = &self.view.spec.scale;
         let (stable, panic) = self.collection.windows_of(scale.metric);
-        let window = |of: &policy::window::Window, length: Duration| Window {
+        let window = |of: &policy::load::window::Window, length: Duration| Window {
             seconds: length.as_secs(),
             average: tidy(of.average(now)),
             samples: self.early.correct(of.seconds(now), now),

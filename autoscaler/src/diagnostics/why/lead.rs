@@ -3,7 +3,7 @@
 use super::Explanation;
 use crate::diagnostics::text::pods;
 use crate::scaler::wakes::active_trigger;
-use policy::limit::LimitKind;
+use policy::scaling::limit::LimitKind;
 
 pub(super) fn sentence(whole: &Explanation) -> String {
     let why = &whole.why;

@@ -5,7 +5,7 @@ use crate::diagnostics::text::knative_name;
 use model::service::ServiceSpec;
 use model::settings as table;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
-use policy::limit::LimitKind;
+use policy::scaling::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
 use std::time::Duration;
 

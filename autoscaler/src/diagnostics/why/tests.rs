@@ -6,7 +6,7 @@ use model::moment::Moment;
 use model::revision::{Bounds, Metric, RevisionId, ScaleSpec};
 use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 use super::budget::Budget;
 use super::*;
 use model::revision::RevisionId;
-use policy::limit::Steps;
-use policy::scale::Why;
-use policy::zero::Probe;
+use policy::scaling::limit::Steps;
+use policy::scaling::scale::Why;
+use policy::scaling::zero::Probe;
 use std::collections::BTreeMap;
 
 /// A deterministic random number generator.

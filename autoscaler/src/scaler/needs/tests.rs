@@ -9,7 +9,7 @@ use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::{Dependency, Order, Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::stat::{Stat, StatBatch};
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use policy::scaling::needs::start::{self, Progress};
 use policy::signal::{MetricType, Reading, Requests, SignalSpec, TriggerSpec, TriggerValue};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! An exact checkpoint of a decider's state, with which a recording starts.
 //!
-//! Restarts use `policy::saved` instead, which is smaller and shifts samples to the present.
+//! Restarts use `policy::scaling::saved` instead, which is smaller and shifts samples to the present.
 
 use super::capacity::RecordedCapacity;
 use super::need::RecordedNeed;
@@ -12,16 +12,16 @@ use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Aggregation;
 use model::world::Path;
-use policy::active::{Active, Activity};
-use policy::collect::{Collection, SavedCollection};
-use policy::decider::Status;
-use policy::reporters::{Reporters, SavedReporter, SavedReporters};
-use policy::scale::{Memory, SavedMemory};
+use policy::load::collect::{Collection, SavedCollection};
+use policy::load::reporters::{Reporters, SavedReporter, SavedReporters};
+use policy::load::window::SavedWindow;
+use policy::scaling::active::{Active, Activity};
 use policy::scaling::backlog::{Backlog, Check, Current, Estimate, UnderBacklog, Work};
+use policy::scaling::decider::Status;
 use policy::scaling::needs::NeedState;
-use policy::steady::Steady;
-use policy::window::SavedWindow;
-use policy::zero::ZeroState;
+use policy::scaling::scale::{Memory, SavedMemory};
+use policy::scaling::steady::Steady;
+use policy::scaling::zero::ZeroState;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -321,7 +321,7 @@ impl Queue {
             pods_report: *pods_report,
             start: start.map(Number),
             starting_since: starting_since.map(Moment::unix_nanos),
-            ready: *ready,
+            ready: (ready.pods, ready.changed_at),
             evaluated: *evaluated,
             current: current.map(|Current { first, peak, has_paused }| (first, Number(peak), has_paused)),
             burst_reported: *burst_reported,
@@ -355,7 +355,7 @@ impl Queue {
             pods_report: self.pods_report,
             start: self.start.map(|start| start.0),
             starting_since: self.starting_since.map(Moment::from_unix_nanos),
-            ready: self.ready,
+            ready: policy::scaling::backlog::ReadyPods { pods: self.ready.0, changed_at: self.ready.1 },
             evaluated: self.evaluated,
             current: self.current.map(|(first, peak, has_paused)| Current { first, peak: peak.0, has_paused }),
             burst_reported: self.burst_reported,

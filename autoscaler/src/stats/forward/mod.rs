@@ -10,7 +10,7 @@ mod queue;
 
 pub use owners::{Owner, Owners};
 
-use policy::forward::AGE_MAX;
+use policy::sharding::forward::AGE_MAX;
 use queue::{BucketQueue, Item, count_drops};
 use runtime::clock;
 use runtime::shutdown::Shutdown;

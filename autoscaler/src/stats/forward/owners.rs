@@ -1,7 +1,7 @@
 //! Maps each bucket of revisions to the replica that owns it.
 
 use model::revision::RevisionId;
-use policy::own;
+use policy::sharding::own;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use metrics::counter;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
-use policy::forward::{GivenUp, Outbox, Parcel};
+use policy::sharding::forward::{GivenUp, Outbox, Parcel};
 use proto::stats::{WireStatMessage, WireStatMessages};
 use runtime::clock;
 use runtime::shutdown::Shutdown;

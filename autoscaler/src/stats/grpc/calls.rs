@@ -6,7 +6,7 @@ use super::connection::Peer;
 use super::{Slot, refused};
 use http::Request;
 use model::stat::StatBatch;
-use policy::timeline::report_time;
+use policy::load::timeline::report_time;
 use proto::push::{PUSH, PushReply};
 use proto::report::{REPORT, Receipt};
 use runtime::clock;

@@ -2,8 +2,8 @@
 
 use http::{HeaderMap, StatusCode};
 use model::compat::Compat;
-use policy::collect::{Dropped, check};
-use policy::scrape::{Missed, PodStat};
+use policy::load::collect::{Dropped, check};
+use policy::load::scrape::{Missed, PodStat};
 use proto::stats::Stat;
 
 /// The only content type that is requested and accepted.

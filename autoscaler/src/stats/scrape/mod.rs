@@ -1,6 +1,6 @@
 //! Scrapes the pods' load every second.
 //!
-//! `policy::scrape` selects the pods and combines their results. One task with one connection pool serves all
+//! `policy::load::scrape` selects the pods and combines their results. One task with one connection pool serves all
 //! revisions, within the limits of `queues`. In the default mode a round ends before the next begins, and
 //! pods that have not responded are assumed to carry the average load.
 
@@ -21,11 +21,11 @@ use model::revision::RevisionId;
 use model::service::Pod;
 use model::stat::Stat as Observed;
 use model::world::PodName;
-use policy::mesh::MeshMode;
-use policy::names;
-use policy::scrape::news::{News, Told};
-use policy::scrape::way::Way;
-use policy::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
+use policy::discovery::mesh::MeshMode;
+use policy::discovery::names;
+use policy::load::scrape::news::{News, Told};
+use policy::load::scrape::way::Way;
+use policy::load::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
 use queues::{Kind, Queues, Waiting};
 use runtime::clock;
 use runtime::net::fds::Budget;

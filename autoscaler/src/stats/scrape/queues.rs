@@ -3,7 +3,7 @@
 
 use super::answer::Fault;
 use model::revision::RevisionId;
-use policy::scrape::Ask;
+use policy::load::scrape::Ask;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 

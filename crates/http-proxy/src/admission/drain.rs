@@ -1,8 +1,8 @@
-//! The drain state of [`policy::drain`]: one flag on the request path, and one task for its timers.
+//! The drain state of [`policy::sidecar::drain`]: one flag on the request path, and one task for its timers.
 
 use model::moment::Moment;
 use parking_lot::Mutex;
-use policy::drain::{Drain as State, Phase, Rules};
+use policy::sidecar::drain::{Drain as State, Phase, Rules};
 use runtime::clock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

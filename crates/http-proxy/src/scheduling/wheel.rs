@@ -8,7 +8,7 @@
 //! in the last slot and are reinserted. A timer fires up to one tick late, never early.
 
 use parking_lot::Mutex;
-use policy::list::{Arena, Key, List};
+use policy::admission::list::{Arena, Key, List};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::client::delivery::Awaited;
 use crate::server::worker::Worker;
 use model::moment::Moment;
 use parking_lot::Mutex;
-use policy::admission::abandoned::{ResponseTimes, UNLIMITED_MAX};
+use policy::admission::abandoned::{HOLDS_WITHOUT_LIMIT_MAX, ResponseTimes};
 use runtime::clock;
 use runtime::net::fds::Room;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ impl Abandoned {
     fn begin_hold(&self, has_limit: bool, left: Moment) -> Option<(Duration, oneshot::Receiver<()>)> {
         let mut state = self.0.state.lock();
         state.holds.retain(|hold| !hold.end.is_closed());
-        if !has_limit && state.holds.len() >= UNLIMITED_MAX {
+        if !has_limit && state.holds.len() >= HOLDS_WITHOUT_LIMIT_MAX {
             return None;
         }
         let (end, ended) = oneshot::channel();

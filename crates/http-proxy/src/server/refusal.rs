@@ -10,7 +10,7 @@ use crate::protocol::http2::RefuseStream;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use http::{Response, StatusCode};
-use policy::admit::Refused;
+use policy::admission::admit::Refused;
 use std::borrow::Cow;
 use std::time::Duration;
 

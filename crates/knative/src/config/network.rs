@@ -5,7 +5,7 @@ use super::ConfigFault;
 use super::Data;
 use super::map::read;
 use crate::text::boolean;
-use policy::mesh::MeshMode;
+use policy::discovery::mesh::MeshMode;
 
 /// The mesh settings that determine how pods are scraped and probed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

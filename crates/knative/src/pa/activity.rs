@@ -5,7 +5,7 @@ use crate::conditions::{Conditions, Truth};
 use crate::sks::ServerlessService;
 use model::compat::Compat;
 use model::moment::Moment;
-use policy::active::{Active, Activity, Idle, Standing, Starting};
+use policy::scaling::active::{Active, Activity, Idle, Standing, Starting};
 
 const QUEUED: &str = "Requests to the target are being buffered as resources are provisioned.";
 const NO_TRAFFIC: &str = "The target is not receiving traffic.";

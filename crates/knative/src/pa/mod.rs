@@ -16,7 +16,7 @@ use super::conditions::Conditions;
 use super::object::{Meta, ObjectRef, conditions_json};
 use super::sks::Protocol;
 use model::moment::Moment;
-use policy::active::Activity;
+use policy::scaling::active::Activity;
 use serde_json::{Map, Value};
 
 /// The conditions that `Ready` depends on.

@@ -10,9 +10,9 @@ use crate::sks::{ServerlessService, SksSpec};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::world::Path;
-use policy::active::Standing;
-use policy::decider::Status;
-use policy::zero::{self, Probe, Target, Verdict, ZeroInput};
+use policy::scaling::active::Standing;
+use policy::scaling::decider::Status;
+use policy::scaling::zero::{self, Probe, Target, Verdict, ZeroInput};
 use std::fmt;
 use std::time::Duration;
 

@@ -10,8 +10,8 @@ use crate::sks::{self, ServerlessService, SksSpec, SksStatus};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::world::Path;
-use policy::decider::Status;
-use policy::zero::{Probe, Target};
+use policy::scaling::decider::Status;
+use policy::scaling::zero::{Probe, Target};
 use std::time::Duration;
 
 fn second(seconds: i64) -> Moment {

@@ -28,7 +28,7 @@ fn misread(error: &ParseError<'_>, text: &str) -> Misread {
     Misread::Syntax(match error {
         ParseError::Invalid | ParseError::TooLong => format!("time: invalid duration {text}"),
         ParseError::NoUnit => format!("time: missing unit in duration {text}"),
-        ParseError::Unit(unit) => format!("time: unknown unit {} in duration {text}", quoted(unit)),
+        ParseError::UnknownUnit(unit) => format!("time: unknown unit {} in duration {text}", quoted(unit)),
     })
 }
 

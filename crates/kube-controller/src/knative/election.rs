@@ -12,7 +12,7 @@ use kube_api::client::Clients;
 use kube_api::client::errors::message;
 use kube_api::name::Name;
 use kube_api::watch::Watch;
-use policy::own;
+use policy::sharding::own;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use knative::pods::Counts;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::profile::Profile;
-use policy::zero::{Probe, Target};
+use policy::scaling::zero::{Probe, Target};
 use std::time::Duration;
 
 pub(super) struct Inputs<'a> {

@@ -15,7 +15,7 @@ use model::revision::{NO_LIMIT, ScaleSpec, Timeouts};
 use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
 use model::settings::{CONCURRENCY, Given, LEARN_CAPACITY, Platform, TARGET};
 use model::world::{Path, Trouble, TroubleKind};
-use policy::own;
+use policy::sharding::own;
 use runtime::clock;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use kube_watch::knative::Installation;
 use model::profile::Profile;
 use model::service::Snapshot;
 use parking_lot::Mutex;
-use policy::reconciler::Reconciler;
+use policy::scaling::reconciler::Reconciler;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};

@@ -54,7 +54,7 @@ impl Activators {
     /// so that they can divide the limit of a pod without a sidecar.
     pub fn of_service(&self, scaled: &Scaled) -> Vec<Arc<PodInfo>> {
         let limit = scaled.settings.revision.container_concurrency as usize;
-        let chosen = policy::subset::choose(self.ready.iter().map(|pod| &*pod.name.name), &scaled.uid, limit);
+        let chosen = policy::sharding::subset::choose(self.ready.iter().map(|pod| &*pod.name.name), &scaled.uid, limit);
         self.ready.iter().filter(|pod| chosen.contains(&*pod.name.name)).cloned().collect()
     }
 

@@ -132,7 +132,7 @@ impl Setting {
             }
             Kind::Number => number.ok_or_else(|| format!("`{text}` is not a number")),
             Kind::Percent => crate::percent::parse(text),
-            Kind::Duration => duration::parse_typed(text).map(|span| span.as_secs_f64()),
+            Kind::Duration => duration::parse_lenient(text).map(|span| span.as_secs_f64()),
             Kind::Choice(words) => {
                 let found = (0u8..).zip(words).find(|(_, word)| word.eq_ignore_ascii_case(text));
                 found

@@ -5,7 +5,7 @@ use super::Kind::{Choice, Count, Duration, Number, Percent};
 use super::Platform::{File, Local, Simulator};
 use super::{Setting, Value};
 use crate::revision::{Metric, NO_LIMIT, WindowSpec};
-use crate::service::USUAL_TIMEOUT;
+use crate::service::DEFAULT_REQUEST_TIMEOUT;
 
 /// An upper bound from here on only guards against overflow, and is not documented.
 pub const UNBOUNDED: f64 = i32::MAX as f64;
@@ -271,7 +271,7 @@ table! {
         kind: Duration,
         default: Derived("off with a request timeout; else 300s, or a longer idle or response-start timeout", |spec| {
             let others = [spec.timeouts.response_start, spec.timeouts.idle];
-            let longest = others.into_iter().flatten().fold(USUAL_TIMEOUT, Ord::max);
+            let longest = others.into_iter().flatten().fold(DEFAULT_REQUEST_TIMEOUT, Ord::max);
             spec.request_timeout().is_none().then_some(longest).into()
         }),
         get: |spec| spec.progress_timeout.into(),

@@ -19,7 +19,7 @@ const BATCH_SIZE: u32 = 32;
 
 /// The most abandoned requests that are held at a pod without a concurrency limit. Such a pod has no slots to protect,
 /// so the requests are held only to measure how slowly it responds.
-pub const UNLIMITED_MAX: usize = 32;
+pub const HOLDS_WITHOUT_LIMIT_MAX: usize = 32;
 
 /// How long one pod has recently taken to begin its responses.
 #[derive(Clone, Copy, Debug, Default)]

@@ -12,7 +12,7 @@
 
 use super::admit::{PodKey, Refused};
 use super::waste::Waste;
-use crate::list::{Arena, Key, List};
+use crate::admission::list::{Arena, Key, List};
 use model::moment::Moment;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

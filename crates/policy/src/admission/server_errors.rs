@@ -6,7 +6,7 @@
 //! A pod is ejected only while the other pods do well. The caller measures that with a *balance*: the good responses of
 //! all pods minus their errors.
 
-use crate::eject::{self, FailureKind};
+use crate::admission::eject::{self, FailureKind};
 use model::moment::Moment;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Interprets a revision's Endpoints: the private object lists its pods, and the public object
 //! lists the activators in its request path.
 
-use crate::backends::Destination;
+use crate::discovery::backends::Destination;
 use model::compat::Compat;
 use model::moment::Moment;
 use std::collections::BTreeSet;

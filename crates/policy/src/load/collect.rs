@@ -1,7 +1,7 @@
 //! A revision's load over time: stable and panic windows for concurrency and for request rate.
 //! Stats fill the windows, and the scale decision reads them.
 
-use crate::window::{SavedWindow, Window};
+use crate::load::window::{SavedWindow, Window};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Aggregation, Metric, WindowSpec};

@@ -4,14 +4,14 @@ pub use crate::scaling::evaluate::{Evaluation, ScaleInputs};
 
 use super::model::RevisionSpec;
 use super::overload::Overload;
-use crate::collect::Collection;
-use crate::decider::Status;
-use crate::scale::Memory;
+use crate::load::collect::Collection;
 use crate::scaling::backlog::Backlog;
+use crate::scaling::decider::Status;
 use crate::scaling::evaluate as current;
 use crate::scaling::needs::NeedState;
+use crate::scaling::scale::Memory;
+use crate::scaling::zero::ZeroState;
 use crate::signal::{Demand, Signals};
-use crate::zero::ZeroState;
 use model::compat::Compat;
 use model::moment::Moment;
 
@@ -42,7 +42,7 @@ impl<'a> ScalerState<'a> {
     }
 }
 
-/// Evaluates a revision. The caller fills in missing reports first ([`crate::reporters`]).
+/// Evaluates a revision. The caller fills in missing reports first ([`crate::load::reporters`]).
 pub fn evaluate(
     spec: &RevisionSpec,
     inputs: &ScaleInputs,

@@ -3,13 +3,13 @@
 pub use crate::scaling::forecast::{Beat, Change, Edge, Forecast, When};
 
 use super::model::RevisionSpec;
-use crate::collect::Collection;
-use crate::decider::Status;
+use crate::load::collect::Collection;
 use crate::overload::Overload;
-use crate::scale::Memory;
 use crate::scaling::backlog::Backlog;
+use crate::scaling::decider::Status;
 use crate::scaling::forecast as current;
-use crate::zero::ZeroState;
+use crate::scaling::scale::Memory;
+use crate::scaling::zero::ZeroState;
 use model::compat::Compat;
 use model::moment::Moment;
 

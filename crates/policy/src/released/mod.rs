@@ -7,7 +7,14 @@ pub mod forecast;
 pub(crate) mod model;
 pub mod overload;
 
-use crate::reporters::Reporters;
+pub use crate::admission::{admit, eject, list, pick, wake};
+pub use crate::discovery::{backends, endpoints, mesh, names, probing};
+pub use crate::load::{collect, reporters, scrape, timeline, window};
+pub use crate::scaling::{active, decider, limit, reconciler, saved, scale, steady, zero};
+pub use crate::sharding::{assign, forward, own, subset};
+pub use crate::sidecar::{drain, probe};
+
+use crate::load::reporters::Reporters;
 use ::model::moment::Moment;
 use ::model::world::PodName;
 use model::Pod;

@@ -8,8 +8,8 @@
 
 pub use crate::scaling::wish_bounds::WishBounds;
 
+use crate::load::window::DelayWindow;
 use crate::scaling::backlog::Backlog;
-use crate::window::DelayWindow;
 use model::moment::Moment;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! triggers a decision before the next tick.
 
 use super::rates::truncate;
-use crate::scale::Decision;
+use crate::scaling::scale::Decision;
 use model::compat::Compat;
 use model::revision::ScaleSpec;
 

@@ -4,8 +4,8 @@
 //! out, and sends warm-up requests that bring back the memory that requests use. If the app later outgrows its
 //! [`allowance`], the platform pages it out again.
 
-use crate::active::{Active, Activity, Idle};
-use crate::zero::{ZeroState, ZeroVerdict};
+use crate::scaling::active::{Active, Activity, Idle};
+use crate::scaling::zero::{ZeroState, ZeroVerdict};
 use model::doze::{Doze, Problems};
 use model::moment::Moment;
 use model::revision::Bounds;
@@ -106,12 +106,12 @@ pub fn is_due(spec: &ServiceSpec, zero: &ZeroState, verdict: &ZeroVerdict, order
 
 /// Returns how much longer a pod that has been ready for `ready_for` must run before it may doze. A new pod gets a
 /// stable window, because apps compile code and fill caches after their start.
-pub fn wait(spec: &ServiceSpec, ready_for: Duration) -> Duration {
+pub fn time_until_allowed(spec: &ServiceSpec, ready_for: Duration) -> Duration {
     spec.scale.stable_window.saturating_sub(ready_for)
 }
 
 /// Returns the state of the service's dozing pod, if it has one.
-pub fn of(view: &ServiceView) -> Option<&Doze> {
+pub fn dozing_state(view: &ServiceView) -> Option<&Doze> {
     view.pods.iter().filter(|pod| !pod.is_leaving()).find_map(|pod: &Pod| pod.doze.as_deref())
 }
 
@@ -121,7 +121,7 @@ pub fn resumed(view: &ServiceView) -> Option<Activity> {
     if !is_enabled(&view.spec) {
         return None;
     }
-    let idle_since = of(view)?.since - view.spec.bounds.retention;
+    let idle_since = dozing_state(view)?.since - view.spec.bounds.retention;
     Some(Activity::restore(Active::No(Idle::NoTraffic), idle_since, true))
 }
 
@@ -132,7 +132,7 @@ pub fn allowance(after_warm_up: u64) -> u64 {
 
 /// Whether the first warm-up has brought back so much memory that the app should be paged out again at once. A second
 /// try helps, because an app may load classes and collect garbage only for its very first request.
-pub fn is_undone(before_doze: u64, after_warm_up: u64) -> bool {
+pub fn needs_second_page_out(before_doze: u64, after_warm_up: u64) -> bool {
     after_warm_up > (before_doze / 2).max(HEADROOM_MIN)
 }
 

@@ -1,16 +1,16 @@
-//! One evaluation of a revision: read its load, compute the desired pods ([`crate::scale`]), then
-//! apply bounds and scale-to-zero ([`crate::zero`]). The autoscaler runs it every tick.
+//! One evaluation of a revision: read its load, compute the desired pods ([`crate::scaling::scale`]), then
+//! apply bounds and scale-to-zero ([`crate::scaling::zero`]). The autoscaler runs it every tick.
 
 use super::wish_bounds::WishBounds;
-use crate::collect::{Collection, Load};
-use crate::decider::Status;
-use crate::limit::{Overrides, Steps};
-use crate::scale::{self, Decision, Memory, Observed, Ready, Undecided};
+use crate::load::collect::{Collection, Load};
 use crate::scaling::backlog::{Backlog, PodBounds};
+use crate::scaling::decider::Status;
 use crate::scaling::doze;
+use crate::scaling::limit::{Overrides, Steps};
 use crate::scaling::needs::NeedState;
+use crate::scaling::scale::{self, Decision, Memory, Observed, Ready, Undecided};
+use crate::scaling::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use crate::signal::{Combined, Demand, Requests, Signals, Situation};
-use crate::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Bounds, ScaleSpec};
@@ -61,7 +61,7 @@ pub struct Evaluation {
     pub verdict: ZeroVerdict,
 }
 
-/// Evaluates a revision. The caller fills in missing reports first ([`crate::reporters`]).
+/// Evaluates a revision. The caller fills in missing reports first ([`crate::load::reporters`]).
 pub fn evaluate(
     spec: &ServiceSpec,
     inputs: &ScaleInputs,

@@ -2,7 +2,7 @@
 //!
 //! The arithmetic follows Knative's Go code, including its results for NaN and overflow.
 
-use crate::limit::{LimitKind, Steps};
+use crate::scaling::limit::{LimitKind, Steps};
 use model::compat::Compat;
 use model::revision::ScaleSpec;
 

@@ -1,9 +1,9 @@
 //! The interface of a platform that applies bounds and scale-to-zero itself, as Knative's
 //! PodAutoscaler reconciler does. It gets the raw decisions in place of [`crate::world::Order`]s.
 
-use crate::active::{Active, Activity};
-use crate::decider::Status;
-use crate::scrape::ScrapeError;
+use crate::load::scrape::ScrapeError;
+use crate::scaling::active::{Active, Activity};
+use crate::scaling::decider::Status;
 use model::revision::RevisionId;
 use model::world::Path;
 
@@ -58,7 +58,7 @@ impl Takeover {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::active::{Idle, Starting};
+    use crate::scaling::active::{Idle, Starting};
     use model::moment::Moment;
 
     #[test]

@@ -5,10 +5,10 @@
 //! few seconds. When the state is restored, the downtime is filled with the last known load, because it would
 //! otherwise count as zero load.
 
-use crate::active::Activity;
-use crate::collect::Collection;
-use crate::decider::Status;
-use crate::scale::SavedMemory;
+use crate::load::collect::Collection;
+use crate::scaling::active::Activity;
+use crate::scaling::decider::Status;
+use crate::scaling::scale::SavedMemory;
 use model::moment::Moment;
 use model::world::Path;
 use std::time::Duration;
@@ -140,7 +140,7 @@ fn add_sample(load: &mut Collection, second: i64, concurrency: f64, rps: f64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collect::{Load, Silence};
+    use crate::load::collect::{Load, Silence};
     use model::compat::Compat;
     use model::revision::{Aggregation, Metric, WindowSpec};
     use model::stat::Stat;

@@ -4,16 +4,16 @@
 //! panics when the panic window needs `panic-threshold` times the ready pods. It then takes the higher of the two
 //! counts and does not scale down, until it has stayed below the threshold for a stable window.
 //!
-//! The caller keeps one [`Memory`] per revision and passes it to [`decide`] on every tick. [`crate::zero`] applies the
+//! The caller keeps one [`Memory`] per revision and passes it to [`decide`] on every tick. [`crate::scaling::zero`] applies the
 //! scale bounds, the initial scale and scale-to-zero afterwards, so the counts in a [`Memory`] are unbounded.
 
 use super::rates::{BacklogRange, Limited, RateLimits, truncate};
 use super::wish_bounds::WishBounds;
-use crate::collect::Load;
-use crate::limit::{LimitKind, Overrides, Steps};
+use crate::load::collect::Load;
+use crate::load::window::DelayWindow;
 use crate::scaling::backlog::PodBounds;
-use crate::steady::Steady;
-use crate::window::DelayWindow;
+use crate::scaling::limit::{LimitKind, Overrides, Steps};
+use crate::scaling::steady::Steady;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::ScaleSpec;

@@ -4,8 +4,8 @@
 //! pods are removed only once the activator is known to be there. [`verdict`] is Knative's rule for
 //! one instant, and [`ZeroState::step`] applies it on each tick.
 
-use crate::active::{Active, Activity, Standing};
-use crate::limit::{LimitKind, Steps};
+use crate::scaling::active::{Active, Activity, Standing};
+use crate::scaling::limit::{LimitKind, Steps};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Bounds, ScaleSpec};
@@ -69,7 +69,7 @@ pub struct ZeroVerdict {
 pub struct ZeroInput<'a> {
     /// Desired pods before bounds, or -1 before the first decision.
     pub desired: i32,
-    /// See [`crate::scale::Decision::excess_burst_capacity`].
+    /// See [`crate::scaling::scale::Decision::excess_burst_capacity`].
     pub excess_burst_capacity: i32,
     /// The ready pods.
     pub ready: u32,
@@ -336,7 +336,7 @@ impl Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::active::{Idle, Starting};
+    use crate::scaling::active::{Idle, Starting};
 
     const BOUNDS: Bounds = Bounds {
         min_scale: 0,

@@ -8,8 +8,8 @@
 //! concurrency limit. Dividing a limit of 1 would leave slots idle while requests wait, and the
 //! sidecar enforces the limit anyway.
 
-use crate::backends::{Backends, Destination};
-use crate::endpoints::Place;
+use crate::discovery::backends::{Backends, Destination};
+use crate::discovery::endpoints::Place;
 use std::ops::Range;
 
 /// The largest capacity, which also means unlimited.

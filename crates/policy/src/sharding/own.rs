@@ -2,7 +2,7 @@
 //!
 //! A hash of `namespace/name` selects a bucket, and the bucket's lease names its owner.
 
-use crate::subset;
+use crate::sharding::subset;
 use model::revision::RevisionId;
 
 /// The prefix of bucket names and of their host names.

@@ -161,8 +161,8 @@ impl Rule {
             Rule::TriggerActive => "trigger-active",
             Rule::Cooldown => "cooldown",
             Rule::NoWakeUp => "no-wake-up",
-            Rule::ActivationScale => crate::limit::LimitKind::ActivationScale.as_str(),
-            Rule::Schedule => crate::limit::LimitKind::Override.as_str(),
+            Rule::ActivationScale => crate::scaling::limit::LimitKind::ActivationScale.as_str(),
+            Rule::Schedule => crate::scaling::limit::LimitKind::Override.as_str(),
         }
     }
 

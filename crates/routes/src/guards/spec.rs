@@ -151,7 +151,7 @@ impl GuardsSpec {
 
 impl RateSpec {
     fn resolve(self) -> Result<RateLimit, String> {
-        let period = at("rateLimit.per", model::duration::parse_typed(self.per.as_ref().map_or("1s", |per| &per.0)))?;
+        let period = at("rateLimit.per", model::duration::parse_lenient(self.per.as_ref().map_or("1s", |per| &per.0)))?;
         if !(Duration::from_secs(1)..=PERIOD_MAX).contains(&period) {
             return Err("rateLimit.per: must be between 1s and 1h".into());
         }

@@ -18,8 +18,8 @@ use crate::load::{Demand, Load, Sample};
 use model::compat::Compat;
 use model::profile::Profile;
 use model::service::ServiceSpec;
-use policy::collect::Silence;
 use policy::hpa;
+use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use super::values::{choice, count, duration};
 use super::{Arrivals, Distribution, PODS_MAX, Policy, Setup};
 use crate::error::InputError;
 use model::compat::Compat;
-use policy::pick::Rule;
+use policy::admission::pick::Rule;
 use std::ops::Range;
 use std::time::Duration;
 

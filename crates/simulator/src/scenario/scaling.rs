@@ -10,8 +10,8 @@ use model::compat::Compat;
 use model::revision::NO_LIMIT;
 use model::service::ServiceSpec;
 use model::settings::{Given, Kind, METRIC, Platform, Problem, TARGET, Value, sleep_after};
-use policy::collect::Silence;
 use policy::hpa::{self, Behavior, PolicyKind, ResourceTarget, Rules, Select};
+use policy::load::collect::Silence;
 use std::time::Duration;
 
 const CPU_TARGET: ResourceTarget = ResourceTarget::Utilization(80);

@@ -5,8 +5,8 @@ use super::setup::{MILLI, Micros};
 use super::shadow::{RequestId, Standing};
 use super::world::{Event, Turn, World};
 use model::world::Path;
-use policy::admit::{Claim, PodKey, Refused, Slot, Ticket, Verdict};
-use policy::timeline::{Kind, MeterReport};
+use policy::admission::admit::{Claim, PodKey, Refused, Slot, Ticket, Verdict};
+use policy::load::timeline::{Kind, MeterReport};
 
 /// A request is sent to a pod at most so many times.
 const TRIES: u32 = 3;

@@ -6,7 +6,7 @@ use super::setup::SECOND;
 use super::world::{Event, World};
 use model::stat::Stat;
 use model::world::Path;
-use policy::timeline::{MeterReport, Report};
+use policy::load::timeline::{MeterReport, Report};
 use std::sync::Arc;
 use std::time::Duration;
 

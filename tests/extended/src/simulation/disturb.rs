@@ -4,7 +4,7 @@ use super::platform::Phase;
 use super::setup::{MILLI, SECOND, limit};
 use super::shadow::RequestId;
 use super::world::{Event, Turn, World};
-use policy::admit::{PodKey, Refused};
+use policy::admission::admit::{PodKey, Refused};
 
 impl World {
     pub(super) fn disturb(&mut self) {

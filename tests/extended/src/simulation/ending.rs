@@ -4,7 +4,7 @@ use super::invariant::{Invariant, Violation};
 use super::setup::{MILLI, SECOND};
 use super::shadow::RequestId;
 use super::world::{Event, World};
-use policy::admit::Refused;
+use policy::admission::admit::Refused;
 
 /// As many requests at most to try all slots at the end.
 const TRIED_AT_END: u64 = 200;

@@ -5,7 +5,7 @@
 //! to notice.
 
 use model::moment::Moment;
-use policy::admit::{Admission, Claim, PodKey, Slot, Ticket, Verdict};
+use policy::admission::admit::{Admission, Claim, PodKey, Slot, Ticket, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use tests::support::draw::Draw;
 

@@ -25,7 +25,7 @@ pub enum Invariant {
     Wanted,
     /// The direct path only leads to pods, and only with spare load.
     Path,
-    /// [`policy::admit::Admission::check`] agrees.
+    /// [`policy::admission::admit::Admission::check`] agrees.
     SelfCheck,
     /// The core does not panic.
     Panic,

@@ -3,8 +3,8 @@
 //! Clients come, wait, are served, handed back, and leave in every state; pods
 //! start, crash, lose their readiness, are resized, doubted and removed; stats
 //! become decisions, and decisions pods and paths. Nothing of it is real but
-//! the core: [`policy::admit`], [`policy::timeline`], [`policy::collect`],
-//! [`policy::scale`] and [`policy::zero`], called as the shells call them.
+//! the core: [`policy::admission::admit`], [`policy::load::timeline`], [`policy::load::collect`],
+//! [`policy::scaling::scale`] and [`policy::scaling::zero`], called as the shells call them.
 //!
 //! A second book-keeping (`shadow`) says after each call what has to hold
 //! ([`Invariant`]). That it can notice anything is shown by planted faults

@@ -3,8 +3,8 @@
 
 use super::setup::MILLI;
 use super::world::{Event, World};
-use policy::admit::PodKey;
-use policy::timeline::Timeline;
+use policy::admission::admit::PodKey;
+use policy::load::timeline::Timeline;
 use std::collections::BTreeSet;
 
 /// How far a pod is.

@@ -8,12 +8,12 @@ use model::moment::Moment;
 use model::revision::Metric;
 use model::stat::Stat;
 use model::world::Path;
-use policy::active::{Active, Activity};
-use policy::collect::Collection;
-use policy::decider::Status;
-use policy::limit::Overrides;
-use policy::scale::{Memory, Observed, Ready, decide};
-use policy::zero::{ZeroInput, ZeroState, ZeroVerdict};
+use policy::load::collect::Collection;
+use policy::scaling::active::{Active, Activity};
+use policy::scaling::decider::Status;
+use policy::scaling::limit::Overrides;
+use policy::scaling::scale::{Memory, Observed, Ready, decide};
+use policy::scaling::zero::{ZeroInput, ZeroState, ZeroVerdict};
 use std::time::Duration;
 
 /// A start is given up so much later than its deadline.

@@ -2,9 +2,9 @@
 
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
-use policy::admit;
-use policy::collect::Silence;
-use policy::pick::Rule;
+use policy::admission::admit;
+use policy::admission::pick::Rule;
+use policy::load::collect::Silence;
 use std::time::Duration;
 use tests::support::draw::Draw;
 

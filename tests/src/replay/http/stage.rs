@@ -11,7 +11,7 @@ use model::compat::Compat;
 use model::revision::{RevisionId, Timeouts};
 use model::world::Routes;
 use observe::{Component, Identity, Observer, Setup};
-use policy::mesh::MeshMode;
+use policy::discovery::mesh::MeshMode;
 use policy::revision::RevisionSpec;
 use policy::world::Snapshot;
 use runtime::net::fds::Budget;

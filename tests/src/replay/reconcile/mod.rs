@@ -6,8 +6,8 @@ mod whole;
 use super::row::{Verdict, at, differs, float, part, same};
 use model::compat::Compat;
 use model::revision::ScaleSpec;
-use policy::active::{Active, Activity, Idle, Standing, Starting};
-use policy::zero::{num_activators, shown_scale};
+use policy::scaling::active::{Active, Activity, Idle, Standing, Starting};
+use policy::scaling::zero::{num_activators, shown_scale};
 use serde_json::Value;
 
 pub(super) fn judge(row: &Value, mode: Compat) -> Verdict {

@@ -16,8 +16,8 @@ use knative::pods::Counts;
 use knative::sks::{self, Protocol, ServerlessService, SksSpec, SksStatus};
 use model::compat::Compat;
 use model::moment::Moment;
-use policy::decider::Status;
-use policy::zero::Probe;
+use policy::scaling::decider::Status;
+use policy::scaling::zero::Probe;
 use serde_json::Value;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use futures::future::join_all;
-use policy::admission::abandoned::{HOLD_MAX, HOLD_MIN, UNLIMITED_MAX};
+use policy::admission::abandoned::{HOLD_MAX, HOLD_MIN, HOLDS_WITHOUT_LIMIT_MAX};
 use tests::support::apps::RealApp;
 use tests::support::wire::h2c;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -200,7 +200,7 @@ async fn a_response_to_a_request_that_was_sent_after_the_client_left_frees_the_s
 #[tokio::test(start_paused = true)]
 async fn abandoned_requests_are_no_load() {
     pace_clock();
-    for (limit, abandoned) in [(3, 3), (0, UNLIMITED_MAX + 8)] {
+    for (limit, abandoned) in [(3, 3), (0, HOLDS_WITHOUT_LIMIT_MAX + 8)] {
         let app = App::gated().await;
         let mut front = Front::start(Entry::Both, app.address, limit, Compat::Better).await;
         let clients = join_all((0..abandoned).map(|_| send(front.address, GET))).await;

@@ -9,8 +9,8 @@ use jiff::tz::TimeZone;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::service::Snapshot;
-use policy::collect::Silence;
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
+use policy::load::collect::Silence;
 use policy::signal::{
     Fallback, FallbackBehavior, MetricType, Reading, Requests, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue,
     Usage,

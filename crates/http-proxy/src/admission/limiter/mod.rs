@@ -1,12 +1,12 @@
-//! The concurrency limiter: [`policy::admit`] behind one short lock. Slots and queue positions are
+//! The concurrency limiter: [`policy::admission::admit`] behind one short lock. Slots and queue positions are
 //! released on drop, so a disconnected client leaks neither.
 
 pub mod departure;
 
 use model::moment::Moment;
 use parking_lot::Mutex;
-use policy::admit::{Admission, Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
-use policy::pick::Rule;
+use policy::admission::admit::{Admission, Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
+use policy::admission::pick::Rule;
 use runtime::clock;
 use std::future::Future;
 use std::net::IpAddr;

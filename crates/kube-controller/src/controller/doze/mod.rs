@@ -87,8 +87,8 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     let is_alone = context.cluster.pods_of(&scaled).iter().all(|other| other.terminating || other.uid == pod.uid);
     let ready_for =
         pod.resources.ready_since().and_then(|since| Timestamp::now().duration_since(since).try_into().ok());
-    let is_old_enough =
-        pod.dozing().is_some() || doze::wait(&scaled.settings.revision, ready_for.unwrap_or_default()).is_zero();
+    let is_old_enough = pod.dozing().is_some()
+        || doze::time_until_allowed(&scaled.settings.revision, ready_for.unwrap_or_default()).is_zero();
     // A container that starts again needs its requests.
     Some(if order.doze && is_alone && pod.ready && is_old_enough { Goal::Doze(room) } else { Goal::Wake })
 }

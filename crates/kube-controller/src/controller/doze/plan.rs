@@ -111,7 +111,8 @@ pub(super) fn after_refusal(record: &Record, goal: Goal, message: &str, now: Tim
 
 /// The record that asks for a second reclaim, if the first warm-up has undone the first.
 pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) -> Option<Record> {
-    let is_undone = record.memory.is_none() && report.is_paged_out && doze::is_undone(report.before, report.total());
+    let is_undone =
+        record.memory.is_none() && report.is_paged_out && doze::needs_second_page_out(report.before, report.total());
     let memory = Some((report.before, report.total()));
     is_undone.then(|| Record { reclaim: Some(MicroTime(now)), memory, ..record.clone() })
 }

@@ -10,7 +10,7 @@ use http::HeaderMap;
 use k8s_openapi::jiff::Timestamp;
 use kube_api::name::Name;
 use kube_api::names::ANNOUNCE_PORT;
-use policy::names::is_pod_of;
+use policy::discovery::names::is_pod_of;
 use runtime::net::listen::listen;
 use std::net::IpAddr;
 use std::sync::Arc;

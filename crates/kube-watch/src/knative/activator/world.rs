@@ -8,7 +8,7 @@ use crate::announce::VALID_FOR;
 use crate::publish::PAUSE_PER_SERVICE;
 use kube_api::name::Name;
 use model::service::{ServiceView, Snapshot};
-use policy::names::private_service;
+use policy::discovery::names::private_service;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Chooses the pod for a request, and keeps requests from pods that respond with errors.
 
 use super::{Admission, Pod, PodKey, Ticket};
+use crate::admission::eject::{FailureKind, may_eject};
+use crate::admission::list::Key;
+use crate::admission::pick::{Candidate, Rule, pick};
 use crate::admission::server_errors::{Streak, WAIT_MAX};
-use crate::eject::{FailureKind, may_eject};
-use crate::list::Key;
-use crate::pick::{Candidate, Rule, pick};
 use model::moment::Moment;
 use std::time::Duration;
 

@@ -20,8 +20,8 @@ mod pods;
 mod tests;
 
 use super::queue::{Lane, Outcome, Queue, Waiter};
-use crate::list::{Arena, Key};
-use crate::pick::{Candidate, Rule};
+use crate::admission::list::{Arena, Key};
+use crate::admission::pick::{Candidate, Rule};
 use model::moment::Moment;
 use pods::Pod;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! The pods of an [`Admission`]: how they are added, removed and suspended, and how many slots they have.
 
 use super::{Admission, PodKey, Ticket};
+use crate::admission::eject::{FailureKind, may_eject};
 use crate::admission::server_errors::Streak;
-use crate::eject::{FailureKind, may_eject};
 use std::collections::BTreeMap;
 
 #[derive(Debug)]

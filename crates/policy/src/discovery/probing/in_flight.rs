@@ -1,7 +1,7 @@
 //! Tracks probes in flight.
 
 use super::{Probe, ProbeId, Subject};
-use crate::backends::Destination;
+use crate::discovery::backends::Destination;
 use model::moment::Moment;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -15,9 +15,9 @@ mod in_flight;
 mod per_pod;
 mod rounds;
 
-use crate::backends::{Backends, Destination};
-use crate::endpoints::Listed;
-use crate::mesh::MeshMode;
+use crate::discovery::backends::{Backends, Destination};
+use crate::discovery::endpoints::Listed;
+use crate::discovery::mesh::MeshMode;
 pub use backoff::step;
 use model::compat::Compat;
 use model::moment::Moment;

@@ -17,9 +17,9 @@
 use super::backoff::shared_step;
 use super::in_flight::InFlight;
 use super::{Answer, ProbeId, Settings, Subject};
-use crate::backends::{Backends, Destination};
-use crate::endpoints::Listed;
-use crate::mesh::MeshMode;
+use crate::discovery::backends::{Backends, Destination};
+use crate::discovery::endpoints::Listed;
+use crate::discovery::mesh::MeshMode;
 use model::moment::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -283,7 +283,7 @@ impl PerPod {
         let mut delay = self.next_delay(failing_for);
         if result == Answer::Odd {
             // No sidecar responds this way, so the probes reach an app, and each one costs it a request.
-            delay = delay.max(crate::probe::backoff(failing_for));
+            delay = delay.max(crate::sidecar::probe::backoff(failing_for));
         }
         if let Some(pod) = self.pods.get_mut(name) {
             pod.due = Some(now + delay);

@@ -9,9 +9,9 @@
 
 use super::in_flight::InFlight;
 use super::{Answer, ProbeId, Settings, Subject};
-use crate::backends::{Backends, Destination};
-use crate::endpoints::Listed;
-use crate::mesh::MeshMode;
+use crate::discovery::backends::{Backends, Destination};
+use crate::discovery::endpoints::Listed;
+use crate::discovery::mesh::MeshMode;
 use model::moment::Moment;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 use super::per_pod::{PROBES_MAX, RETRY_PODS_EVERY};
 use super::*;
-use crate::mesh::MeshMode;
+use crate::discovery::mesh::MeshMode;
 
 const SERVICE: &str = "172.16.0.9:80";
 

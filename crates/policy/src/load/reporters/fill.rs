@@ -6,7 +6,7 @@
 
 use super::Reporters;
 use super::reporter::{Estimate, Reporter};
-use crate::collect::Collection;
+use crate::load::collect::Collection;
 use model::moment::Moment;
 use std::time::Duration;
 

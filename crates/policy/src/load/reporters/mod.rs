@@ -16,7 +16,7 @@ pub use fill::COUNTS_ON;
 pub use reporter::PUSHES;
 pub use saved::{SavedReporter, SavedReporters};
 
-use crate::collect::{Collection, Dropped};
+use crate::load::collect::{Collection, Dropped};
 use model::moment::Moment;
 use model::service::Pod;
 use model::stat::Stat;

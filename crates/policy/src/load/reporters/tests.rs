@@ -1,6 +1,6 @@
 use super::*;
-use crate::collect::{Load, Silence};
-use crate::timeline::{Meter, MeterReport};
+use crate::load::collect::{Load, Silence};
+use crate::load::timeline::{Meter, MeterReport};
 use model::compat::Compat;
 use model::revision::{Aggregation, Metric, WindowSpec};
 use model::service::PodState;

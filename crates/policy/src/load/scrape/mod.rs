@@ -5,7 +5,7 @@
 //! [`Compat::Better`] one failing pod does not void the round.
 //!
 //! [`way`] selects direct scraping (`pods`) or scraping through a mesh (`service`). Pods that push
-//! their stats are tracked by [`crate::reporters`].
+//! their stats are tracked by [`crate::load::reporters`].
 
 pub mod news;
 mod pods;

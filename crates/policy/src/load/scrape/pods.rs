@@ -1,7 +1,7 @@
 //! Scrapes a sample of pods directly, and substitutes another pod for each that fails.
 
 use super::{Candidate, Known, Missed, Outcome, PodStat, ScrapeError, Sum};
-use crate::collect::sample_size;
+use crate::load::collect::sample_size;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::stat::Stat;

@@ -5,7 +5,7 @@
 //! stable window. The stats of younger pods are kept in reserve, in case old pods are too few.
 
 use super::{Missed, Outcome, PodStat, ScrapeError, Sum};
-use crate::collect::sample_size;
+use crate::load::collect::sample_size;
 use model::stat::Stat;
 use std::collections::BTreeSet;
 use std::sync::Arc;

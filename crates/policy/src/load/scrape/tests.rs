@@ -1,7 +1,7 @@
 use super::news::{News, Told};
 use super::way::Way;
 use super::*;
-use crate::mesh::MeshMode;
+use crate::discovery::mesh::MeshMode;
 
 const WINDOW: Duration = Duration::from_secs(60);
 const NOW: Moment = Moment::from_unix_millis(1_000_000);
@@ -50,7 +50,7 @@ fn scrapes_in_flight_never_exceed_the_sample_size() {
     for count in [1, 4, 100, 5000] {
         let mut round = scrape(count, Compat::Strict);
         let asked: Vec<Ask> = std::iter::from_fn(|| round.ask()).collect();
-        assert_eq!(asked.len(), crate::collect::sample_size(count as f64) as usize);
+        assert_eq!(asked.len(), crate::load::collect::sample_size(count as f64) as usize);
         let distinct: std::collections::BTreeSet<String> = asked.iter().map(|ask| format!("{ask:?}")).collect();
         assert_eq!(distinct.len(), asked.len());
         round.answer(asked[0], Err(Missed::Other));

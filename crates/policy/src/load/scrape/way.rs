@@ -1,7 +1,7 @@
 //! Selects direct or Service scraping, following `mesh-compatibility-mode`.
 
 use super::ScrapeError;
-use crate::mesh::MeshMode;
+use crate::discovery::mesh::MeshMode;
 
 /// The scrape mode of one revision: direct, or through its Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

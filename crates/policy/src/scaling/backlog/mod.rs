@@ -22,9 +22,9 @@ mod track;
 pub use estimate::{Check, Estimate, UnderBacklog, Work};
 pub use model::profile::{self, Profile};
 
-use crate::collect::Collection;
+use crate::load::collect::Collection;
+use crate::load::window::DelayWindow;
 use crate::scaling::evaluate::ScaleInputs;
-use crate::window::DelayWindow;
 use model::moment::Moment;
 use model::revision::{Metric, WindowSpec};
 use model::service::{Pod, ServiceSpec};
@@ -93,7 +93,7 @@ pub struct Sizing {
     /// The pods that the case needs.
     pub pods: i32,
     /// The cap on the decision: `pods`, or more if existing pods should stay.
-    pub most: i32,
+    pub max_pods: i32,
 }
 
 /// The bounds on the pod count while the windows hold a backlog.
@@ -128,8 +128,7 @@ pub struct Backlog {
     pub start: Option<f64>,
     /// When the oldest of the starting pods was created.
     pub starting_since: Option<Moment>,
-    /// The ready pods at the last evaluation, and the second in which that number last changed.
-    pub ready: (u32, i64),
+    pub ready: ReadyPods,
     /// The second of the last evaluation.
     pub evaluated: Option<i64>,
     /// The current backlog, if there is one.
@@ -148,6 +147,14 @@ pub struct Backlog {
     pub sizing: Option<Sizing>,
 }
 
+/// The ready pods at the last evaluation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadyPods {
+    pub pods: u32,
+    /// The second in which their number last changed.
+    pub changed_at: i64,
+}
+
 impl Backlog {
     pub fn new(windows: &WindowSpec) -> Backlog {
         Backlog {
@@ -155,7 +162,7 @@ impl Backlog {
             pods_report: false,
             start: None,
             starting_since: None,
-            ready: (0, 0),
+            ready: ReadyPods::default(),
             evaluated: None,
             current: None,
             burst_reported: None,
@@ -245,7 +252,7 @@ impl Backlog {
         self.catch_up(&seconds, inputs.ready, now);
 
         self.sizing = self.size(&seconds, inputs, existing, now);
-        let Sizing { case, most: max, .. } = self.sizing?;
+        let Sizing { case, max_pods: max, .. } = self.sizing?;
         let windows_lag = self.current.is_some() && spec.scale.metric == Metric::Concurrency && case != Case::Recurring;
         let min = if windows_lag { round_up(seconds.knative_count(now.unix_seconds())).min(max) } else { 0 };
         Some(PodBounds { min, is_urgent: case == Case::WaitLimit, max })
@@ -258,7 +265,7 @@ impl Backlog {
         // With a target below 1, a single request would ask for several pods.
         let has_fractional_target = scales_on_concurrency && scale.target < 1.0;
         if has_fractional_target && existing <= 1 && seconds.has_one_request(now) {
-            return Some(Sizing { case: Case::OneRequest, sum: None, pods: 1, most: 1 });
+            return Some(Sizing { case: Case::OneRequest, sum: None, pods: 1, max_pods: 1 });
         }
         let recently_needed = self.recent.largest().unwrap_or(0).max(1);
         let Some(current) = self.current else {
@@ -282,7 +289,7 @@ impl Backlog {
         self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback)));
         let pods = round_up(sum.map_or(fallback, |sum| sum.pods.max(fallback)));
         // The cap includes the existing pods, so that no pod is cancelled while requests wait.
-        Some(Sizing { case, sum, pods, most: pods.max(existing).max(recently_needed) })
+        Some(Sizing { case, sum, pods, max_pods: pods.max(existing).max(recently_needed) })
     }
 
     /// Sizes for the current load, if the stable window still holds a backlog that has drained.
@@ -299,7 +306,7 @@ impl Backlog {
         }
         let pods = round_up(seconds.knative_count(second));
         let kept = self.needed.largest().unwrap_or(0).min(existing);
-        Some(Sizing { case: Case::Drained, sum: None, pods, most: pods.max(kept).max(recently_needed) })
+        Some(Sizing { case: Case::Drained, sum: None, pods, max_pods: pods.max(kept).max(recently_needed) })
     }
 
     /// Whether there was a backlog in the stable window that ends with `second`.

@@ -91,7 +91,7 @@ impl Queue<'_> {
         }
 
         // The backlog is settled if it has lasted for that whole span, with the same ready pods.
-        let (_, ready_changed) = self.backlog.ready;
+        let ready_changed = self.backlog.ready.changed_at;
         let is_settled = earlier >= self.current.first && earlier - 1 > ready_changed;
         let is_scaling_up = self.inputs.starting > 0 && ready_changed >= self.current.first;
         if !self.has_concurrency_limit() && is_settled && !is_scaling_up {

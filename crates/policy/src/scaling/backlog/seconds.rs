@@ -4,7 +4,7 @@
 //! next second into the current one. Requests in flight are therefore read as the larger of two seconds, and the
 //! arrival rate as the median of three.
 
-use crate::collect::Collection;
+use crate::load::collect::Collection;
 use model::moment::Moment;
 use model::revision::Metric;
 use model::service::ServiceSpec;

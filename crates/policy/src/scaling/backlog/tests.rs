@@ -73,7 +73,7 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
     let most = |starting, desired| {
         let mut backlog = Backlog::new(&spec.windows);
         backlog.assume(Profile::parse("request=100ms,start=15s"));
-        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
         let inputs = ScaleInputs { ready: 0, starting, pods: true, floor: None, in_path_for: None };
         let sizes = (1..=5_u8).map(|second| {
             load.add(at(second.into()), 200.0 * f64::from(second), 200.0);
@@ -89,7 +89,7 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
 fn a_restarted_autoscaler_sees_a_backlog_only_beyond_the_ready_pods() {
     let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
     for (in_flight, has_backlog) in [(20.0, false), (21.0, true)] {
-        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
         load.add(at(1), in_flight, 10.0);
         let inputs = ScaleInputs { ready: 2, starting: 0, pods: true, floor: None, in_path_for: None };
         assert_eq!(Backlog::new(&spec.windows).evaluate(&spec, &inputs, 3, &mut load, at(1)).is_some(), has_backlog);
@@ -102,7 +102,7 @@ fn absurd_loads_and_clock_steps_do_not_panic() {
     let odd = [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308];
     for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
         let mut backlog = Backlog::new(&spec.windows);
-        let mut load = Collection::new(&spec.windows, crate::collect::Silence::Idle, Default::default());
+        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
         for (ready, second) in [0, 1, u32::MAX].into_iter().cycle().zip([0, 1, 2, 3, 9_000_000_000, -9_000_000_000, 4])
         {
             load.add(at(second), in_flight, arrived);

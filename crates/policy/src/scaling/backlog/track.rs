@@ -15,7 +15,7 @@ impl Backlog {
     pub(super) fn catch_up(&mut self, seconds: &Seconds<'_>, ready: u32, now: Moment) {
         let second = now.unix_seconds();
         let from = self.evaluated.unwrap_or(second).clamp(second - LOOKBACK_MAX, second);
-        let (ready_before, _) = self.ready;
+        let ready_before = self.ready.pods;
         // Pods that became ready since the last evaluation did not serve the seconds in between. At the first
         // evaluation after a restart, the ready pods have been serving all along.
         let serving = if self.evaluated.is_some() { ready_before.min(ready) } else { ready };
@@ -29,7 +29,7 @@ impl Backlog {
             self.estimate.update((second - from) as f64, seconds.slots(ready));
         }
         if ready != ready_before {
-            self.ready = (ready, second);
+            self.ready = super::ReadyPods { pods: ready, changed_at: second };
         }
         self.evaluated = Some(second);
         self.needed.release(now);

@@ -16,7 +16,7 @@ mod window;
 pub use responses::Responses;
 pub use window::{Second, WINDOW_MAX};
 
-use crate::window::DelayWindow;
+use crate::load::window::DelayWindow;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Metric;
@@ -57,7 +57,7 @@ pub struct Capacity {
     /// The highest rate of responses per pod. It fades with time.
     pub best: f64,
     /// The highest rate of all pods together, and the number of pods that reached it. The rate fades with time.
-    pub record: (f64, u32),
+    pub record: RecordRate,
     /// Whether the latest responses were slow, however long ago they were.
     pub has_slowed: bool,
     /// The capacity, from when the pods fall behind until `needed` is empty again.
@@ -75,7 +75,7 @@ pub struct Learned {
     /// The responses per second that one pod can give.
     pub rate: f64,
     /// The most pods that this rule may order.
-    pub most: u32,
+    pub max_pods: u32,
     /// The number of pods that first fell behind. The overload is over once that many could serve the arrivals.
     pub overloaded: u32,
 }
@@ -112,6 +112,15 @@ fn retention(spec: &ServiceSpec) -> Duration {
     spec.windows.stable.saturating_add(spec.scale.scale_down_delay)
 }
 
+/// The highest rate of responses that all pods have reached together.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct RecordRate {
+    /// In responses per second.
+    pub rate: f64,
+    /// The pods that reached the rate.
+    pub pods: u32,
+}
+
 impl Capacity {
     pub fn new(spec: &ServiceSpec, now: Moment) -> Capacity {
         Capacity {
@@ -119,7 +128,7 @@ impl Capacity {
             evaluated: now.unix_seconds(),
             last_arrival: now.unix_seconds(),
             best: 0.0,
-            record: (0.0, 1),
+            record: RecordRate { rate: 0.0, pods: 1 },
             has_slowed: false,
             learned: None,
             needed: DelayWindow::new(retention(spec), Duration::from_secs(1)),
@@ -205,14 +214,14 @@ impl Capacity {
         if is_behind || arrival_rate > learned.rate * f64::from(learned.overloaded) {
             // `as` saturates, and maps NaN to 0.
             let pods = (arrival_rate / (UTILIZATION * learned.rate)).ceil() as u32;
-            self.needed.record(now, i32::try_from(pods.min(learned.most)).unwrap_or(i32::MAX));
+            self.needed.record(now, i32::try_from(pods.min(learned.max_pods)).unwrap_or(i32::MAX));
         }
     }
 
     /// Ages the rates by `elapsed` seconds. A learned capacity fades by growing, because it then asks for fewer pods.
     fn fade(&mut self, elapsed: f64) {
         let factor = (elapsed / FORGET_AFTER).exp2();
-        let (record_rate, _) = &mut self.record;
+        let record_rate = &mut self.record.rate;
         *record_rate /= factor;
         self.best /= (elapsed / BEST_HALF_LIFE).exp2();
         if let Some(learned) = &mut self.learned {
@@ -226,7 +235,7 @@ impl Capacity {
     /// Updates the rates and the learned capacity from `window`. Returns whether the pods are behind.
     fn learn(&mut self, window: &Window, ready: u32) -> bool {
         let total_rate = window.response_rate();
-        let (record_rate, record_pods) = &mut self.record;
+        let RecordRate { rate: record_rate, pods: record_pods } = &mut self.record;
         if total_rate > GAIN_MIN * *record_rate {
             *record_rate = total_rate;
             *record_pods = ready.max(1);
@@ -242,7 +251,7 @@ impl Capacity {
         let is_behind = window.is_mostly_abandoned() && self.has_slowed;
         if is_behind {
             let overloaded = self.learned.map_or(ready, |learned| learned.overloaded);
-            self.learned = Some(Learned { rate: self.best, most: max_pods, overloaded });
+            self.learned = Some(Learned { rate: self.best, max_pods, overloaded });
         } else if let Some(learned) = &mut self.learned {
             learned.rate = learned.rate.max(self.best);
         }

@@ -1,9 +1,9 @@
 use super::*;
-use crate::collect::{Collection, Silence};
-use crate::decider::Status;
-use crate::scale::Memory;
+use crate::load::collect::{Collection, Silence};
 use crate::scaling::backlog::Backlog;
+use crate::scaling::decider::Status;
 use crate::scaling::evaluate::{ScaleInputs, ScalerState, evaluate};
+use crate::scaling::scale::Memory;
 use model::compat::Compat;
 use model::service::PodState;
 use model::world::Path;

@@ -14,12 +14,12 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use crate::collect::Collection;
-use crate::decider::Status;
-use crate::limit::LimitKind;
-use crate::scale::Memory;
+use crate::load::collect::Collection;
 use crate::scaling::backlog::Backlog;
-use crate::zero::ZeroState;
+use crate::scaling::decider::Status;
+use crate::scaling::limit::LimitKind;
+use crate::scaling::scale::Memory;
+use crate::scaling::zero::ZeroState;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Metric;

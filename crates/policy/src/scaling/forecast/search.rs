@@ -6,7 +6,7 @@
 use super::simulation::Simulation;
 use super::steps::{STEP_MAX, load_at, max_load, step_of};
 use super::{Beat, Change, Course, Edge, Forecast, When};
-use crate::limit::LimitKind;
+use crate::scaling::limit::LimitKind;
 use model::moment::Moment;
 use model::revision::{Aggregation, Metric};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::Course;
 use super::search::Search;
-use crate::limit::{LimitKind, Steps};
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
+use crate::scaling::limit::{LimitKind, Steps};
 use model::moment::Moment;
 use model::world::Path;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Checks forecasts by feeding the predicted load to the real evaluation.
 
 use super::*;
-use crate::collect::Silence;
+use crate::load::collect::Silence;
 use crate::scaling::evaluate::{Evaluation, ScaleInputs, ScalerState, evaluate};
 use model::revision::{Aggregation, Bounds, ScaleSpec, WindowSpec};
 use model::service::ServiceSpec;

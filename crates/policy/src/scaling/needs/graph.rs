@@ -79,7 +79,7 @@ impl Graph {
     ///
     /// An active keeper is preferred to a dozing one, and a dozing one to one that only has pods. No node keeps itself
     /// through a cycle.
-    pub fn spread(&self, states: &[State]) -> Vec<Option<Keeper>> {
+    pub fn keepers(&self, states: &[State]) -> Vec<Option<Keeper>> {
         // Each node records only the first two sources that reach it, which keeps the walk linear. One source would not
         // be enough: a node further on may be that source itself, and must then be reached by another.
         let mut reached_by = vec![[None; 2]; self.edges.len()];

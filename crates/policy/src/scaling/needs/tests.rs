@@ -34,7 +34,7 @@ fn the_walks_agree_with_a_table_of_all_paths() {
         let graph = Graph::new(edges.clone());
         let reaches = paths(&edges, false);
 
-        for (node, keeper) in graph.spread(&states).into_iter().enumerate() {
+        for (node, keeper) in graph.keepers(&states).into_iter().enumerate() {
             let keeps = |other: usize| match states[other] {
                 State::Active | State::Dozing => other != node && reaches[other][node],
                 State::HasPods => edges[other].contains(&Edge { to: node, is_awaited: true }),
@@ -66,7 +66,7 @@ fn a_long_ring_needs_no_deep_stack() {
     assert_eq!(graph.deadlocks().len(), COUNT);
     let mut states = vec![State::Asleep; COUNT];
     states[7] = State::Active;
-    assert_eq!(graph.spread(&states).iter().flatten().count(), COUNT - 1);
+    assert_eq!(graph.keepers(&states).iter().flatten().count(), COUNT - 1);
 }
 
 /// A name in `needs` that ends in `!` is awaited.

@@ -8,9 +8,9 @@ use crate::model::cluster::{Cluster, Phase};
 use crate::scenario::overload::RequestKind;
 use model::world::PodName;
 use policy::admission::abandoned::ResponseTimes;
-use policy::admit::PodKey;
-use policy::list::Key;
-use policy::pick::Rule;
+use policy::admission::admit::PodKey;
+use policy::admission::list::Key;
+use policy::admission::pick::Rule;
 use std::collections::{BTreeSet, VecDeque};
 
 /// The seconds that an error takes.

@@ -1,8 +1,8 @@
 //! One proxy's queue and slots: the activator's, or a sidecar's.
 
-use policy::admit::{Admission, Bounds, Slot, Ticket};
-use policy::list::Key;
-use policy::pick::Rule;
+use policy::admission::admit::{Admission, Bounds, Slot, Ticket};
+use policy::admission::list::Key;
+use policy::admission::pick::Rule;
 use std::collections::BTreeMap;
 
 /// The index of the activator's gate.

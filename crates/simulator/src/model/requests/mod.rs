@@ -22,7 +22,7 @@ use crate::scenario::overload::Overload;
 use clients::{Attempt, Source};
 use gate::{ACTIVATOR, Gate, Passage};
 use model::moment::Moment;
-use policy::list::{Arena, Key};
+use policy::admission::list::{Arena, Key};
 use processor::{Job, Processor};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Cores that requests share equally.
 
 use crate::scenario::overload::App;
-use policy::list::Key;
+use policy::admission::list::Key;
 use std::collections::BTreeMap;
 
 /// Names a job: the progress at which it ends, and a serial number.

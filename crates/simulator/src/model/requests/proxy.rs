@@ -8,9 +8,9 @@ use super::gate::{ACTIVATOR, Passage, Place};
 use super::{Event, Request, Requests, moment};
 use crate::model::steps;
 use crate::scenario::overload::{Disconnect, RequestKind};
-use policy::admission::abandoned::UNLIMITED_MAX;
-use policy::admit::{Claim, Slot, Verdict};
-use policy::list::Key;
+use policy::admission::abandoned::HOLDS_WITHOUT_LIMIT_MAX;
+use policy::admission::admit::{Claim, Slot, Verdict};
+use policy::admission::list::Key;
 use std::time::Duration;
 
 impl Requests {
@@ -124,7 +124,8 @@ impl Requests {
         self.sums.responses.abandoned += u32::from(!has_head);
         // A stream's app finds out when it writes.
         let disconnect = if has_head { Disconnect::Cancels } else { self.model.app.disconnect };
-        let has_place = self.scenario.service.container_concurrency > 0 || self.pods[pod].holds.len() < UNLIMITED_MAX;
+        let has_place =
+            self.scenario.service.container_concurrency > 0 || self.pods[pod].holds.len() < HOLDS_WITHOUT_LIMIT_MAX;
         match (disconnect, attempt.kind) {
             (Disconnect::Cancels, _) | (Disconnect::Closes, RequestKind::LongPoll) => return self.cancel(key),
             (Disconnect::Ignores, _) if self.model.has_rules && has_place => self.hold(key, pod),

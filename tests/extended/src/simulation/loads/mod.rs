@@ -17,7 +17,7 @@ pub use simulator::scenario::Clients;
 
 use model::compat::Compat;
 use model::revision::{Aggregation, Bounds, Metric, NO_LIMIT, ScaleSpec, Timeouts, WindowSpec};
-use policy::collect::Silence;
+use policy::load::collect::Silence;
 use policy::revision::RevisionSpec;
 use simulator::load::Demand;
 use simulator::scenario::{Arrivals, Hpa, Pods, Policy, Requests, Scenario};

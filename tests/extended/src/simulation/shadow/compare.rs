@@ -2,7 +2,7 @@
 
 use super::{Shadow, Standing};
 use crate::simulation::invariant::{Invariant, Violation};
-use policy::admit::{Admission, PodKey, Ticket};
+use policy::admission::admit::{Admission, PodKey, Ticket};
 use std::fmt::Arguments;
 
 impl Shadow {

@@ -11,7 +11,7 @@ mod compare;
 
 use super::invariant::{Invariant, Violation};
 use model::moment::Moment;
-use policy::admit::{Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
+use policy::admission::admit::{Bounds, Claim, PodKey, Refused, Slot, Ticket, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Numbers requests in the order of their arrival.
