@@ -25,16 +25,6 @@ impl HostLimit {
         }
     }
 
-    /// The text of such an error, which names the limit if one is behind it.
-    pub fn explain(error: &io::Error) -> String {
-        HostLimit::of(error).map_or_else(|| error.to_string(), |limit| limit.text().to_owned())
-    }
-
-    /// The limit that a message ends with.
-    pub fn named_by(message: &str) -> Option<HostLimit> {
-        [HostLimit::Processes, HostLimit::Descriptors].into_iter().find(|limit| message.ends_with(limit.text()))
-    }
-
     pub fn text(self) -> &'static str {
         match self {
             HostLimit::Processes => "the limit on processes is reached (TasksMax, pids_limit or ulimit -u)",

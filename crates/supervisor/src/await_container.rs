@@ -61,7 +61,7 @@ fn timed_out(pod: &PodTask, launched: &Launched, step: &str) -> RunEnd {
     let limit = pod.app.start_timeout;
     let hint = describe::timeout_hint(&pod.app);
     let text = format!("after {limit:?}, `{}` has yet to {step}{hint}{}", launched.command, launched.output_suffix());
-    RunEnd::Failed(Failure { kind: TroubleKind::StartTimeout, text })
+    RunEnd::Failed(Failure::new(TroubleKind::StartTimeout, text))
 }
 
 /// Makes a ready pod unready while its container is paused, so that new requests are held. `address` is the pod's.

@@ -71,7 +71,7 @@ impl Exec {
         match self.reaper.spawn(launch).await.ended().await {
             End::Exited(Exit::Code(0)) => Ok(()),
             End::Exited(exit) => Err(Miss::Failed(format!("it {}", describe::exit(exit)))),
-            End::Failed(cause) if let Some(limit) = HostLimit::named_by(&cause) => Err(Miss::AtLimit(limit)),
+            End::AtLimit(limit) => Err(Miss::AtLimit(limit)),
             End::Failed(cause) => Err(Miss::Failed(format!("it cannot run: {cause}"))),
         }
     }

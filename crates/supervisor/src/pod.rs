@@ -66,6 +66,21 @@ pub(super) struct Report {
 pub(super) struct Failure {
     pub(super) kind: TroubleKind,
     pub(super) text: String,
+    /// The limit of the host that caused the failure, if one did.
+    pub(super) limit: Option<HostLimit>,
+}
+
+impl Failure {
+    pub(super) fn new(kind: TroubleKind, text: String) -> Failure {
+        Failure { kind, text, limit: None }
+    }
+
+    /// The failure to start `what`, such as a pod or its sidecar.
+    fn to_start(what: &str, error: &io::Error) -> Failure {
+        let limit = HostLimit::of(error);
+        let cause = limit.map_or_else(|| error.to_string(), |limit| limit.text().to_owned());
+        Failure { kind: TroubleKind::StartFailed, text: format!("cannot start {what}: {cause}"), limit }
+    }
 }
 
 pub(super) struct PodTask {
@@ -153,8 +168,7 @@ impl PodTask {
         let mut launched = match Launched::start(&self.shared, &self.name, &self.app).await {
             Ok(launched) => launched,
             Err(error) => {
-                let text = format!("cannot start pod {}: {}", self.name, HostLimit::explain(&error));
-                self.failed(Failure { kind: TroubleKind::StartFailed, text }).await;
+                self.failed(Failure::to_start(&format!("pod {}", self.name), &error)).await;
                 return false;
             }
         };
@@ -359,10 +373,7 @@ impl PodTask {
             biased;
             end = launched.process.ended() => RunEnd::Ended(end),
             () = drain::stop_requested(&mut desired) => RunEnd::Stop,
-            _ = &mut sidecar.ended => RunEnd::Failed(Failure {
-                kind: TroubleKind::StartFailed,
-                text: format!("the sidecar of pod {} stopped unexpectedly", self.name),
-            }),
+            _ = &mut sidecar.ended => RunEnd::Failed(Failure::new(TroubleKind::StartFailed, format!("the sidecar of pod {} stopped unexpectedly", self.name))),
             never = watching => match never {},
             never = dozing => match never {},
             never = pausing => match never {},
@@ -373,7 +384,11 @@ impl PodTask {
     async fn crashed(&mut self, mut launched: Launched, end: End, was_ready: bool) {
         let kind = TroubleKind::StartFailed;
         let exit = match end {
-            End::Failed(cause) => return self.failed(Failure { kind, text: launched.cannot_run(&cause) }).await,
+            End::Failed(cause) => return self.failed(Failure::new(kind, launched.cannot_run(&cause))).await,
+            End::AtLimit(limit) => {
+                let text = launched.cannot_run(limit.text());
+                return self.failed(Failure { kind, text, limit: Some(limit) }).await;
+            }
             End::Exited(exit) => exit,
         };
         let ran = launched.since.elapsed();
@@ -402,7 +417,7 @@ impl PodTask {
             // Each attempt kills the daemon, which may then have to recover its data.
             self.failures = u32::MAX;
             self.failed_starts = self.failed_starts.saturating_add(1);
-            return self.failed(Failure { kind, text }).await;
+            return self.failed(Failure::new(kind, text)).await;
         }
         self.count_failure(text, was_ready).await;
     }
@@ -423,12 +438,12 @@ impl PodTask {
         self.failed_starts = if was_ready { 0 } else { self.failed_starts.saturating_add(1) };
         if self.failed_starts >= CRASHES_MAX {
             let text = format!("{text} ({} times in a row)", self.failed_starts);
-            self.report(PodEvent::Failed(Failure { kind: TroubleKind::StartFailed, text })).await;
+            self.report(PodEvent::Failed(Failure::new(TroubleKind::StartFailed, text))).await;
         }
     }
 
     async fn failed(&mut self, failure: Failure) {
-        match HostLimit::named_by(&failure.text) {
+        match failure.limit {
             Some(limit) => limit.report(),
             None => warn!(pod = %self.name, "{}", failure.text),
         }
@@ -451,8 +466,7 @@ impl PodTask {
     }
 
     fn sidecar_failure(&self, error: &io::Error) -> RunEnd {
-        let text = format!("cannot start the sidecar of pod {}: {}", self.name, HostLimit::explain(error));
-        RunEnd::Failed(Failure { kind: TroubleKind::StartFailed, text })
+        RunEnd::Failed(Failure::to_start(&format!("the sidecar of pod {}", self.name), error))
     }
 
     fn timeout_failure(&self, launched: &Launched, port: u16, progress: &Progress) -> Failure {
@@ -476,7 +490,7 @@ impl PodTask {
             false => describe::timeout_hint(&self.app),
         };
         let text = text + &hint + &launched.output_suffix();
-        Failure { kind: TroubleKind::StartTimeout, text }
+        Failure::new(TroubleKind::StartTimeout, text)
     }
 
     pub(super) async fn report(&self, event: PodEvent) {

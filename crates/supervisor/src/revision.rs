@@ -363,7 +363,7 @@ impl Revision {
         if self.pods.iter().any(may_serve) {
             return;
         }
-        let Failure { kind, text } = failure;
+        let Failure { kind, text, .. } = failure;
         self.trouble = Some(Trouble::after(self.trouble.as_ref(), kind, &*text, now));
     }
 

@@ -64,8 +64,8 @@ pub(super) async fn run(pod: &PodTask, launched: &mut Launched) -> (RunEnd, Opti
         biased;
         end = launched.process.ended() => RunEnd::Ended(end),
         () = drain::stop_requested(&mut desired) => RunEnd::Stop,
-        Failure { kind, text } = working => {
-            RunEnd::Failed(Failure { kind, text: format!("`{}` {text}{}", launched.command, launched.output_suffix()) })
+        Failure { kind, text, .. } = working => {
+            RunEnd::Failed(Failure::new(kind, format!("`{}` {text}{}", launched.command, launched.output_suffix())))
         }
     };
     (run_end, ready_since.get().map(Instant::elapsed))
@@ -84,7 +84,7 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
         has_missed = true;
         if began.elapsed() >= limit {
             let text = format!("did not {expected} within {limit:?}: {miss}{}", describe::timeout_hint(&pod.app));
-            return Err(Failure { kind: TroubleKind::StartTimeout, text });
+            return Err(Failure::new(TroubleKind::StartTimeout, text));
         }
         sleep((began.elapsed() / 50).clamp(least, Duration::from_secs(1))).await;
     }
@@ -102,7 +102,7 @@ async fn until_passed(pod: &PodTask, probe: &WorkerProbe, exec: &Exec, pid: Opti
 async fn check_owner(pod: &PodTask, port: u16, pid: u32) -> Result<(), Failure> {
     for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
         if let Err(cause) = Owner::new(pod.name.clone(), pid).check((ip, port).into()).await {
-            return Err(Failure { kind: TroubleKind::StartFailed, text: format!("cannot serve: {cause}") });
+            return Err(Failure::new(TroubleKind::StartFailed, format!("cannot serve: {cause}")));
         }
     }
     Ok(())

@@ -27,6 +27,7 @@ pub use pods::{
     Container, ContainerKind, ContainerUsage, Phase, Pod, PodMetrics, Quantities, Readiness, Resource, Sample, Samples,
     ready_count,
 };
+pub(crate) use replicas::{NO_PODS, NO_SAMPLES, lacks_samples};
 pub use replicas::{propose, total};
 pub use stabilize::Recommendations;
 pub use status::{Condition, ConditionKind, Event, Reason, Status};

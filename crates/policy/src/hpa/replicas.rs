@@ -12,8 +12,8 @@ use super::{Scale, Settings};
 use model::moment::Moment;
 use std::collections::BTreeMap;
 
-const NO_PODS: &str = "there are no pods";
-const NO_SAMPLES: &str = "no ready pod has a sample";
+pub(crate) const NO_PODS: &str = "there are no pods";
+pub(crate) const NO_SAMPLES: &str = "no ready pod has a sample";
 
 /// A value per pod name.
 type Values<'a> = BTreeMap<&'a str, i64>;
@@ -35,12 +35,12 @@ pub fn total(series: &[i64]) -> Result<i64, &'static str> {
     series.iter().copied().reduce(i64::saturating_add).ok_or("the metric has no series")
 }
 
-impl MetricError {
-    /// Returns whether the source responded, but had no sample that counts.
-    pub fn lacks_samples(&self) -> bool {
-        // The released API fixes the fields of `MetricError`, so only the message can identify these cases.
-        self.message == NO_PODS || self.message == NO_SAMPLES
-    }
+/// Returns whether a CPU or memory metric was read, but has no sample that counts.
+pub(crate) fn lacks_samples(metric: &Metric<'_>, settings: &Settings, now: Moment) -> bool {
+    let Metric::Resource { resource, container, pods, usage: Ok(usage), .. } = *metric else { return false };
+    let Ok(samples) = pods::samples(usage, resource, container) else { return false };
+    let groups = Groups::of(pods, &samples, Some(resource), settings, now);
+    pods.is_empty() || groups.usable_values(&samples).is_empty()
 }
 
 struct Calculator<'a> {
@@ -56,6 +56,31 @@ struct Groups<'a> {
     unready: Vec<&'a str>,
     missing: Vec<&'a str>,
     ready: Vec<&'a str>,
+}
+
+impl<'a> Groups<'a> {
+    fn of(pods: &'a [Pod], samples: &Samples, resource: Option<Resource>, settings: &Settings, now: Moment) -> Self {
+        let is_cpu = resource == Some(Resource::Cpu);
+        let mut groups = Groups::default();
+        for pod in pods {
+            match pod.group(samples.get(&pod.name), is_cpu, settings, now) {
+                Group::Ignored => groups.ignored.push(&pod.name),
+                Group::Unready => groups.unready.push(&pod.name),
+                Group::Missing => groups.missing.push(&pod.name),
+                Group::Ready => groups.ready.push(&pod.name),
+            }
+        }
+        groups
+    }
+
+    /// Returns the values of the samples, without those of ignored and unready pods.
+    fn usable_values<'s>(&self, samples: &'s Samples) -> Values<'s> {
+        let mut values: Values<'_> = samples.iter().map(|(name, sample)| (&**name, sample.value)).collect();
+        for name in self.ignored.iter().chain(&self.unready) {
+            values.remove(*name);
+        }
+        values
+    }
 }
 
 /// The usage of a set of pods, compared with the target.
@@ -101,11 +126,8 @@ impl Calculator<'_> {
         if pods.is_empty() {
             return Err(NO_PODS.to_owned());
         }
-        let groups = self.group_pods(pods, samples, resource);
-        let mut values: Values<'_> = samples.iter().map(|(name, sample)| (&**name, sample.value)).collect();
-        for name in groups.ignored.iter().chain(&groups.unready) {
-            values.remove(name);
-        }
+        let groups = Groups::of(pods, samples, resource, self.settings, self.now);
+        let mut values = groups.usable_values(samples);
         if values.is_empty() {
             return Err(NO_SAMPLES.to_owned());
         }
@@ -130,20 +152,6 @@ impl Calculator<'_> {
             scaled_count(groups.ready.len(), ratio)
         };
         Ok(Proposal { replicas, usage, utilization })
-    }
-
-    fn group_pods<'a>(&self, pods: &'a [Pod], samples: &Samples, resource: Option<Resource>) -> Groups<'a> {
-        let is_cpu = resource == Some(Resource::Cpu);
-        let mut groups = Groups::default();
-        for pod in pods {
-            match pod.group(samples.get(&pod.name), is_cpu, self.settings, self.now) {
-                Group::Ignored => groups.ignored.push(&pod.name),
-                Group::Unready => groups.unready.push(&pod.name),
-                Group::Missing => groups.missing.push(&pod.name),
-                Group::Ready => groups.ready.push(&pod.name),
-            }
-        }
-        groups
     }
 
     /// Returns the count for `cautious_ratio`, which includes assumed values. Keeps the current count unless the

@@ -14,6 +14,7 @@ pub use crate::scaling::{active, decider, limit, reconciler, saved, scale, stead
 pub use crate::sharding::{assign, forward, own, subset};
 pub use crate::sidecar::{drain, probe};
 
+use crate::hpa::{self, MetricError};
 use crate::load::reporters::Reporters;
 use ::model::moment::Moment;
 use ::model::world::PodName;
@@ -48,6 +49,13 @@ impl Reporters {
     /// Chooses `excess` pods to remove: starting ones, then those with the fewest requests, then the youngest.
     pub fn go_first(&self, pods: &[Pod], excess: usize, now: Moment) -> Vec<PodName> {
         self.surplus(&import_pods(pods), excess, now)
+    }
+}
+
+impl MetricError {
+    /// Returns whether the source responded, but had no sample that counts.
+    pub fn lacks_samples(&self) -> bool {
+        self.message == hpa::NO_PODS || self.message == hpa::NO_SAMPLES
     }
 }
 

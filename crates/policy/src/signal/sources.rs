@@ -3,7 +3,7 @@
 use super::demand::{SignalDemand, State, Unit};
 use super::state::{TriggerState, UsageState};
 use super::{MetricType, ResourceSpec, SignalSpec, TriggerSpec, TriggerValue};
-use crate::hpa::{Metric, MetricError, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
+use crate::hpa::{self, Metric, MetricError, Proposal, Reason, Resource, ResourceTarget, TotalKind, TotalTarget};
 use model::moment::Moment;
 use std::time::Duration;
 
@@ -126,7 +126,7 @@ impl<'a> Source<'a> {
             Ok(proposal) => {
                 self.report.value = Some(proposal.utilization.map_or(from_milli(proposal.usage), f64::from));
             }
-            Err(error) if error.lacks_samples() && self.has_only_new_pods(now) => self.report.state = State::Unread,
+            Err(_) if self.awaits_first_sample(now) => self.report.state = State::Unread,
             Err(error) => {
                 self.report.state = State::Failing;
                 self.report.error = Some((*error.message).into());
@@ -134,10 +134,12 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Whether all pods of a resource's metric are too new to need a usage sample.
-    fn has_only_new_pods(&self, now: Moment) -> bool {
+    /// Returns whether the metric has no sample because all pods are too new to have one.
+    fn awaits_first_sample(&self, now: Moment) -> bool {
         let Metric::Resource { pods, .. } = self.metric else { return false };
-        pods.iter().all(|pod| pod.started.is_none_or(|started| now.since(started) < FIRST_SAMPLE_WITHIN))
+        let are_all_new =
+            pods.iter().all(|pod| pod.started.is_none_or(|started| now.since(started) < FIRST_SAMPLE_WITHIN));
+        are_all_new && hpa::lacks_samples(&self.metric, &hpa::Settings::KUBERNETES, now)
     }
 }
 

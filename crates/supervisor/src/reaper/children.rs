@@ -3,6 +3,7 @@
 use super::protocol::{Event, Exit, ProcessId, Request, Spawn};
 use super::sweep::{Entry, ProcessTable, pod_of};
 use super::{SWEEP_LIMIT, spawn};
+use runtime::host_limit::HostLimit;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, kill_process_group, wait};
 use std::collections::{BTreeMap, HashSet};
 use std::os::fd::OwnedFd;
@@ -60,11 +61,10 @@ impl Children {
     }
 
     fn spawn(&mut self, id: ProcessId, spawn: Spawn, fds: Vec<OwnedFd>) {
-        let started = match <[OwnedFd; 2]>::try_from(fds) {
-            Ok([stdout, stderr]) => spawn::spawn(&spawn, stdout, stderr),
-            Err(_) => Err("the reaper got no descriptors for the output".to_owned()),
+        let Ok([stdout, stderr]) = <[OwnedFd; 2]>::try_from(fds) else {
+            return self.events.push(Event::Failed(id, "the reaper got no descriptors for the output".to_owned()));
         };
-        let event = match started {
+        let event = match spawn::spawn(&spawn, stdout, stderr) {
             Ok((pid, _stdin)) => {
                 let stop_signal = spawn.stop_signal.signal();
                 let child = Child {
@@ -79,7 +79,8 @@ impl Children {
                 self.by_id.insert(id, child);
                 Event::Started(id, pid.as_raw_pid().cast_unsigned())
             }
-            Err(text) => Event::Failed(id, text),
+            Err(error) if let Some(limit) = HostLimit::of(&error) => Event::AtLimit(id, limit),
+            Err(error) => Event::Failed(id, spawn::explain(&spawn, &error)),
         };
         self.events.push(event);
     }

@@ -4,6 +4,7 @@ use super::protocol::{Exit, ProcessId, Spawn};
 use super::running::Running;
 use super::supervisor::Supervisor;
 use crate::config::ReaperCommand;
+use runtime::host_limit::HostLimit;
 use rustix::process::{WaitOptions, getpid, set_child_subreaper, wait};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -43,6 +44,8 @@ pub(crate) struct Process {
 pub(crate) enum End {
     /// The process could not be started, with a message for users.
     Failed(Arc<str>),
+    /// The process could not be started because of a limit of the host.
+    AtLimit(HostLimit),
     Exited(Exit),
 }
 

@@ -2,6 +2,7 @@
 //! little-endian integers and length-prefixed strings.
 
 use crate::StopSignal;
+use runtime::host_limit::HostLimit;
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -54,6 +55,8 @@ pub(super) enum Event {
     Started(ProcessId, u32),
     /// The process could not be started, with a message for users.
     Failed(ProcessId, String),
+    /// The process could not be started because of a limit of the host.
+    AtLimit(ProcessId, HostLimit),
     /// The main process exited.
     Exited(ProcessId, Exit),
     /// Descendants have outlived a main process that ended by itself.
@@ -147,6 +150,8 @@ impl Event {
                 };
                 out.number(2).number(*id).number(kind).number(u64::from(value.cast_unsigned()))
             }
+            Event::AtLimit(id, HostLimit::Processes) => out.number(5).number(*id),
+            Event::AtLimit(id, HostLimit::Descriptors) => out.number(6).number(*id),
             Event::Outlived(id) => out.number(4).number(*id),
             Event::Swept(id, left) => out.number(3).number(*id).number(u64::from(*left)),
         };
@@ -161,6 +166,8 @@ impl Event {
         match kind {
             0 => Some(Event::Started(id, from.short()?)),
             1 => Some(Event::Failed(id, String::from_utf8_lossy(&from.text()?).into_owned())),
+            5 => Some(Event::AtLimit(id, HostLimit::Processes)),
+            6 => Some(Event::AtLimit(id, HostLimit::Descriptors)),
             2 => {
                 let kind = from.number()?;
                 let value = from.short()?.cast_signed();
@@ -275,6 +282,8 @@ mod tests {
         let events = [
             Event::Started(1, 4_000_000),
             Event::Failed(2, "no such command".into()),
+            Event::AtLimit(2, HostLimit::Processes),
+            Event::AtLimit(2, HostLimit::Descriptors),
             Event::Exited(3, Exit::Code(-1)),
             Event::Exited(3, Exit::Signal(9)),
             Event::Exited(3, Exit::Lost),

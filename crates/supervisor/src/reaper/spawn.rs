@@ -2,7 +2,6 @@
 
 use super::protocol::Spawn;
 use super::{POD_VARIABLE, SYSTEMD_VARIABLES, raw};
-use runtime::host_limit::HostLimit;
 use rustix::process::{Pid, getpid};
 use std::fs::File;
 use std::io;
@@ -11,9 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
 
-/// Starts the process as the leader of a new group. The error is the cause, for users. It does not
-/// quote the command, whose variables have been expanded.
-pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(Pid, Option<ChildStdin>), String> {
+/// Starts the process as the leader of a new group.
+pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> io::Result<(Pid, Option<ChildStdin>)> {
     let mut command = Command::new(&spawn.program);
     for name in SYSTEMD_VARIABLES {
         command.env_remove(name);
@@ -32,11 +30,12 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> Result<(
     let members = spawn.cgroup.as_ref().and_then(|it| File::options().write(true).open(it.join("cgroup.procs")).ok());
     raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile, members.map(OwnedFd::from));
     // Dropping the child neither kills nor reaps it; `Children` does both.
-    let child = command.spawn().map_err(|error| explain(spawn, &error))?;
+    let child = command.spawn()?;
     Ok((Pid::from_child(&child), child.stdin))
 }
 
-fn explain(spawn: &Spawn, error: &io::Error) -> String {
+/// The cause of a failed start, for users. It does not quote the command, whose variables have been expanded.
+pub(super) fn explain(spawn: &Spawn, error: &io::Error) -> String {
     let cwd = spawn.cwd.as_deref();
     if let Some(cwd) = cwd.filter(|cwd| !cwd.is_dir()) {
         return format!("no directory {}", cwd.display());
@@ -47,5 +46,5 @@ fn explain(spawn: &Spawn, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound && is_path && found {
         return "the file exists, but its interpreter does not".to_owned();
     }
-    HostLimit::explain(error)
+    error.to_string()
 }

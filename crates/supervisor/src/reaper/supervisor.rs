@@ -123,7 +123,10 @@ impl Supervisor {
                 if bytes.len() > MESSAGE_LIMIT {
                     reject(
                         &status,
-                        &format!("command and environment have {} bytes, more than {MESSAGE_LIMIT}", bytes.len()),
+                        End::Failed(
+                            format!("command and environment have {} bytes, more than {MESSAGE_LIMIT}", bytes.len())
+                                .into(),
+                        ),
                     );
                     return None;
                 }
@@ -137,14 +140,17 @@ impl Supervisor {
         }
     }
 
+    fn end_unstarted(&mut self, id: ProcessId, end: End) {
+        if let Some(status) = self.statuses.remove(&id) {
+            reject(&status, end);
+        }
+    }
+
     fn apply_event(&mut self, bytes: &[u8]) {
         match Event::decode(bytes) {
             Some(Event::Started(id, pid)) => self.update(id, |status| status.pid = Some(pid)),
-            Some(Event::Failed(id, text)) => {
-                if let Some(status) = self.statuses.remove(&id) {
-                    reject(&status, &text);
-                }
-            }
+            Some(Event::Failed(id, text)) => self.end_unstarted(id, End::Failed(text.into())),
+            Some(Event::AtLimit(id, limit)) => self.end_unstarted(id, End::AtLimit(limit)),
             Some(Event::Exited(id, exit)) => {
                 self.update(id, |status| status.end = Some(End::Exited(exit)));
             }
@@ -188,7 +194,7 @@ impl Supervisor {
             tokio::select! {
                 () = tokio::time::sleep_until(deadline.into()) => return true,
                 command = self.inbox.recv() => match command {
-                    Some(Command::Spawn(_, _, status)) => reject(&status, text),
+                    Some(Command::Spawn(_, _, status)) => reject(&status, End::Failed(text.into())),
                     Some(Command::Stop(..)) => {}
                     None => return false,
                 },
@@ -201,9 +207,9 @@ fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 
-fn reject(status: &watch::Sender<Status>, text: &str) {
+fn reject(status: &watch::Sender<Status>, end: End) {
     status.send_modify(|status| {
-        status.end = Some(End::Failed(text.into()));
+        status.end = Some(end);
         status.swept = true;
     });
 }
