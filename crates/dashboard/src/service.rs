@@ -271,25 +271,51 @@ impl Service {
     }
 
     fn state(&self) -> State {
-        let any = |holds: fn(&Revision) -> bool| self.revisions.iter().any(|revision| holds(revision));
-        let wanted = self.wanted().unwrap_or(self.ready());
-        let ready = self.ready();
-        let is_held = self.requests.held > Some(0);
-        match ready {
-            _ if self.is_lost => State::Unknown,
-            _ if self.trouble().or(self.crash()).is_some() => State::Failing,
-            _ if self.failing_triggers().next().is_some() => State::TriggerFailing,
-            _ if self.failed_edit.is_some() => State::EditFailed,
-            _ if any(|revision| revision.status.no_room > 0) => State::Blocked,
-            0 if wanted > 0 || is_held => State::Waking,
-            1.. if wanted > 0 && !warnings::of_requests(self.outcomes()).is_empty() => State::Degraded,
-            1.. if any(|revision| revision.status.mode == "panic") => State::Panic,
-            _ if wanted > ready => State::ScalingUp,
-            _ if wanted < ready || any(is_terminating) => State::ScalingDown,
-            0 => State::Asleep,
-            _ if !any(|revision| revision.status.ready > 0 && revision.doze().is_none()) => State::Dozing,
-            _ => State::Running,
+        self.problem().unwrap_or_else(|| self.activity())
+    }
+
+    /// The state of a service that needs its owner's attention.
+    fn problem(&self) -> Option<State> {
+        if self.is_lost {
+            Some(State::Unknown)
+        } else if self.any_revision(Revision::is_failing) {
+            Some(State::Failing)
+        } else if self.failing_triggers().next().is_some() {
+            Some(State::TriggerFailing)
+        } else if self.failed_edit.is_some() {
+            Some(State::EditFailed)
+        } else if self.any_revision(|revision| revision.status.no_room > 0) {
+            Some(State::Blocked)
+        } else {
+            None
         }
+    }
+
+    fn activity(&self) -> State {
+        let ready = self.ready();
+        let wanted = self.wanted().unwrap_or(ready);
+        let is_held = self.requests.held > Some(0);
+        if ready == 0 && (wanted > 0 || is_held) {
+            State::Waking
+        } else if ready > 0 && wanted > 0 && !warnings::of_requests(self.outcomes()).is_empty() {
+            State::Degraded
+        } else if ready > 0 && self.any_revision(|revision| revision.status.mode == "panic") {
+            State::Panic
+        } else if wanted > ready {
+            State::ScalingUp
+        } else if wanted < ready || self.any_revision(is_terminating) {
+            State::ScalingDown
+        } else if ready == 0 {
+            State::Asleep
+        } else if self.any_revision(|revision| revision.status.ready > 0 && revision.doze().is_none()) {
+            State::Running
+        } else {
+            State::Dozing
+        }
+    }
+
+    fn any_revision(&self, holds: fn(&Revision) -> bool) -> bool {
+        self.revisions.iter().any(|revision| holds(revision))
     }
 
     fn trouble(&self) -> Option<&str> {

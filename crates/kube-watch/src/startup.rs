@@ -8,8 +8,8 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_api::name::Name;
 use model::world::TroubleKind;
 use policy::scaling::needs::start::{self, Progress};
-use std::cell::Cell;
-use std::collections::HashSet;
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// How long a ready pod may take to be reachable through its Service and DNS.
@@ -43,23 +43,22 @@ impl Startup {
         if links.needs.is_empty() {
             return Startup::default();
         }
-        let may_expire = Cell::new(false);
+        // Both walks below visit the same dependencies, so each one's progress is computed once.
+        let visited = RefCell::new(HashMap::new());
         let find = |name: &Name| {
-            let dependency = adopted(cluster, name)?;
-            let mut pods = cluster.pods_of(&dependency);
-            pods.retain(|pod| !is_removed(name, pod));
-            let progress = progress(cluster, &dependency, &pods);
-            may_expire.set(may_expire.get() || (progress.has_started && !progress.is_ready));
-            Some(progress)
+            let mut visited = visited.borrow_mut();
+            visited.entry(name.clone()).or_insert_with(|| dependency_progress(cluster, name, &is_removed)).clone()
         };
         let dependencies = links.needs.iter().filter_map(|need| adopted(cluster, &need.revision));
         let ready_times: Option<Vec<_>> = dependencies.map(|dependency| ready_since(cluster, &dependency)).collect();
         let own = progress(cluster, scaled, pods);
         let is_paused = scaled.is_paused_at_zero(pods);
+        let waiting_for = start::waiting_for(&own, find);
+        let failure = if is_paused { None } else { start::failure(&own, find) };
         Startup {
-            waiting_for: start::waiting_for(&own, find),
-            failure: if is_paused { None } else { start::failure(&own, find) },
-            may_expire: may_expire.get(),
+            waiting_for,
+            failure,
+            may_expire: visited.take().values().flatten().any(|progress| progress.has_started && !progress.is_ready),
             lacks_dependency: ready_times.is_none(),
             complete_since: ready_times.into_iter().flatten().max(),
             broken_dependency: broken_dependency(cluster, &scaled.name),
@@ -102,6 +101,17 @@ fn broken_dependency(cluster: &Cluster, name: &Name) -> Option<String> {
         }
     }
     None
+}
+
+fn dependency_progress(
+    cluster: &Cluster,
+    name: &Name,
+    is_removed: impl Fn(&Name, &PodInfo) -> bool,
+) -> Option<Progress> {
+    let dependency = adopted(cluster, name)?;
+    let mut pods = cluster.pods_of(&dependency);
+    pods.retain(|pod| !is_removed(name, pod));
+    Some(progress(cluster, &dependency, &pods))
 }
 
 fn progress(cluster: &Cluster, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Progress {

@@ -117,6 +117,11 @@ impl Revision {
         self.last_exit.as_ref().filter(|exit| exit.is_crashing && !self.status.pods.is_empty())
     }
 
+    /// Whether its pods cannot start, or keep crashing.
+    pub fn is_failing(&self) -> bool {
+        self.status.trouble.is_some() || self.crash().is_some()
+    }
+
     /// Set if `max-scale` has lowered the last decision.
     pub fn max_scale(&self) -> Option<&LimitStatus> {
         self.status.decisions.first()?.limits.iter().find(|limit| limit.limit == LimitKind::MaxScale.as_str())

@@ -48,6 +48,13 @@ pub(super) enum Error {
     TimedOut(String),
 }
 
+impl Error {
+    /// Whether the engine has not answered the call, which may then succeed later.
+    pub(super) fn is_outage(&self) -> bool {
+        matches!(self, Error::Unavailable(_) | Error::TimedOut(_))
+    }
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Error::NotFound(text) | Error::Refused(text) | Error::Unavailable(text) | Error::TimedOut(text)) = self;

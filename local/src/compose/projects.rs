@@ -74,13 +74,9 @@ impl Projects {
             let (_, described) = watcher.look(&engine, &lister).await;
             watcher.described.send_replace(described);
             match &watcher.outage {
-                Some(Error::Unavailable(_) | Error::TimedOut(_)) if Instant::now() < deadline => {
-                    sleep(RETRY_PAUSE).await
-                }
-                Some(Error::Unavailable(_) | Error::TimedOut(_)) | None => {
-                    return Ok(Projects { engine, lister, watcher });
-                }
-                Some(error) => return Err(error.to_string()),
+                Some(error) if !error.is_outage() => return Err(error.to_string()),
+                Some(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+                Some(_) | None => return Ok(Projects { engine, lister, watcher }),
             }
         }
     }

@@ -90,7 +90,7 @@ impl Lifecycle {
 
     async fn until_engine_responds(&self, run: &Run) {
         sleep(RETRY_PAUSE).await;
-        while let Err(Error::Unavailable(_) | Error::TimedOut(_)) = self.engine().state(&run.container.id).await {
+        while self.engine().state(&run.container.id).await.is_err_and(|error| error.is_outage()) {
             sleep(RETRY_PAUSE).await;
         }
     }
@@ -235,7 +235,7 @@ impl Lifecycle {
         }
         let state = self.engine().state(id).await;
         // An engine that shuts down closes its socket first, and then stops its containers.
-        if is_worker && matches!(state, Err(Error::Unavailable(_) | Error::TimedOut(_))) {
+        if is_worker && state.as_ref().is_err_and(Error::is_outage) {
             info!(service, code, "its container has stopped with the engine");
             return ContainerState::Lost;
         }

@@ -45,7 +45,7 @@ impl Lifecycle {
     async fn try_stop(&self, run: &Run, grace: Duration) -> Result<bool, Error> {
         let Container { id, service, .. } = &*run.container;
         match self.engine().state(id).await {
-            Err(error @ (Error::Unavailable(_) | Error::TimedOut(_))) => return Err(error),
+            Err(error) if error.is_outage() => return Err(error),
             Ok(state) if !self.actions.is_told_to_stop(&self.revision) => {
                 if let Some(reason) = self.reason_to_stay(run, &state).await? {
                     info!(service, "its container keeps running, because {reason}");

@@ -28,8 +28,9 @@ fn notes(instance: &Instance) -> String {
             let _ = writeln!(text, "note: {}: {}", revision.status.service, input::printable(obstacle));
         }
         // A service that fails now has its error above.
-        let is_failing = revision.status.trouble.is_some() || revision.crash().is_some();
-        if !is_failing && let Some(exit) = revision.last_exit.as_ref().filter(|exit| exit.since_seconds < NOTE_SECONDS)
+        if !revision.is_failing()
+            && let Some(exit) = &revision.last_exit
+            && exit.since_seconds < NOTE_SECONDS
         {
             let _ = writeln!(
                 text,
