@@ -86,6 +86,7 @@ pub struct Outcomes {
 
 /// One cold start, from the first request to the first response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
 pub struct ColdStartTimes {
     /// How long ago it ended.

@@ -11,6 +11,7 @@ const METHOD_CHARS_MAX: usize = 20;
 
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LastRequest {
     pub since_seconds: f64,
     /// Such as `GET /health from 192.0.2.7`.

@@ -6,6 +6,7 @@ use model::moment::Moment;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct CapacityReport {
     /// `learned` if the rate sets a minimum scale, or `saturated` if nothing adds pods.
     pub state: String,

@@ -7,6 +7,7 @@ use policy::scaling::doze::{self, mebibytes};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct DozeReport {
     /// How long the pod has dozed.
     pub for_seconds: f64,

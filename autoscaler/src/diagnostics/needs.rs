@@ -13,6 +13,7 @@ use std::sync::Arc;
 const NAMES_MAX: usize = 20;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct NeedsReport {
     /// The services that it needs.
     pub services: Vec<Arc<str>>,

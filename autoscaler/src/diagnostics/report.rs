@@ -21,6 +21,7 @@ use std::sync::Arc;
 const RECENT_SECONDS: i64 = 3;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
 pub struct RevisionReport {
     /// The revision's pods and decisions.

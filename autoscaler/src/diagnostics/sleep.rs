@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct SleepReport {
     /// How long ago it last had a request, an active trigger or an active dependant.
     pub last_used_seconds: Option<f64>,
@@ -23,6 +24,7 @@ pub struct SleepReport {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct WakeReport {
     pub since_seconds: f64,
     /// A request, a trigger, a dependant or a rule, in words.

@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub(crate) const DECISIONS_SHOWN: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct RevisionStatus {
     /// `namespace/name`.
     pub revision: String,
@@ -58,6 +59,7 @@ pub struct RevisionStatus {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct PodStatus {
     pub name: String,
     /// `starting`, `ready` or `terminating`.
@@ -72,6 +74,7 @@ pub struct PodStatus {
 
 /// One decision, or several equal ones in a row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct DecisionStatus {
     /// How long ago it was first made, in seconds.
     pub since_seconds: f64,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The demand of CPU, memory and triggers in one decision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
 pub struct SignalsReport {
     /// The role of requests: `scale`, `wake` (they need one pod at most) or `never` (a worker).
@@ -21,6 +22,7 @@ pub struct SignalsReport {
 
 /// One resource or trigger.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
 pub struct SignalReport {
     /// The trigger's name, or the resource with its container, as in `cpu` and `cpu/app`.
@@ -31,6 +33,7 @@ pub struct SignalReport {
     /// `active`, `inactive`, `measured`, `idle`, `unread`, `stale`, `failing` or `fallback`.
     pub state: String,
     /// `percent`, `cores` or `bytes`; for a trigger, whether its target is `per-pod` or `total`.
+    #[cfg_attr(feature = "typescript", ts(type = r#""percent" | "cores" | "bytes" | "per-pod" | "total""#))]
     pub unit: String,
     /// The latest reading, in `unit`.
     pub value: Option<f64>,
@@ -46,6 +49,7 @@ pub struct SignalReport {
 
 /// One limit that applied.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LimitStatus {
     /// The limit's name, such as `max-scale`.
     pub limit: String,

@@ -10,6 +10,7 @@ const STEP_MIN: f64 = 0.4;
 
 /// A service at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Figures {
     pub(crate) stable: Option<f32>,
     pub(crate) panic: Option<f32>,
@@ -24,8 +25,10 @@ pub(crate) struct Figures {
 }
 
 #[derive(Default, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct History {
     /// Unix seconds, oldest first. `None` is a gap, and a constant stretch has only its two ends.
+    #[cfg_attr(test, ts(as = "Vec<(f64, Option<Figures>)>"))]
     samples: VecDeque<(f64, Option<Figures>)>,
     /// The totals leave the gaps out, and go back further than the samples.
     observed_seconds: f64,

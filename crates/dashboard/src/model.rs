@@ -33,8 +33,9 @@ struct Source {
     removed_at: Option<f64>,
 }
 
-/// What the page gets. `web/src/api.ts` has the same types.
+/// A response of `/api/updates`.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct Update<'a, T> {
     version: u64,
     now: f64,
@@ -43,6 +44,7 @@ struct Update<'a, T> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct SourceState<'a> {
     name: &'a str,
     /// `instance`, `autoscaler` or `activator`; `None` if it has never responded.
@@ -54,6 +56,7 @@ struct SourceState<'a> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 struct ServiceView<'a> {
     #[serde(flatten)]
     details: Details<'a>,
@@ -202,3 +205,5 @@ fn ids(status: &Report) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod typescript;

@@ -47,6 +47,7 @@ pub(crate) struct Requests {
 
 /// A row of the overview. A figure that no source supplies is `None`.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Row<'a> {
     id: &'a str,
     name: &'a str,
@@ -84,6 +85,7 @@ pub(crate) struct Row<'a> {
 
 /// The service view, apart from its history.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub(crate) struct Details<'a> {
     #[serde(flatten)]
     row: Row<'a>,

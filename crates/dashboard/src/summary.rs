@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     Unknown,
@@ -38,10 +39,12 @@ pub struct Summary {
 
 /// When a service is used, and what it takes.
 #[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Usage {
     pub last_used_seconds: Option<f64>,
     pub sleeps_in_seconds: Option<f64>,
     /// What keeps it from zero whatever its load: `min-scale`, `needs` or `trigger`.
+    #[cfg_attr(test, ts(type = r#""min-scale" | "needs" | "trigger" | null"#))]
     pub kept_by: Option<String>,
     pub memory_bytes: Option<u64>,
     /// From 0 to 1.

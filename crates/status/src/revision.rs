@@ -48,6 +48,7 @@ pub struct Revision {
 
 /// A crash, a failed start, or a kill after the stop timeout.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct LastExit {
     pub since_seconds: f64,
     pub text: String,

@@ -3,7 +3,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import type { Curve, History } from "./api";
+import type { Figures, History } from "./api";
 import { Figure } from "./figures";
 import { clock, number } from "./format";
 
@@ -14,7 +14,7 @@ const DARK = matchMedia("(prefers-color-scheme: dark)");
 
 export interface Line {
   /** Also names its colour in the style sheet. */
-  key: Curve;
+  key: Exclude<keyof Figures, "signals">;
   style: "area" | "line" | "dashed";
 }
 

@@ -2,7 +2,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { url, type Source } from "./api";
+import type { SourceState } from "./api";
+import { url } from "./url";
 import { clock, count } from "./format";
 import type { Live } from "./live";
 
@@ -64,7 +65,7 @@ export function Frame({ live: { update, problem }, name, children }: Props) {
   );
 }
 
-function Notices({ source: { name, kind, error, notices } }: { source: Source }) {
+function Notices({ source: { name, kind, error, notices } }: { source: SourceState }) {
   if (error !== null) {
     return (
       <p class="notice warn">
@@ -89,7 +90,7 @@ function condition({ update, problem }: Live<unknown>): [tone: string, label: st
 }
 
 /** Such as `1 autoscaler, 2 activators`. */
-function summary(sources: Source[]): string {
+function summary(sources: SourceState[]): string {
   const responding = (kind: string) => sources.filter((source) => source.kind === kind && !source.error).length;
   const kinds = Object.keys(CONSEQUENCES).filter(responding);
   return kinds.map((kind) => count(responding(kind), kind)).join(", ");

@@ -1,7 +1,8 @@
 // Long polling: the page asks for the next update only after it has received the last one.
 
 import { useEffect, useState } from "preact/hooks";
-import { url, type Update } from "./api";
+import type { Update } from "./api";
+import { url } from "./url";
 
 /** The server responds at least every second. */
 const TIMEOUT_MS = 5000;

@@ -1,7 +1,7 @@
 // The service view's lists: cold starts, rejections, revisions and decisions.
 
 import type { ComponentChildren } from "preact";
-import type { ColdStart, Percentiles, Revision, Service } from "./api";
+import type { ColdStartTimes, Percentiles, RevisionReport, ServiceView } from "./api";
 import { Figure, PathName, Pods } from "./figures";
 import { ago, duration, number, outcome, shortName } from "./format";
 
@@ -28,7 +28,7 @@ export function Card({ title, note, children }: { title: string; note?: string; 
   );
 }
 
-export function Latency({ service }: { service: Service }) {
+export function Latency({ service }: { service: ServiceView }) {
   const rows: [string, Percentiles | null][] = [
     ["Requests", service.request_latency],
     ["Cold starts", service.cold_start_latency],
@@ -75,7 +75,7 @@ export function Latency({ service }: { service: Service }) {
   );
 }
 
-export function ColdStarts({ service: { cold_starts, cold_start_count } }: { service: Service }) {
+export function ColdStarts({ service: { cold_starts, cold_start_count } }: { service: ServiceView }) {
   const [newest] = cold_starts;
   if (cold_start_count === null || !newest) {
     return (
@@ -84,9 +84,9 @@ export function ColdStarts({ service: { cold_starts, cold_start_count } }: { ser
       </Card>
     );
   }
-  const seconds = (start: ColdStart, phase: string) => start.phase_seconds[phase] ?? 0;
-  const total = (start: ColdStart) => PHASES.reduce((sum, [phase]) => sum + seconds(start, phase), 0);
-  const describe = (start: ColdStart) =>
+  const seconds = (start: ColdStartTimes, phase: string) => start.phase_seconds[phase] ?? 0;
+  const total = (start: ColdStartTimes) => PHASES.reduce((sum, [phase]) => sum + seconds(start, phase), 0);
+  const describe = (start: ColdStartTimes) =>
     PHASES.map(([phase, label]) => `${label} ${duration(seconds(start, phase))}`).join(", ");
   const longest = Math.max(...cold_starts.map(total));
   return (
@@ -122,7 +122,7 @@ export function ColdStarts({ service: { cold_starts, cold_start_count } }: { ser
   );
 }
 
-export function Rejections({ counts }: { counts: Service["rejections"] }) {
+export function Rejections({ counts }: { counts: ServiceView["rejections"] }) {
   const reasons = Object.entries(counts ?? {}).sort(([, a], [, b]) => b - a);
   const most = reasons[0]?.[1] ?? 1;
   return (
@@ -146,7 +146,7 @@ export function Rejections({ counts }: { counts: Service["rejections"] }) {
   );
 }
 
-export function Revisions({ revisions }: { revisions: Revision[] }) {
+export function Revisions({ revisions }: { revisions: RevisionReport[] }) {
   return (
     <Card title="Revisions">
       <table>
@@ -181,7 +181,7 @@ export function Revisions({ revisions }: { revisions: Revision[] }) {
   );
 }
 
-export function Decisions({ revisions, isWorker }: { revisions: Revision[]; isWorker: boolean }) {
+export function Decisions({ revisions, isWorker }: { revisions: RevisionReport[]; isWorker: boolean }) {
   const decisions = revisions
     .flatMap(({ revision, decisions }) => decisions.map((decision) => ({ ...decision, revision })))
     .sort((a, b) => a.since_seconds - b.since_seconds);

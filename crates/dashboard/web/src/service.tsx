@@ -1,7 +1,7 @@
 // One service: its current figures, its charts and its panels.
 
 import type { ComponentChildren } from "preact";
-import type { History, Service } from "./api";
+import type { History, ServiceView } from "./api";
 import { Chart, type Line } from "./chart";
 import {
   Badge,
@@ -35,7 +35,7 @@ const POD_LINES: Line[] = [
 const METRICS: Record<string, string> = { concurrency: "Concurrent requests", rps: "Requests per second" };
 
 export function ServiceView({ id }: { id: string }) {
-  const live = useLive<Service | null>(id);
+  const live = useLive<ServiceView | null>(id);
   const service = live.update?.data;
   const name = service?.name ?? id.slice(id.lastIndexOf("/") + 1);
   return (
@@ -52,7 +52,7 @@ export function ServiceView({ id }: { id: string }) {
 }
 
 /** A service that cannot start has its error in a notice of its own. */
-function LastExit({ service: { last_exit, restarts, crash, trouble } }: { service: Service }) {
+function LastExit({ service: { last_exit, restarts, crash, trouble } }: { service: ServiceView }) {
   if (last_exit === null || trouble !== null) return null;
   const times = restarts ? `${count(restarts, "restart")} so far. ` : "";
   return (
@@ -66,7 +66,7 @@ function LastExit({ service: { last_exit, restarts, crash, trouble } }: { servic
   );
 }
 
-function Relations({ service: { hosts, needs, needed_by } }: { service: Service }) {
+function Relations({ service: { hosts, needs, needed_by } }: { service: ServiceView }) {
   if (hosts.length === 0 && needs.length === 0 && needed_by === null) return null;
   return (
     <p class="muted needs">
@@ -77,7 +77,7 @@ function Relations({ service: { hosts, needs, needed_by } }: { service: Service 
   );
 }
 
-function RecentRequests({ service: { recent, last_request } }: { service: Service }) {
+function RecentRequests({ service: { recent, last_request } }: { service: ServiceView }) {
   if (recent === null && last_request === null) return null;
   const share = (part: number) => `${number((100 * part) / (recent?.requests ?? 1))} %`;
   return (
@@ -90,7 +90,7 @@ function RecentRequests({ service: { recent, last_request } }: { service: Servic
   );
 }
 
-function Details({ service }: { service: Service }) {
+function Details({ service }: { service: ServiceView }) {
   const lead = service.revisions.find(({ revision }) => revision === service.lead);
   if (!lead) return null;
   const perPod = lead.target === null ? "" : `, target ${number(lead.target)} per pod`;

@@ -1,6 +1,6 @@
 // A chart for each resource or trigger that a service scales on.
 
-import type { History, Signal } from "./api";
+import type { History, SignalReport } from "./api";
 import { Chart, type Line } from "./chart";
 import { number } from "./format";
 import { Card } from "./panels";
@@ -9,7 +9,7 @@ const LINES: Line[] = [
   { key: "stable", style: "area" },
   { key: "target", style: "dashed" },
 ];
-const UNITS: Record<Signal["unit"], string> = {
+const UNITS: Record<SignalReport["unit"], string> = {
   percent: "% of the request",
   cores: " cores per pod",
   bytes: " MiB per pod",
@@ -17,7 +17,7 @@ const UNITS: Record<Signal["unit"], string> = {
   total: " in all",
 };
 
-export function SignalCharts({ signals, samples }: { signals: Signal[]; samples: History["samples"] }) {
+export function SignalCharts({ signals, samples }: { signals: SignalReport[]; samples: History["samples"] }) {
   const charted = samples.findLast(([, figures]) => figures)?.[1]?.signals.length ?? 0;
   return (
     <>
