@@ -21,6 +21,8 @@ fn values(duration: &str, timeout: &str) -> Values {
         (_, Kind::Percent) => "150",
         (_, Kind::Duration) => duration,
         (_, Kind::Choice(words)) => words.iter().find(|word| **word != setting.default_text(Platform::Local)).unwrap(),
+        (_, Kind::Text { .. }) => "int",
+        (_, Kind::List { .. }) => "/warm",
     };
     // A limit excludes a learned capacity.
     let settings = ALL.iter().filter(|setting| ***setting != settings::LEARN_CAPACITY);
@@ -65,7 +67,7 @@ fn up_with(values: &Values, defaults: &Values) -> ServiceSpec {
     for (setting, text) in values {
         match (setting.annotation, template_field(setting)) {
             ("", "") => rest.push((setting, text.clone())),
-            ("", field) => template["spec"][field] = (setting.parse(text).unwrap().0 as u32).into(),
+            ("", field) => template["spec"][field] = (setting.parse(text).unwrap().number() as u32).into(),
             (key, _) => template["metadata"]["annotations"][key] = text.as_str().into(),
         }
     }
@@ -98,7 +100,10 @@ fn snapshot_file(values: &Values) -> ServiceSpec {
 
 fn scaled_service(values: &Values) -> ServiceSpec {
     let mut spec = json!({"scaleTargetRef": {"name": "shop"}, "service": {"name": "shop"}});
-    values.iter().for_each(|(setting, text)| put(&mut spec, setting.resource, text));
+    for (setting, text) in values {
+        let text = if matches!(setting.kind, Kind::List { .. }) { json!([text]).to_string() } else { text.clone() };
+        put(&mut spec, setting.resource, &text);
+    }
     serde_json::from_value::<kube_api::resource::spec::Spec>(spec).unwrap().resolve().unwrap()
 }
 
@@ -122,33 +127,38 @@ fn the_same_values_give_the_same_settings_in_every_front_end() {
     let front_ends: [FrontEnd; 7] = [
         ("run", Platform::Local, |it| !it.heading.is_empty(), run),
         ("up", Platform::Local, |it| !it.heading.is_empty() || !it.annotation.is_empty(), up),
-        ("up's flags", Platform::Local, |it| !it.heading.is_empty(), |values| up_with(&Values::new(), values)),
+        (
+            "up's flags",
+            Platform::Local,
+            |it| !it.heading.is_empty() && !it.is_per_app,
+            |values| up_with(&Values::new(), values),
+        ),
         ("snapshot file", Platform::File, |it| !it.file.is_empty(), snapshot_file),
         ("ScaledService", Platform::Kubernetes, |it| !it.resource.is_empty(), scaled_service),
         ("simulate", Platform::Simulator, |it| it.decides, simulate),
         ("explain", Platform::File, |it| it.decides, explain),
     ];
     for (name, platform, takes, resolve) in front_ends {
-        // Knative's resolver, which `up` uses for annotations, stops at an hour.
+        // Knative's validation, which `up` applies to annotations, stops at an hour.
         let long = if name == "up" { "1h" } else { "48h" };
         let learning = vec![(&settings::LEARN_CAPACITY, "true".to_owned())];
         for mut values in [Values::new(), learning, values("7s", "9s"), values(long, "0s")] {
             // A minimum and a doze exclude each other.
             let left_out = if values.iter().any(|(_, text)| text == long) { "min-scale" } else { "doze" };
-            values.retain(|(setting, _)| takes(setting) && setting.name != left_out);
+            values.retain(|(setting, _)| takes(setting) && !setting.name.starts_with(left_out));
             let mut given = Given::default();
             values.iter().for_each(|(setting, text)| given.read(setting, text));
             let (expected, problems) = given.resolve("shop", platform);
             let actual = resolve(&values);
             assert_eq!(problems, []);
-            // Knative's resolver writes "no activation scale" as 0, and so an initial scale that the minimum implies.
-            let is_unset = |it: &Setting| values.iter().all(|(setting, _)| *setting != it);
-            let is_implied = |it: &Setting| [&settings::ACTIVATION_SCALE, &settings::INITIAL_SCALE].contains(&it);
-            let differs = |it: &Setting| name.starts_with("up") && is_implied(it) && is_unset(it);
+            // As in Knative, the initial scale under `up` does not follow the minimum.
+            let has_initial = values.iter().any(|(setting, _)| **setting == settings::INITIAL_SCALE);
+            let differs = |it: &Setting| name.starts_with("up") && *it == settings::INITIAL_SCALE && !has_initial;
             for setting in ALL.iter().filter(|setting| !differs(setting)) {
-                let actual = setting.of(&actual).0;
-                let expected = setting.of(&expected).0;
-                assert!((actual - expected).abs() < 1e-9, "{name}: {} is {actual}, not {expected}", setting.name);
+                let actual = setting.of(&actual);
+                let expected = setting.of(&expected);
+                let is_close = setting.kind.is_numeric() && (actual.number() - expected.number()).abs() < 1e-9;
+                assert!(is_close || actual == expected, "{name}: {} is {actual:?}, not {expected:?}", setting.name);
             }
         }
     }
@@ -178,6 +188,52 @@ fn a_service_overrides_the_flags_of_up_also_where_they_contradict_it() {
     }
 }
 
+/// Knative's own resolver is the reference for what its annotations mean.
+#[test]
+fn up_reads_knatives_annotations_as_knative_does() {
+    use knative::annotations::{Reachability, Wish, resolve};
+    let spellings: [(&Setting, &[&str]); 11] = [
+        (&settings::METRIC, &["rps", "concurrency"]),
+        (&settings::TARGET, &["7", "+7.5", "1e2", "0x1p3"]),
+        (&settings::UTILIZATION, &["1", "33.3", "1e2"]),
+        (&settings::MIN_SCALE, &["0", "+1", "02"]),
+        (&settings::MAX_SCALE, &["0", "+3", "40"]),
+        (&settings::INITIAL_SCALE, &["0", "2"]),
+        (&settings::WINDOW, &["6s", "+1m30s", ".5h"]),
+        (&settings::PANIC_THRESHOLD, &["110", "1e3"]),
+        (&settings::BURST_CAPACITY, &["-1", "0", "5.5"]),
+        (&settings::RETENTION, &["0", "1.5s", "1h"]),
+        (&settings::START_TIMEOUT, &["1500ms", "+2h"]),
+    ];
+    let config = knative::config::AutoscalerConfig {
+        allow_zero_initial_scale: true,
+        initial_scale: 0,
+        max_scale: 10,
+        ..Default::default()
+    };
+    for seed in 0..200 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut values = Values::new();
+        for (setting, texts) in spellings {
+            if random.bool() {
+                values.push((setting, texts[random.usize(..texts.len())].to_owned()));
+            }
+        }
+        let annotations = values.iter().map(|(setting, text)| (setting.annotation.to_owned(), text.clone())).collect();
+        let wish = Wish { annotations: &annotations, container_concurrency: 0, reachability: Reachability::Reachable };
+        let knative = resolve(&wish, &config, std::time::Duration::from_secs(60), model::compat::Compat::Better);
+
+        let ours = up(&values);
+        let expected =
+            ServiceSpec { scale: knative.scale, windows: knative.windows, bounds: knative.bounds, ..ours.clone() };
+        assert_eq!(ours.windows, expected.windows, "{values:?}");
+        for (setting, _) in spellings {
+            let difference = setting.of(&ours).number() - setting.of(&expected).number();
+            assert!(difference.abs() < 1e-9, "seed {seed}: {} of {annotations:?}", setting.name);
+        }
+    }
+}
+
 /// `UPDATE_GENERATED=1` rewrites the page's tables.
 #[test]
 fn the_manual_shows_the_table_of_settings() {
@@ -201,8 +257,11 @@ fn the_manual_shows_the_table_of_settings() {
     tables += "\n| Flag of `run` and `up` | Snapshot file | ScaledService | Knative Service | `config-autoscaler` |\n";
     tables += "| --- | --- | --- | --- | --- |\n";
     for setting in ALL {
-        let flag =
-            if setting.heading.is_empty() { format!("none (`{}`)", setting.name) } else { code("--", setting.name) };
+        let flag = match (setting.heading, setting.is_per_app) {
+            ("", _) => format!("none (`{}`)", setting.name),
+            (_, true) => code("--", setting.name) + " (only `run`)",
+            (_, false) => code("--", setting.name),
+        };
         let knative =
             code("", setting.annotation).replace("autoscaling.knative.dev", "…") + &code("", template_field(setting));
         let rest = [code("", setting.file), code("", setting.resource), knative, code("", setting.config)].join(" | ");

@@ -9,8 +9,7 @@ use model::compat::Compat;
 use model::revision::Metric;
 use model::service::ServiceSpec;
 use model::settings::{
-    ACTIVATION_SCALE, BUSY_CPU, INITIAL_SCALE, MAX_SCALE, MIN_SCALE, Platform, QUIET_AFTER, Setting, TARGET,
-    UTILIZATION,
+    ACTIVATION_SCALE, ALL, INITIAL_SCALE, MAX_SCALE, MIN_SCALE, Platform, Setting, TARGET, UTILIZATION,
 };
 use model::world::Routes;
 use std::net::SocketAddr;
@@ -26,7 +25,17 @@ pub(crate) const ONLY_TRIGGERS: &str = "only its triggers keep a worker awake";
 
 /// The settings of `spec` that would have no effect on a worker.
 pub(crate) fn not_for_workers(spec: &ServiceSpec) -> impl Iterator<Item = &'static Setting> {
-    [&QUIET_AFTER, &BUSY_CPU].into_iter().filter(|setting| setting.of(spec).0 > 0.0)
+    ALL.iter().copied().filter(|setting| setting.needs_requests && setting.of(spec).number() > 0.0)
+}
+
+/// The settings that a container cannot have.
+pub(crate) fn not_for_containers() -> impl Iterator<Item = &'static Setting> {
+    ALL.iter().copied().filter(|setting| !setting.not_for_containers.is_empty())
+}
+
+/// Why a command such as `docker run` cannot have one of [`not_for_containers`], and what to do instead.
+pub(crate) fn refusal_for_run_command(setting: &Setting) -> String {
+    format!("{}; pass --{} to its `run`", setting.not_for_containers, setting.name)
 }
 
 /// The default start timeout of a container, in seconds. Large apps come as images, and requests wait this long anyway.
@@ -38,7 +47,7 @@ pub(crate) fn asks_for_scale(spec: &ServiceSpec, is_given: impl Fn(&Setting) -> 
     let has_limit = spec.container_concurrency > 0 || spec.learns_capacity;
     let has_target = is_given(&TARGET) || is_given(&UTILIZATION) || spec.scale.metric == Metric::Rps;
     let least_pods = [&MIN_SCALE, &ACTIVATION_SCALE, &INITIAL_SCALE];
-    has_limit || has_target || is_given(&MAX_SCALE) || least_pods.iter().any(|setting| setting.of(spec).0 > 1.0)
+    has_limit || has_target || is_given(&MAX_SCALE) || least_pods.iter().any(|setting| setting.of(spec).number() > 1.0)
 }
 
 #[derive(Clone, Debug)]

@@ -48,7 +48,7 @@ mod yaml;
 use crate::assemble::Ingress;
 use crate::compose::{ComposeFlags, Described, Projects};
 use crate::instance::flags::InstanceFlags;
-use crate::instance::setting_flags::SettingFlags;
+use crate::instance::setting_flags::{LOAD, SettingFlags};
 use crate::instance::sockets::Sockets;
 use crate::instance::state::{self, State};
 use crate::instance::{self, Instance};
@@ -97,7 +97,7 @@ pub(crate) struct UpFlags {
     #[command(flatten)]
     compose: ComposeFlags,
     #[command(flatten)]
-    load: SettingFlags<true>,
+    load: SettingFlags<LOAD>,
     #[command(flatten)]
     instance: InstanceFlags,
     /// Log each request as a line of JSON on standard output, as ZEROSCALE_ACCESS_LOG=true does

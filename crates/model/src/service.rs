@@ -10,7 +10,9 @@ use crate::profile::Profile;
 use crate::revision::{Aggregation, Bounds, NO_LIMIT, RevisionId, ScaleSpec, Timeouts, WindowSpec};
 use crate::world::{Network, Path, PodName, Protocol, Routes, Trouble};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::SocketAddr;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +44,8 @@ pub struct ServiceSpec {
     pub wait_limit: Option<Duration>,
     /// How long the app may take to exit after its last request.
     pub stop_timeout: Duration,
+    /// The signal that asks a local process to stop.
+    pub stop_signal: StopSignal,
     /// The protocol that the app is declared to speak; `None` = detect it.
     pub protocol: Option<Protocol>,
     /// How long the last pod dozes before it is removed; zero = no dozing.
@@ -78,6 +82,7 @@ impl ServiceSpec {
             },
             wait_limit: None,
             stop_timeout: zero,
+            stop_signal: StopSignal::TERM,
             protocol: None,
             doze: zero,
             doze_warm: Vec::new(),
@@ -95,6 +100,55 @@ impl ServiceSpec {
     /// Returns how long a terminating pod's requests may go on.
     pub fn drain_timeout(&self) -> Duration {
         self.request_timeout().unwrap_or(DEFAULT_REQUEST_TIMEOUT)
+    }
+}
+
+/// A signal that can ask an app to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StopSignal {
+    name: &'static str,
+    number: i32,
+}
+
+impl StopSignal {
+    pub const TERM: StopSignal = StopSignal { name: "TERM", number: 15 };
+    const ALL: [StopSignal; 7] = [
+        StopSignal::TERM,
+        StopSignal { name: "INT", number: 2 },
+        StopSignal { name: "QUIT", number: 3 },
+        StopSignal { name: "HUP", number: 1 },
+        StopSignal { name: "USR1", number: 10 },
+        StopSignal { name: "USR2", number: 12 },
+        StopSignal { name: "WINCH", number: 28 },
+    ];
+
+    /// Returns Linux's number for the signal.
+    pub fn number(self) -> i32 {
+        self.number
+    }
+}
+
+impl Default for StopSignal {
+    fn default() -> StopSignal {
+        StopSignal::TERM
+    }
+}
+
+impl FromStr for StopSignal {
+    type Err = String;
+
+    /// Accepts `SIGINT`, `int` or `2`.
+    fn from_str(text: &str) -> Result<StopSignal, String> {
+        let upper = text.trim().to_ascii_uppercase();
+        let name = upper.strip_prefix("SIG").unwrap_or(&upper);
+        let found = StopSignal::ALL.into_iter().find(|known| known.name == name || name.parse() == Ok(known.number));
+        found.ok_or_else(|| format!("{text:?} is not one of {}", StopSignal::ALL.map(|known| known.name).join(", ")))
+    }
+}
+
+impl fmt::Display for StopSignal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SIG{}", self.name)
     }
 }
 

@@ -68,14 +68,29 @@ impl ServiceRules {
     /// # Errors
     /// Names the first invalid field.
     pub fn validate(&self) -> Result<(), String> {
+        self.validate_static_responses()?;
+        self.validate_waiting_page()?;
+        self.validate_affinity()
+    }
+
+    #[doc(hidden)]
+    pub fn validate_static_responses(&self) -> Result<(), String> {
         bounded("staticResponses", self.static_responses.len())?;
         for (index, response) in self.static_responses.iter().enumerate() {
             response.validate().map_err(|error| format!("staticResponses[{index}].{error}"))?;
         }
-        if let Some(page) = &self.waiting_page {
-            short("waitingPage.title", &page.title)?;
-            short("waitingPage.message", &page.message)?;
-        }
+        Ok(())
+    }
+
+    #[doc(hidden)]
+    pub fn validate_waiting_page(&self) -> Result<(), String> {
+        let Some(page) = &self.waiting_page else { return Ok(()) };
+        short("waitingPage.title", &page.title)?;
+        short("waitingPage.message", &page.message)
+    }
+
+    #[doc(hidden)]
+    pub fn validate_affinity(&self) -> Result<(), String> {
         let (field, name) = match &self.affinity {
             None => return Ok(()),
             Some(Affinity { header: Some(name), cookie: None }) => ("header", name),

@@ -1,6 +1,5 @@
 //! The process platform's configuration, defaults and channels.
 
-use crate::StopSignal;
 use crate::backoff::Backoff;
 use crate::container::existing::Container;
 use crate::container::is_run_command;
@@ -111,7 +110,6 @@ pub struct App {
     pub start_timeout: Duration,
     /// Pods to start before the autoscaler first sets a pod count.
     pub initial: u32,
-    pub stop_signal: StopSignal,
     pub form: Form,
 }
 
@@ -129,15 +127,14 @@ pub enum Form {
 impl Form {
     /// The name in this form of a setting that has a flag.
     pub fn name(self, setting: &str) -> String {
-        match (self, setting) {
+        let row = model::settings::named(setting);
+        match (self, row) {
             (Form::Flags, _) => format!("--{setting}"),
             (Form::Keys, _) => setting.to_owned(),
-            (Form::Labels, "stop-timeout") => "stop_grace_period".to_owned(),
-            (Form::Labels, "stop-signal") => "stop_signal".to_owned(),
-            (Form::Knative, "stop-timeout") => "terminationGracePeriodSeconds".to_owned(),
-            (Form::Knative, "app-port") => "containerPort".to_owned(),
-            (Form::Knative, "start-timeout") => model::settings::START_TIMEOUT.annotation.to_owned(),
-            (Form::Knative, "max-scale") => model::settings::MAX_SCALE.annotation.to_owned(),
+            (Form::Labels, Some(row)) if !row.compose.is_empty() => row.compose.to_owned(),
+            (Form::Knative, Some(row)) if !row.annotation.is_empty() => row.annotation.to_owned(),
+            (Form::Knative, _) if setting == "stop-timeout" => "terminationGracePeriodSeconds".to_owned(),
+            (Form::Knative, _) if setting == "app-port" => "containerPort".to_owned(),
             (Form::Labels | Form::Knative, _) => format!("zeroscale.dev/{setting}"),
         }
     }
@@ -166,7 +163,6 @@ impl App {
             probing: Probing::default(),
             start_timeout: spec.bounds.progress_deadline,
             initial: spec.bounds.min_scale.max(spec.scale.initial_scale).unsigned_abs(),
-            stop_signal: StopSignal::default(),
             form: Form::default(),
             spec: Arc::new(spec),
         }

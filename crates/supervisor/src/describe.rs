@@ -47,7 +47,7 @@ pub(super) fn exit(exit: Exit) -> String {
 
 /// What to say of an app that has not ended within its stop timeout.
 pub(super) fn kill(app: &App, command: &str) -> String {
-    let signal = if app.is_in_container() { "its stop signal".to_owned() } else { app.stop_signal.to_string() };
+    let signal = if app.is_in_container() { "its stop signal".to_owned() } else { app.spec.stop_signal.to_string() };
     let [timeout, other_signal] = ["stop-timeout", "stop-signal"].map(|setting| app.form.name(setting));
     let limit = app.spec.stop_timeout;
     format!(

@@ -120,7 +120,7 @@ impl Launched {
             cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
             soft_nofile: shared.config.reaper.soft_nofile,
             keep_stdin_open: shared.config.keep_stdin_open,
-            stop_signal: app.stop_signal,
+            stop_signal: app.spec.stop_signal,
         };
         let exec = Exec::like(&spawn, shared.reaper.clone(), line);
         let run = Arc::new(Run::prepare(&mut spawn, &exec)?);

@@ -38,14 +38,12 @@ pub mod reaper;
 mod reconcile;
 mod revision;
 pub mod setup;
-mod signal;
 mod worker;
 mod workload;
 
 pub use backoff::Backoff;
 pub use control::PodProcess;
 pub use output::{Line, Output, Sink, Stream};
-pub use signal::StopSignal;
 
 use control::Registry;
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! The flags that `run` and `up` share.
 
-use super::setting_flags::SettingFlags;
+use super::setting_flags::{SHARED, SettingFlags};
 use crate::cli::duration;
 use activator::memory_limit::parse as parse_memory_limit;
 use clap::{Args, ValueEnum};
@@ -43,7 +43,7 @@ pub(crate) struct InstanceFlags {
     #[arg(long, alias = "probe-timeout", value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) readiness_timeout: Duration,
     #[command(flatten)]
-    pub(super) settings: SettingFlags<false>,
+    pub(super) settings: SettingFlags<SHARED>,
     /// Time for requests to finish when zeroscale shuts down
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration, help_heading = "Pods")]
     pub(crate) shutdown_timeout: Duration,

@@ -1,47 +1,74 @@
 //! The flags of the table of settings.
 
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use model::compat::Compat;
 use model::service::ServiceSpec;
 use model::settings::{self, ALL, Given, Kind, METRIC, Platform, Problem, Setting, TARGET, Value};
 use policy::scaling::{capacity, doze};
 use std::time::Duration;
 
-/// With `LOAD`, `--metric` and `--target`; without, all others. `run` defines those two itself, because there
-/// they also describe CPU and memory targets.
-#[derive(Clone, Debug)]
-pub(crate) struct SettingFlags<const LOAD: bool>(pub(crate) Given);
+/// The flags that `run` and `up` share.
+pub(crate) const SHARED: u8 = 0;
+/// `--metric` and `--target` of `up`. `run` defines its own, because there they also describe CPU and memory targets.
+pub(crate) const LOAD: u8 = 1;
+/// The flags that only `run` has.
+pub(crate) const PER_APP: u8 = 2;
 
-impl<const LOAD: bool> SettingFlags<LOAD> {
+/// The flags of one of the groups above.
+#[derive(Clone, Debug)]
+pub(crate) struct SettingFlags<const GROUP: u8>(pub(crate) Given);
+
+impl<const GROUP: u8> SettingFlags<GROUP> {
     fn settings() -> impl Iterator<Item = &'static Setting> {
-        let flags = ALL.iter().copied().filter(|setting| !setting.heading.is_empty());
-        flags.filter(|setting| [&METRIC, &TARGET].contains(setting) == LOAD)
+        ALL.iter().copied().filter(|setting| !setting.heading.is_empty() && group(setting) == GROUP)
     }
 }
 
-impl<const LOAD: bool> Args for SettingFlags<LOAD> {
+fn group(setting: &Setting) -> u8 {
+    if setting.is_per_app {
+        PER_APP
+    } else if [&METRIC, &TARGET].contains(&setting) {
+        LOAD
+    } else {
+        SHARED
+    }
+}
+
+fn flag(setting: &'static Setting) -> Arg {
+    let is_list = matches!(setting.kind, Kind::List { .. });
+    let repeatable = if is_list { "; repeatable" } else { "" };
+    let flag = Arg::new(setting.name)
+        .long(setting.name)
+        .value_parser(|text: &str| setting.parse(text))
+        .allow_negative_numbers(true)
+        .help_heading(setting.heading)
+        .help(format!("{}{repeatable} [default: {}]", setting.help, setting.default_text(Platform::Local)));
+    match setting.kind {
+        Kind::Count | Kind::Number => flag.value_name("N"),
+        Kind::Percent => flag.value_name("PERCENT"),
+        Kind::Duration => flag.value_name("DURATION"),
+        Kind::Choice(["false", "true"]) => {
+            flag.value_name("VALUE").num_args(0..=1).require_equals(true).default_missing_value("true")
+        }
+        Kind::Choice(_) => flag.value_name("VALUE"),
+        Kind::Text { what, .. } => flag.value_name(what),
+        // Each occurrence is one item, so nothing is split.
+        Kind::List { what, .. } => {
+            flag.value_name(what).value_parser(clap::value_parser!(String)).action(ArgAction::Append)
+        }
+    }
+}
+
+fn value(setting: &Setting, matches: &ArgMatches) -> Option<Value> {
+    match setting.kind {
+        Kind::List { .. } => Some(Value::List(matches.get_many(setting.name)?.cloned().collect())),
+        _ => matches.get_one(setting.name).cloned(),
+    }
+}
+
+impl<const GROUP: u8> Args for SettingFlags<GROUP> {
     fn augment_args(command: Command) -> Command {
-        command.args(Self::settings().map(|setting| {
-            let value_name = match setting.kind {
-                Kind::Count | Kind::Number => "N",
-                Kind::Percent => "PERCENT",
-                Kind::Duration => "DURATION",
-                Kind::Choice(_) => "VALUE",
-            };
-            let flag = Arg::new(setting.name)
-                .long(setting.name)
-                .value_name(value_name)
-                .value_parser(|text: &str| setting.parse(text))
-                .allow_negative_numbers(true)
-                .help_heading(setting.heading)
-                .help(format!("{} [default: {}]", setting.help, setting.default_text(Platform::Local)));
-            match setting.kind {
-                Kind::Choice(["false", "true"]) => {
-                    flag.num_args(0..=1).require_equals(true).default_missing_value("true")
-                }
-                _ => flag,
-            }
-        }))
+        command.args(Self::settings().map(flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -49,7 +76,7 @@ impl<const LOAD: bool> Args for SettingFlags<LOAD> {
     }
 }
 
-impl<const LOAD: bool> FromArgMatches for SettingFlags<LOAD> {
+impl<const GROUP: u8> FromArgMatches for SettingFlags<GROUP> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut flags = SettingFlags(Given::default());
         flags.update_from_arg_matches(matches).map(|()| flags)
@@ -57,7 +84,9 @@ impl<const LOAD: bool> FromArgMatches for SettingFlags<LOAD> {
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         for setting in Self::settings() {
-            matches.get_one::<Value>(setting.name).into_iter().for_each(|value| self.0.set(setting, *value));
+            if let Some(value) = value(setting, matches) {
+                self.0.set(setting, value);
+            }
         }
         Ok(())
     }

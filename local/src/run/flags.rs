@@ -1,10 +1,10 @@
 //! The flags of `run` that describe its one service.
 
 use crate::instance::flags::InstanceFlags;
+use crate::instance::setting_flags::{PER_APP, SettingFlags};
 use clap::{Args, ValueEnum};
 use std::ffi::OsString;
 use std::path::PathBuf;
-use supervisor::StopSignal;
 
 pub(crate) const NOTES: &str = "\
 Durations are written as 300ms, 60s, 1m30s, 1.5h or 7d.
@@ -42,10 +42,6 @@ pub(crate) struct RunFlags {
     /// Memory that counts as 100% of a pod, such as 512Mi
     #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Scaling")]
     pub(crate) memory_request: Option<i64>,
-    /// Path to GET once a dozing pod is paged out, so that it stays fast; repeatable [default: the readiness path]
-    #[arg(long, value_name = "PATH", help_heading = "Scaling")]
-    pub(crate) doze_warm: Vec<String>,
-
     /// The command serves no HTTP, like a queue consumer: no port is opened, and a pod is ready once started
     #[arg(long, conflicts_with_all = ["app_port", "readiness_path"], help_heading = "Pods")]
     pub(crate) worker: bool,
@@ -55,10 +51,8 @@ pub(crate) struct RunFlags {
     /// A pod is ready when a GET of this path returns 200 to 399 [default: when its port accepts connections]
     #[arg(long, value_name = "PATH", help_heading = "Pods")]
     pub(crate) readiness_path: Option<String>,
-    /// Signal that asks the app to stop, such as INT or QUIT [default: TERM]
-    #[arg(long, value_name = "SIGNAL", help_heading = "Pods")]
-    pub(crate) stop_signal: Option<StopSignal>,
-
+    #[command(flatten)]
+    pub(crate) app: SettingFlags<PER_APP>,
     #[command(flatten)]
     pub(crate) instance: InstanceFlags,
 

@@ -4,7 +4,10 @@
 use super::flags::{MetricFlag, RunFlags, Target};
 use crate::instance::flags::CompatFlag;
 use crate::instance::setting_flags;
-use crate::settings::{CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, asks_for_scale, not_for_workers};
+use crate::settings::{
+    CONTAINER_START_SECONDS, NAME_MAX, ONLY_TRIGGERS, Settings, asks_for_scale, not_for_containers, not_for_workers,
+    refusal_for_run_command,
+};
 use crate::signals::Signals;
 use model::revision::RevisionId;
 use model::service::ServiceSpec;
@@ -54,7 +57,6 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
         worker: flags.worker,
         stops_first: !scales,
         fixed_port: flags.app_port,
-        stop_signal: flags.stop_signal.unwrap_or_default(),
         readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),
         probing: Probing { attempt: flags.instance.readiness_timeout, ..Probing::default() },
         ..App::new(revision, spec, flags.command.clone())
@@ -64,6 +66,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
 
 fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>) -> ServiceSpec {
     given.extend(&flags.instance.given());
+    given.extend(&flags.app.0);
     given.set(&METRIC, flags.metric == MetricFlag::Rps);
     if let (MetricFlag::Concurrency | MetricFlag::Rps, Some(Target::Number(target))) = (flags.metric, flags.target) {
         given.set(&TARGET, target);
@@ -75,7 +78,7 @@ fn spec(flags: &RunFlags, name: &str, mut given: Given, errors: &mut Vec<String>
     }
     errors.extend(problems.iter().map(setting_flags::error));
     errors.extend(setting_flags::apply_sleep_after(&mut spec, flags.instance.sleep_after, &given));
-    ServiceSpec { doze_warm: flags.doze_warm.clone(), ..spec }
+    spec
 }
 
 fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
@@ -91,8 +94,10 @@ fn check(flags: &RunFlags, spec: &ServiceSpec, errors: &mut Vec<String>) {
     if flags.app_port == Some(flags.instance.listen.port()) {
         errors.push(format!("--app-port: zeroscale itself listens on {}; change --listen", flags.instance.listen));
     }
-    if flags.stop_signal.is_some() && is_run_command(&flags.command) {
-        errors.push("--stop-signal: the engine stops a container; pass --stop-signal to its `run`".to_owned());
+    if is_run_command(&flags.command) {
+        for setting in not_for_containers().filter(|setting| flags.app.0.get(setting).is_some()) {
+            errors.push(format!("--{}: {}", setting.name, refusal_for_run_command(setting)));
+        }
     }
     errors.extend(setting_flags::above_max_pods(spec, flags.instance.max_pods));
     if flags.readiness_path.as_deref().is_some_and(|path| !path.starts_with('/')) {

@@ -43,7 +43,7 @@ pub(super) fn from_flags(flags: &RunFlags, name: &str) -> Result<(Option<Signals
                 .instance
                 .given()
                 .get(&MIN_SCALE)
-                .map(|pods| pods.0 as u32)
+                .map(|pods| pods.number() as u32)
                 .or(bounds.min)
                 .unwrap_or(signals.spec.resources.len().min(1) as u32);
             if min == 0 {

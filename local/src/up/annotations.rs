@@ -15,15 +15,12 @@ const STATIC_RESPONSES: &str = "zeroscale.dev/static-responses";
 const WAITING_PAGE: &str = "zeroscale.dev/waiting-page";
 const AFFINITY: &str = "zeroscale.dev/affinity";
 pub(super) const GUARDS: &str = "zeroscale.dev/guards";
-pub(super) const DOZE_WARM: &str = "zeroscale.dev/doze-warm";
 pub(super) const WORKER: &str = "zeroscale.dev/worker";
 pub(super) const TRIGGERS: &str = "zeroscale.dev/triggers";
 pub(super) const NEEDS: &str = "zeroscale.dev/needs";
-pub(super) const STOP_SIGNAL: &str = "zeroscale.dev/stop-signal";
-const OURS: [&str; 13] = [
+const OURS: [&str; 11] = [
     LOCAL_COMMAND,
     SLEEP_AFTER,
-    DOZE_WARM,
     PORT,
     HOSTS,
     STATIC_RESPONSES,
@@ -33,7 +30,6 @@ const OURS: [&str; 13] = [
     WORKER,
     TRIGGERS,
     NEEDS,
-    STOP_SIGNAL,
 ];
 /// Those that mean nothing without requests.
 pub(super) const OF_REQUESTS: [&str; 6] = [PORT, HOSTS, STATIC_RESPONSES, WAITING_PAGE, AFFINITY, GUARDS];
@@ -47,16 +43,8 @@ pub(super) fn own_settings() -> impl Iterator<Item = &'static Setting> {
 
 /// Whether an annotation only says how a service scales or sleeps, which its running pods need not know.
 pub(super) fn is_about_scaling(key: &str) -> bool {
-    let own = [
-        &settings::LEARN_CAPACITY,
-        &settings::DOZE,
-        &settings::QUIET_AFTER,
-        &settings::BUSY_CPU,
-        &settings::START_TIMEOUT,
-    ];
-    key.starts_with(AUTOSCALING)
-        || [SLEEP_AFTER, DOZE_WARM].contains(&key)
-        || own.iter().any(|setting| setting.annotation == key)
+    let keeps_pods = settings::ALL.iter().any(|setting| setting.annotation == key && !setting.restarts_pods);
+    keeps_pods || key == SLEEP_AFTER || key.starts_with(AUTOSCALING)
 }
 
 /// The keys of `apps` for our annotations. A command has a key of its own there.
@@ -137,7 +125,7 @@ impl<'a> Own<'a> {
     pub(super) fn of_revision(&self) -> Annotations {
         let Own::Annotations { template, .. } = self else { return Annotations::default() };
         let others = template.entries().filter(|(key, _)| !OURS.contains(key));
-        let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER, DOZE_WARM]);
+        let ours = own_settings().map(|setting| setting.annotation).chain([SLEEP_AFTER]);
         let all = others.chain(ours.map(|key| (key, self.get(key))));
         all.filter_map(|(key, field)| Some((key.to_owned(), field.text()?.trim().to_owned()))).collect()
     }
@@ -163,10 +151,13 @@ impl<'a> Own<'a> {
             }),
             affinity: self.get(AFFINITY).embedded(|field| field.typed(number)),
         };
-        if let Err(error) = rules.validate() {
-            let keys = [("static", STATIC_RESPONSES), ("waiting", WAITING_PAGE)];
-            self.get(keys.iter().find(|(start, _)| error.starts_with(start)).map_or(AFFINITY, |key| key.1))
-                .error(error);
+        let checks = [
+            (STATIC_RESPONSES, rules.validate_static_responses()),
+            (WAITING_PAGE, rules.validate_waiting_page()),
+            (AFFINITY, rules.validate_affinity()),
+        ];
+        for (key, checked) in checks {
+            checked.unwrap_or_else(|error| self.get(key).error(error));
         }
         rules
     }

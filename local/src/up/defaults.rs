@@ -4,12 +4,10 @@ use super::template::Template;
 use crate::compose::ComposeFlags;
 use crate::instance::flags::InstanceFlags;
 use crate::instance::setting_flags;
-use knative::annotations::{Annotations, keys};
-use knative::config::AutoscalerConfig;
+use knative::annotations::{class, keys};
 use model::compat::Compat;
 use model::settings::{
-    self, ACTIVATION_SCALE, BUSY_CPU, CONCURRENCY, DOZE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, QUIET_AFTER,
-    Setting, TARGET,
+    self, ACTIVATION_SCALE, CONCURRENCY, DOZE, Given, MAX_SCALE, METRIC, MIN_SCALE, Platform, Setting, TARGET,
 };
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -64,57 +62,42 @@ impl Defaults {
 
     /// The limit of a template that has none. It becomes part of the template, as its pods' sidecars enforce it.
     pub(super) fn concurrency(&self) -> u32 {
-        self.settings.get(&CONCURRENCY).map_or(0, |limit| limit.0 as u32)
-    }
-
-    /// Knative's configuration with the defaults of `run`, and those flags that no annotation stands for.
-    pub(super) fn config(&self) -> AutoscalerConfig {
-        let usual = Given::default().resolve("", Platform::Local).0;
-        AutoscalerConfig {
-            allow_zero_initial_scale: true,
-            initial_scale: usual.scale.initial_scale,
-            max_scale: usual.bounds.max_scale,
-            scale_to_zero_grace_period: self
-                .settings
-                .get(&settings::GRACE)
-                .map_or(usual.bounds.grace, |it| it.duration()),
-            ..AutoscalerConfig::default()
-        }
+        self.settings.get(&CONCURRENCY).map_or(0, |limit| limit.number() as u32)
     }
 
     /// The flags for one template. A flag gives way where it contradicts what the template says.
     pub(super) fn settings_for(&self, template: &Template) -> Given {
-        let own = |setting: &'static Setting| setting.parse(annotation(&template.annotations, setting)?).ok();
-        let own_number = |setting| own(setting).map(|value| value.0).filter(|number| *number > 0.0);
+        let own = template.given();
         let mut given = self.settings.clone();
         given.remove(&CONCURRENCY);
-        if let Some(most) = own_number(&MAX_SCALE) {
+        if let Some(max) = positive(&own, &MAX_SCALE) {
             for setting in [&MIN_SCALE, &ACTIVATION_SCALE] {
-                self.settings.get(setting).into_iter().for_each(|pods| given.set(setting, pods.0.min(most)));
+                if let Some(pods) = self.settings.get(setting) {
+                    given.set(setting, pods.number().min(max));
+                }
             }
         }
-        let least = [&MIN_SCALE, &ACTIVATION_SCALE].into_iter().filter_map(own_number).fold(0.0, f64::max);
-        if self.settings.get(&MAX_SCALE).is_some_and(|most| most.0 > 0.0 && most.0 < least) {
-            given.set(&MAX_SCALE, least);
+        let minimums = [positive(&own, &MIN_SCALE), positive(&own, &ACTIVATION_SCALE)];
+        let min = minimums.into_iter().flatten().fold(0.0, f64::max);
+        if positive(&self.settings, &MAX_SCALE).is_some_and(|max| max < min) {
+            given.set(&MAX_SCALE, min);
         }
         let mut dropped = Vec::new();
         // A target is in the unit of its metric.
-        let has_metric = annotation(&template.annotations, &METRIC).is_some();
-        let has_class =
-            keys::CLASS.find(&template.annotations).is_some_and(|(_, it)| it == knative::annotations::class::HPA);
-        if has_class
-            || has_metric && own(&METRIC) != self.settings.get(&METRIC).or(METRIC.fixed_default(Platform::Local))
-        {
+        let flag_metric = self.settings.get(&METRIC).cloned().or(METRIC.fixed_default(Platform::Local));
+        let has_other_metric = template.annotation(&METRIC).is_some() && own.get(&METRIC) != flag_metric.as_ref();
+        let is_hpa = keys::CLASS.find(&template.annotations).is_some_and(|(_, name)| name == class::HPA);
+        if is_hpa || has_other_metric {
             dropped.extend([&METRIC, &TARGET]);
         }
-        if own_number(&DOZE).is_some() {
+        if positive(&own, &DOZE).is_some() {
             dropped.push(&MIN_SCALE);
         }
-        if template.worker || own_number(&MIN_SCALE).is_some() {
+        if template.worker || positive(&own, &MIN_SCALE).is_some() {
             dropped.push(&DOZE);
         }
         if template.worker {
-            dropped.extend([&QUIET_AFTER, &BUSY_CPU]);
+            dropped.extend(settings::ALL.iter().filter(|setting| setting.needs_requests));
         }
         if template.worker || template.concurrency > 0 {
             dropped.push(&settings::LEARN_CAPACITY);
@@ -124,21 +107,6 @@ impl Defaults {
     }
 }
 
-/// A setting's annotation, in either of Knative's spellings.
-pub(super) fn annotation<'a>(annotations: &'a Annotations, setting: &Setting) -> Option<&'a str> {
-    match keys::ALL.iter().find(|key| key.name == setting.annotation) {
-        Some(key) => key.find(annotations).map(|(_, text)| text),
-        None => annotations.get(setting.annotation).map(String::as_str),
-    }
-}
-
-/// Adds the values of `given` to the autoscaling annotations that are missing, for Knative's resolver.
-pub(super) fn fill_in(annotations: &mut Annotations, given: &Given) {
-    for setting in settings::ALL.iter().filter(|setting| keys::ALL.iter().any(|key| key.name == setting.annotation)) {
-        if let Some(value) = given.get(setting)
-            && annotation(annotations, setting).is_none()
-        {
-            annotations.insert(setting.annotation.to_owned(), setting.text(value));
-        }
-    }
+fn positive(given: &Given, setting: &Setting) -> Option<f64> {
+    given.get(setting).map(|value| value.number()).filter(|number| *number > 0.0)
 }

@@ -1,13 +1,13 @@
 //! Reads the settings that an entry of `apps` and a container's labels have in common. Each is a key with its
 //! name in the table of settings.
 
-use super::annotations::{self, DOZE_WARM, Own, SLEEP_AFTER, WORKER};
+use super::annotations::{self, Own, SLEEP_AFTER, WORKER};
 use super::defaults::Defaults;
 use super::probe::Probe;
 use super::template::{self, Start, Template};
 use super::yaml::{self, Field};
 use knative::annotations::metric;
-use model::settings::{self, CONCURRENCY, Given, MAX_SCALE, METRIC, Platform, Setting, TARGET};
+use model::settings::{self, Given, Kind, MAX_SCALE, METRIC, Platform, TARGET};
 use triggers::quantity;
 
 const READINESS_PATH: &str = "readiness-path";
@@ -32,20 +32,20 @@ pub(super) fn template(own: &Own<'_>, defaults: &Defaults, one_pod: Option<&str>
         start: Some(Start::default()),
         ..Template::default()
     };
-    for key in [SLEEP_AFTER, DOZE_WARM] {
-        let field = own.get(key);
-        let text = if field.is_list() { Some(yaml::texts(&field).join(" ")) } else { field.text().map(str::to_owned) };
-        template.annotations.extend(text.map(|text| (key.to_owned(), text.trim().to_owned())));
+    if let Some(text) = text_or_list(&own.get(SLEEP_AFTER)) {
+        template.annotations.insert(SLEEP_AFTER.to_owned(), text);
     }
     let mut given = given(own, &mut template);
     if let Some(reason) = one_pod {
-        if given.get(&MAX_SCALE).is_some_and(|pods| pods.0 != 1.0) {
+        if given.get(&MAX_SCALE).is_some_and(|pods| pods.number() != 1.0) {
             own.get(MAX_SCALE.name).error(format_args!("must be 1, because {reason}"));
         }
         given.set(&MAX_SCALE, 1);
     }
     for setting in settings::ALL {
-        given.get(setting).into_iter().for_each(|value| store(&mut template, setting, setting.text(value)));
+        if let Some(value) = given.get(setting) {
+            template.store(setting, setting.text(value));
+        }
     }
     check(own, &given, &template, defaults);
     template
@@ -56,13 +56,18 @@ fn given(own: &Own<'_>, template: &mut Template) -> Given {
     let mut given = Given::default();
     let metric = own.get(METRIC.name).text().map(|text| text.trim().to_ascii_lowercase());
     for setting in settings::ALL {
-        let Some(text) = own.get(setting.name).text().map(str::trim) else { continue };
+        let field = own.get(setting.name);
+        let text = match setting.kind {
+            Kind::List { .. } => text_or_list(&field),
+            _ => field.text().map(|text| text.trim().to_owned()),
+        };
+        let Some(text) = text.as_deref() else { continue };
         let amount = if **setting == TARGET { amount(own, text, metric.as_deref(), template) } else { None };
         given.read(setting, amount.as_deref().unwrap_or(text));
     }
     // The table has only the metrics of requests. The target of a resource is no number of requests.
     if let Some(resource) = metric.filter(|metric| [metric::CPU, metric::MEMORY].contains(&metric.as_str())) {
-        store(template, &METRIC, resource);
+        template.store(&METRIC, resource);
         given.remove(&METRIC);
     }
     for problem in given.check() {
@@ -70,6 +75,12 @@ fn given(own: &Own<'_>, template: &mut Template) -> Given {
         given.remove(problem.setting);
     }
     given
+}
+
+/// A field's text, or the items of its list with spaces between them.
+fn text_or_list(field: &Field<'_>) -> Option<String> {
+    let text = if field.is_list() { yaml::texts(field).join(" ") } else { field.text()?.to_owned() };
+    Some(text.trim().to_owned())
 }
 
 /// A resource's target with a unit, as the plain number of a Knative Service: a percentage of the CPU request, or MiB.
@@ -88,17 +99,6 @@ fn amount(own: &Own<'_>, text: &str, metric: Option<&str>, template: &Template) 
         _ => return None,
     };
     Some(number.to_string())
-}
-
-/// Puts a value where a Knative Service has it, if that has a place for it.
-fn store(template: &mut Template, setting: &'static Setting, text: String) {
-    if *setting == CONCURRENCY {
-        template.concurrency = text.parse().unwrap_or(u32::MAX);
-    } else if setting.annotation.is_empty() {
-        template.settings.insert(setting.name.to_owned(), text);
-    } else {
-        template.annotations.insert(setting.annotation.to_owned(), text);
-    }
 }
 
 /// Reports a value that is above another, or above a flag's.

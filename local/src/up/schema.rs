@@ -1,7 +1,7 @@
 //! Generates the JSON Schema of the short form, so that editors know the keys that `up` reads.
 
 use super::{apps, flat};
-use model::settings::{ALL, Kind, METRIC, Platform, Setting, TARGET, UNBOUNDED};
+use model::settings::{Kind, METRIC, Platform, Setting, TARGET, UNBOUNDED};
 use serde_json::{Map, Value, json};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.schema.json");
@@ -18,6 +18,8 @@ fn of_setting(setting: &Setting) -> Value {
         Kind::Number => json!({"type": "number"}),
         Kind::Percent => json!({"type": ["number", "string"]}),
         Kind::Duration => json!({"anyOf": [{"type": "string", "pattern": DURATION}, {"const": 0}]}),
+        Kind::Text { .. } => json!({"type": ["string", "number"]}),
+        Kind::List { .. } => json!({"type": ["string", "array"], "items": {"type": "string"}}),
     };
     if matches!(setting.kind, Kind::Count | Kind::Number | Kind::Percent) {
         schema["minimum"] = json!(setting.range.start());
@@ -55,7 +57,6 @@ fn of_other(key: &str) -> Value {
             json!({"type": "string", "pattern": DURATION}),
             "The idle time before the last pod stops, such as `10m` or `2d`",
         ),
-        "doze-warm" => (words, "Paths to GET once a dozing pod is paged out. See docs/doze.md"),
         "port" => (port, "A port for this service alone, on the IP address of `--listen`"),
         "hosts" => {
             (words, "The names under which other machines reach the service, such as `shop.example, *.shop.example`")
@@ -68,7 +69,6 @@ fn of_other(key: &str) -> Value {
             "Event sources that wake and scale the service. See docs/triggers.md",
         ),
         "static-responses" => (list, "Responses that do not wake the service. See docs/ingress.md#static-responses"),
-        "stop-signal" => (quantity, "The signal that asks the app to stop, such as `INT`. The default is `TERM`"),
         "waiting-page" => (
             json!({"type": ["boolean", "string", "object"]}),
             "A page for browsers while the service starts: `true`, or a `title` and a `message`",
@@ -84,8 +84,7 @@ fn of_other(key: &str) -> Value {
 
 #[test]
 fn the_published_schema_has_every_key() {
-    let of_key =
-        |key: &str| ALL.iter().find(|setting| setting.name == key).map_or_else(|| of_other(key), |it| of_setting(it));
+    let of_key = |key: &str| model::settings::named(key).map_or_else(|| of_other(key), of_setting);
     let properties = Map::from_iter(flat::keys().chain(apps::KEYS).map(|key| (key.to_owned(), of_key(key))));
     let app =
         json!({"type": "object", "required": ["command"], "properties": properties, "additionalProperties": false});

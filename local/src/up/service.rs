@@ -1,6 +1,6 @@
 //! One service of the manifest, and the checks that apply however it was written.
 
-use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, STOP_SIGNAL, WORKER};
+use super::annotations::{HOSTS, NEEDS, OF_REQUESTS, Own, PORT, WORKER};
 use super::defaults::Defaults;
 use super::mistakes::Mistake;
 use super::name::Name;
@@ -11,6 +11,7 @@ use super::traffic::Target;
 use super::triggers::{self, Sources, Triggers};
 use super::yaml::{self, Field};
 use super::{guards, needs, revision};
+use crate::settings::{not_for_containers, refusal_for_run_command};
 use model::compat::Compat;
 use routes::guards::Guards;
 use routes::{Host, ServiceRules};
@@ -18,7 +19,6 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use supervisor::StopSignal;
 use supervisor::config::Form;
 
 /// Where a service or a listener is described.
@@ -85,7 +85,9 @@ impl Draft<'_> {
         let Draft { name, written, own, mut template, memory_request, needs } = self;
         let text = name.as_ref().map_or("", |(name, _)| name);
         let is_dependency = context.dependencies.contains(text);
-        template.stop_signal = stop_signal(&own, &template).map(|signal| signal.to_string());
+        if template.is_in_container() {
+            refuse_for_container(&own, &template);
+        }
         let triggers = context.sources.of(text, &own, &memory_request, &template);
         if triggers::imply_bounds(&mut template, triggers.as_ref(), is_dependency) {
             own.get(WORKER).error(
@@ -145,17 +147,19 @@ impl Service {
     }
 }
 
-/// `None` for the default, so that writing it down makes no new revision.
-fn stop_signal(own: &Own<'_>, template: &Template) -> Option<StopSignal> {
-    let field = own.get(STOP_SIGNAL);
-    let signal = field.text()?.parse().map_err(|problem| field.error(problem)).ok()?;
-    if template.container.is_some() {
-        return field.invalid("the engine stops a container; set stop_signal in the Compose file");
+fn refuse_for_container(own: &Own<'_>, template: &Template) {
+    for setting in not_for_containers() {
+        let field = own.get(setting.annotation);
+        if !field.exists() || field.has_error() {
+            continue;
+        }
+        match template.container {
+            Some(_) => {
+                field.error(format_args!("{}; set {} in the Compose file", setting.not_for_containers, setting.compose))
+            }
+            None => field.error(refusal_for_run_command(setting)),
+        }
     }
-    if template.is_in_container() {
-        return field.invalid("the engine stops a container; pass --stop-signal to its `run`");
-    }
-    (signal != StopSignal::default()).then_some(signal)
 }
 
 pub(super) fn port(field: &Field<'_>) -> Option<u16> {

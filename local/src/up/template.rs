@@ -4,8 +4,9 @@ use super::annotations::{self, Own};
 use super::ignored;
 use super::probe::{self, Probe};
 use super::yaml::{self, Field};
-use knative::annotations::Annotations;
-use model::settings::{ALL, Setting};
+use knative::annotations::{Annotations, keys};
+use model::service::StopSignal;
+use model::settings::{self, ALL, Given, Kind, Setting};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -81,9 +82,68 @@ pub(super) struct Start {
 }
 
 impl Template {
-    /// Each of [`Template::settings`] with its value.
-    pub(super) fn named_settings(&self) -> impl Iterator<Item = (&'static Setting, &String)> {
-        ALL.iter().filter_map(|setting| Some((*setting, self.settings.get(setting.name)?)))
+    /// Stores a setting's value where a Knative Service has it, if that has a place for it.
+    pub(super) fn store(&mut self, setting: &Setting, text: String) {
+        if *setting == settings::CONCURRENCY {
+            self.concurrency = text.parse().unwrap_or(u32::MAX);
+        } else if *setting == settings::STOP_SIGNAL {
+            // Releases saved it in this field, and left the default out so that writing it makes no new revision.
+            self.stop_signal = Some(text).filter(|signal| *signal != StopSignal::TERM.to_string());
+        } else if setting.annotation.is_empty() {
+            self.settings.insert(setting.name.to_owned(), text);
+        } else {
+            self.annotations.insert(setting.annotation.to_owned(), text);
+        }
+    }
+
+    /// Gives the annotations of text settings their one spelling, so that another spelling makes no new revision.
+    fn respell_texts(&mut self) {
+        for setting in ALL.iter().filter(|setting| matches!(setting.kind, Kind::Text { .. })) {
+            if let Some(Ok(value)) = self.annotations.get(setting.annotation).map(|text| setting.parse(text)) {
+                self.annotations.remove(setting.annotation);
+                self.store(setting, setting.text(&value));
+            }
+        }
+    }
+
+    /// A setting's annotation, in either of Knative's spellings.
+    pub(super) fn annotation(&self, setting: &Setting) -> Option<&str> {
+        if setting.annotation.is_empty() {
+            return None;
+        }
+        match keys::ALL.iter().find(|key| key.name == setting.annotation) {
+            Some(key) => key.find(&self.annotations).map(|(_, text)| text),
+            None => self.annotations.get(setting.annotation).map(String::as_str),
+        }
+    }
+
+    /// All settings that the template sets, wherever it stores them.
+    pub(super) fn given(&self) -> Given {
+        let mut given = Given::default();
+        let fields = [
+            (&settings::CONCURRENCY, self.concurrency),
+            (&settings::TIMEOUT, self.timeout),
+            (&settings::RESPONSE_START_TIMEOUT, self.response_start_timeout),
+            (&settings::IDLE_TIMEOUT, self.idle_timeout),
+        ];
+        for (setting, value) in fields.into_iter().filter(|(_, value)| *value > 0) {
+            given.set(setting, value);
+        }
+        if let Some(seconds) = self.stop_timeout {
+            given.set(&settings::STOP_TIMEOUT, seconds);
+        }
+        if let Some(signal) = &self.stop_signal {
+            given.read(&settings::STOP_SIGNAL, signal);
+        }
+        for setting in ALL {
+            let named = self.settings.get(setting.name).map(String::as_str);
+            let Some(text) = named.or(self.annotation(setting)) else { continue };
+            match as_in_knative(setting, text) {
+                Some(number) => given.set(setting, number),
+                None => given.read(setting, text),
+            }
+        }
+        given
     }
 
     /// Whether it is a Compose service, or its command is `docker run` or the like.
@@ -119,13 +179,27 @@ impl Template {
         let without_scaling = |template: &Template| {
             let mut template = Template { millicores: None, ..template.clone() };
             template.annotations.retain(|key, _| !annotations::is_about_scaling(key));
-            template.settings.retain(|name, _| ALL.iter().any(|setting| setting.name == name && !setting.decides));
+            template.settings.retain(|name, _| settings::named(name).is_some_and(|setting| setting.restarts_pods));
             if saved.start.is_none() || template.container.is_some() {
                 template.start = None;
             }
             template
         };
         without_scaling(self) == without_scaling(saved)
+    }
+}
+
+/// The number in one of Knative's own annotations. Knative reads it by Go's rules, and accepts a target or a burst
+/// capacity of any size.
+fn as_in_knative(setting: &Setting, text: &str) -> Option<f64> {
+    if setting.annotation.is_empty() || setting.annotation.starts_with(annotations::PREFIX) {
+        return None;
+    }
+    match setting.kind {
+        Kind::Number => Some(knative::text::float(text).ok()?.clamp(f64::MIN, settings::UNBOUNDED)),
+        Kind::Count | Kind::Percent => knative::text::float(text).ok(),
+        Kind::Duration => Some(knative::text::duration(text).ok()? as f64 / 1e9),
+        Kind::Choice(_) | Kind::Text { .. } | Kind::List { .. } => None,
     }
 }
 
@@ -179,7 +253,7 @@ pub(super) fn read(
     if directory.is_none() {
         notes.extend(ignored::note(&container.get("workingDir"), "the local command runs in the file's directory"));
     }
-    let template = Template {
+    let mut template = Template {
         command: command(&container, &local),
         directory: directory.map_or_else(|| folder.to_owned(), |directory| folder.join(directory)),
         env: container.get("env").items().into_iter().filter_map(variable).collect(),
@@ -205,6 +279,7 @@ pub(super) fn read(
         }),
         ..Template::default()
     };
+    template.respell_texts();
     if is_too_large(&template.command, &template.env) {
         container.error("its command, args and env are larger than 32 KiB");
     }

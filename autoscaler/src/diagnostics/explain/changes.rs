@@ -71,7 +71,7 @@ impl Changes {
             return Err(problem.message(|bound| bound.name.to_owned()));
         }
         match key {
-            "target" => self.target = one.get(setting),
+            "target" => self.target = one.get(setting).cloned(),
             _ => self.given.extend(&one),
         }
         Ok(())
@@ -95,7 +95,7 @@ impl Changes {
         if self.given.get(&TARGET).is_some() && self.given.get(&UTILIZATION).is_none() {
             spec.scale.target = recorded.scale.target;
         }
-        spec.scale.target = self.target.map_or(spec.scale.target, |target| target.0);
+        spec.scale.target = self.target.as_ref().map_or(spec.scale.target, Value::number);
         spec
     }
 }

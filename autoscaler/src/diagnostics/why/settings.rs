@@ -77,7 +77,7 @@ pub(super) fn spelled(setting: &table::Setting, ours: &table::Setting, spec: &Se
     ];
     let places = places.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
     let name = knative_name(setting).to_owned();
-    let value = setting.text(setting.of(spec));
+    let value = setting.text(&setting.of(spec));
     Setting { name, value, places: places.collect() }
 }
 

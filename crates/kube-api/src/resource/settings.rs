@@ -61,7 +61,6 @@ impl Settings {
         if spec.is_scaled_by_keda() && !spec.needs.is_empty() {
             invalid.push(Invalid::new(Reason::InvalidSpec, "spec.needs", "KEDA decides when the workload runs"));
         }
-        revision.doze_warm = spec.scaling.doze.warm.clone().unwrap_or_default();
         let doze_conflict = match doze::conflict(&revision) {
             _ if revision.doze.is_zero() => None,
             _ if spec.service.is_none() => Some("a worker cannot doze, because it would keep working"),
@@ -152,6 +151,10 @@ fn given(spec: &Spec) -> Given {
             Value::String(text) => given.read(setting, text),
             // A message quotes the number, which its user wrote as `70` and not as `70.0`.
             Value::Number(number) => given.read(setting, number.to_string().trim_end_matches(".0")),
+            Value::Array(items) => {
+                let texts = items.iter().filter_map(Value::as_str).map(str::to_owned);
+                given.set(setting, settings::Value::List(texts.collect()));
+            }
             other => given.read(setting, &other.to_string()),
         }
     }

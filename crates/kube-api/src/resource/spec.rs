@@ -458,7 +458,7 @@ impl fmt::Display for TargetRef {
 }
 
 fn default_number(setting: &Setting) -> f64 {
-    setting.fixed_default(Platform::Kubernetes).map_or(0.0, |value| value.0)
+    setting.fixed_default(Platform::Kubernetes).map_or(0.0, |value| value.number())
 }
 
 fn default_duration(setting: &Setting) -> GoDuration {

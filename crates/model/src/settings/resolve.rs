@@ -1,139 +1,189 @@
-//! From the values that a user gave to a [`ServiceSpec`].
+//! Turns the values that a user gave into a [`ServiceSpec`].
 
 use super::table::*;
-use super::{Fallback, Platform, Setting, Value};
+use super::{Platform, Setting, Value};
 use crate::revision::{Metric, WindowSpec};
 use crate::service::ServiceSpec;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// The values that a front end has found. An unreadable one is kept, to be reported with the others.
+/// The values that a front end has found. An unreadable value is kept, so that it is reported with the other problems.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Given(Vec<(&'static Setting, Result<Value, String>)>);
+pub struct Given {
+    /// A later entry for a setting replaces an earlier one.
+    entries: Vec<(&'static Setting, Result<Value, String>)>,
+}
 
 /// Why a value was not used as given.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Problem {
     pub setting: &'static Setting,
-    /// The setting that it must not exceed, with that one's value.
-    pub above: Option<(&'static Setting, Value)>,
+    /// Set if the value is valid by itself, but exceeds another setting.
+    pub above: Option<Conflict>,
     pub message: String,
     /// Whether an earlier release accepted the value, so that existing files and resources must still load.
     pub is_tolerated: bool,
 }
 
+/// The setting that a value must not exceed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Conflict {
+    pub setting: &'static Setting,
+    pub value: Value,
+}
+
 impl Problem {
-    /// The problem without its subject. `spell` names another setting as the front end does.
+    fn new(setting: &'static Setting, message: String) -> Problem {
+        Problem { setting, above: None, message, is_tolerated: false }
+    }
+
+    fn tolerated(setting: &'static Setting, message: String) -> Problem {
+        Problem { is_tolerated: true, ..Problem::new(setting, message) }
+    }
+
+    /// Returns the message, without the name of its setting. `spell` names another setting as the front end does.
     pub fn message(&self, spell: impl Fn(&Setting) -> String) -> String {
-        match self.above {
-            Some((bound, value)) => format!("{} is above {} {}", self.message, spell(bound), bound.text(value)),
-            None => self.message.clone(),
-        }
+        let Some(Conflict { setting, value }) = &self.above else { return self.message.clone() };
+        format!("{} is above {} {}", self.message, spell(setting), setting.text(value))
     }
 }
 
 impl Given {
     /// Sets or replaces a value.
     pub fn set(&mut self, setting: &'static Setting, value: impl Into<Value>) {
-        self.0.push((setting, Ok(value.into())));
+        self.entries.push((setting, Ok(value.into())));
     }
 
-    /// Like [`Given::set`], from text.
+    /// Sets or replaces a value from its text.
     pub fn read(&mut self, setting: &'static Setting, text: &str) {
-        self.0.push((setting, setting.parse(text)));
+        self.entries.push((setting, setting.parse(text)));
     }
 
-    pub fn get(&self, setting: &Setting) -> Option<Value> {
-        self.entry(setting)?.as_ref().ok().copied()
+    /// Returns the setting's value, if a readable one was given.
+    pub fn get(&self, setting: &Setting) -> Option<&Value> {
+        self.entry(setting)?.as_ref().ok()
     }
 
     pub fn remove(&mut self, setting: &Setting) {
-        self.0.retain(|(of, _)| *of != setting);
+        self.entries.retain(|(other, _)| *other != setting);
     }
 
     /// Adds the values of `other`, which take precedence.
     pub fn extend(&mut self, other: &Given) {
-        self.0.extend_from_slice(&other.0);
+        self.entries.extend_from_slice(&other.entries);
     }
 
-    fn entry(&self, setting: &Setting) -> Option<&Result<Value, String>> {
-        self.0.iter().rfind(|(of, _)| *of == setting).map(|(_, value)| value)
-    }
-
-    /// The value to use for a setting, if a usable one was given.
-    fn checked(&self, setting: &'static Setting, problems: &mut Vec<Problem>) -> Option<Value> {
-        let mut report = |message, is_tolerated| problems.push(Problem { setting, above: None, message, is_tolerated });
-        let value = self.entry(setting)?.clone().map_err(|message| report(message, false)).ok()?;
-        let text = || setting.text(value);
-        if !setting.range.contains(&value.0) {
-            let message = match *setting.range.end() {
-                most if most < UNBOUNDED => format!("`{}` is not {}", text(), setting.range_text()),
-                most if value.0 > most => format!("must be at most {most}, not {}", text()),
-                _ => format!("must be {}, not {}", setting.range_text(), text()),
-            };
-            report(message, *setting == START_TIMEOUT);
-            return None;
-        }
-        // `1.1h` is not exact in floating point.
-        if *setting == WINDOW && (value.0 - value.0.round()).abs() > 1e-6 {
-            report(format!("{} is not a whole number of seconds", text()), true);
-        } else if *setting == BURST_CAPACITY && -1.0 < value.0 && value.0 < 0.0 {
-            report(format!("must be -1, or 0 or more, not {}", text()), true);
-            return Some(Value(-1.0));
-        }
-        Some(if *setting == WINDOW { Value((value.0 + 1e-6).floor()) } else { value })
-    }
-
-    /// The problems of the values taken one by one.
+    /// Returns the problems that the values have by themselves.
     pub fn check(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        ALL.iter().for_each(|setting| _ = self.checked(setting, &mut problems));
+        for setting in ALL {
+            self.usable(setting, &mut problems);
+        }
         problems
     }
 
-    /// The settings of a service, and all problems. An unusable value is replaced by the default, so
-    /// that a bad edit need not take a running service down. A scale above the maximum is reported but kept.
+    /// Returns the settings of a service, and all problems.
+    ///
+    /// The default replaces an unusable value, so that a bad edit need not take a running service down. A scale above
+    /// the maximum is reported but kept.
     pub fn resolve(&self, name: &str, platform: Platform) -> (ServiceSpec, Vec<Problem>) {
         let mut spec = ServiceSpec::blank(name);
         let mut problems = Vec::new();
         for setting in ALL {
-            let given = self.checked(setting, &mut problems);
-            let value = given.or_else(|| setting.fixed_default(platform)).or_else(|| setting.derived(&spec));
-            (setting.set)(&mut spec, value.unwrap_or(Value(0.0)));
+            let given = self.usable(setting, &mut problems);
+            let value = given.or_else(|| setting.fixed_default(platform)).or_else(|| setting.derived_default(&spec));
+            (setting.set)(&mut spec, value.unwrap_or(Value::Number(0.0)));
         }
         spec.has_target = self.get(&TARGET).is_some();
+
         if spec.learns_capacity && spec.container_concurrency > 0 {
-            let message =
-                "cannot be combined with a concurrency limit, which already gives a pod's capacity".to_owned();
-            problems.push(Problem { setting: &LEARN_CAPACITY, above: None, message, is_tolerated: false });
+            let message = "cannot be combined with a concurrency limit, which already gives a pod's capacity";
+            problems.push(Problem::new(&LEARN_CAPACITY, message.to_owned()));
             spec.learns_capacity = false;
         }
-        let counts_requests = spec.scale.metric == Metric::Concurrency;
-        let pairs = [(&TARGET, &CONCURRENCY), (&MIN_SCALE, &MAX_SCALE), (&ACTIVATION_SCALE, &MAX_SCALE)];
-        for (setting, bound) in pairs.into_iter().filter(|(setting, _)| counts_requests || **setting != TARGET) {
-            let most = bound.of(&spec);
-            if let Some(value) = self.get(setting).filter(|value| most.0 > 0.0 && value.0.min(UNBOUNDED) > most.0) {
-                let message = setting.text(value);
-                let is_tolerated = *setting == ACTIVATION_SCALE;
-                problems.push(Problem { setting, above: Some((bound, most)), message, is_tolerated });
+        if spec.scale.metric == Metric::Concurrency {
+            problems.extend(self.excess(&TARGET, &CONCURRENCY, &spec));
+        }
+        problems.extend(self.excess(&MIN_SCALE, &MAX_SCALE, &spec));
+        problems.extend(self.excess(&ACTIVATION_SCALE, &MAX_SCALE, &spec));
+        (spec, problems)
+    }
+
+    fn entry(&self, setting: &Setting) -> Option<&Result<Value, String>> {
+        let (_, entry) = self.entries.iter().rfind(|(other, _)| *other == setting)?;
+        Some(entry)
+    }
+
+    /// Returns the value to use for a setting, if a usable one was given. Adds what is wrong with it to `problems`.
+    fn usable(&self, setting: &'static Setting, problems: &mut Vec<Problem>) -> Option<Value> {
+        match self.entry(setting)? {
+            Ok(Value::Number(number)) => usable_number(setting, *number, problems).map(Value::Number),
+            Ok(text_or_list) => Some(text_or_list.clone()),
+            Err(message) => {
+                problems.push(Problem::new(setting, message.clone()));
+                None
             }
         }
-        (spec, problems)
+    }
+
+    /// Returns a problem if the value given for `setting` is above that of `bound` in `spec`. A bound of 0 is no bound.
+    fn excess(&self, setting: &'static Setting, bound: &'static Setting, spec: &ServiceSpec) -> Option<Problem> {
+        let value = self.get(setting)?;
+        let max = bound.of(spec).number();
+        if max == 0.0 || value.number().min(UNBOUNDED) <= max {
+            return None;
+        }
+        Some(Problem {
+            setting,
+            above: Some(Conflict { setting: bound, value: max.into() }),
+            message: setting.text(value),
+            is_tolerated: *setting == ACTIVATION_SCALE,
+        })
     }
 }
 
-/// Overrides settings of a resolved service. The others keep their values, and a derived default
-/// is derived anew: a longer window has a longer panic window, and a lower limit a lower target.
+/// Checks a number against its range, and rounds it where its setting has gaps in that range.
+fn usable_number(setting: &'static Setting, number: f64, problems: &mut Vec<Problem>) -> Option<f64> {
+    if !setting.range.contains(&number) {
+        let is_tolerated = *setting == START_TIMEOUT;
+        problems.push(Problem { is_tolerated, ..Problem::new(setting, out_of_range(setting, number)) });
+        return None;
+    }
+    if *setting == WINDOW {
+        // The margin is for values such as `1.1h`, which are not exact in floating point.
+        const MARGIN: f64 = 1e-6;
+        if (number - number.round()).abs() > MARGIN {
+            let message = format!("{} is not a whole number of seconds", setting.text(&number.into()));
+            problems.push(Problem::tolerated(setting, message));
+        }
+        return Some((number + MARGIN).floor());
+    }
+    if *setting == BURST_CAPACITY && -1.0 < number && number < 0.0 {
+        problems.push(Problem::tolerated(setting, format!("must be -1, or 0 or more, not {number}")));
+        return Some(-1.0);
+    }
+    Some(number)
+}
+
+fn out_of_range(setting: &Setting, number: f64) -> String {
+    let text = setting.text(&number.into());
+    let max = *setting.range.end();
+    if max < UNBOUNDED {
+        format!("`{text}` is not {}", setting.range_text())
+    } else if number > max {
+        format!("must be at most {max}, not {text}")
+    } else {
+        format!("must be {}, not {text}", setting.range_text())
+    }
+}
+
+/// Overrides some settings of a resolved service. The other settings keep their values, but a derived default is
+/// derived anew: a longer window has a longer panic window, and a lower limit has a lower target.
 pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     let mut new = old.clone();
     for setting in ALL {
-        let before = setting.of(old);
-        let follows = **setting != INITIAL_SCALE && setting.derived(old) == Some(before);
-        let kept = if follows { setting.derived(&new).unwrap_or(before) } else { before };
-        // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
-        let is_share = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(setting);
-        let kept = Some(kept).filter(|kept| !is_share || setting.of(&new) != *kept);
-        if let Some(value) = given.checked(setting, &mut Vec::new()).or(kept) {
+        let value = given.usable(setting, &mut Vec::new()).or_else(|| carried_over(setting, old, &new));
+        if let Some(value) = value {
             (setting.set)(&mut new, value);
         }
     }
@@ -141,13 +191,23 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     new
 }
 
-/// How long the last pod stays after the last request, before it dozes or stops.
+/// Returns the value in `new` of a setting that [`change`] does not override, or `None` if `new` is right already.
+fn carried_over(setting: &'static Setting, old: &ServiceSpec, new: &ServiceSpec) -> Option<Value> {
+    let before = setting.of(old);
+    let was_derived = *setting != INITIAL_SCALE && setting.derived_default(old).as_ref() == Some(&before);
+    let value = if was_derived { setting.derived_default(new)? } else { before };
+    // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
+    let is_percentage = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(&setting);
+    if is_percentage && setting.of(new) == value { None } else { Some(value) }
+}
+
+/// Returns how long the last pod stays after the last request, before it dozes or stops.
 pub fn idle_time(spec: &ServiceSpec) -> Duration {
     spec.windows.stable + spec.scale.scale_down_delay + spec.bounds.retention
 }
 
-/// Makes the last pod stop `time` after the last request. That takes the stable window, the
-/// scale-down delay and the retention in turn, so the retention gets what the others leave.
+/// Makes the last pod stop `time` after the last request. The stable window, the scale-down delay and the retention
+/// pass in turn, so the retention gets the time that the other two leave. A window that is too long is shortened.
 ///
 /// # Errors
 /// If the delay, or the delay and a window that the user chose, are already longer.
@@ -163,7 +223,8 @@ pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: boo
             let least = windows.stable + delay;
             return Err(format!("{time:?} is shorter than the window and the scale-down delay, {least:?} together"));
         }
-        windows.panic = WindowSpec::panic_of(available, 100.0 * windows.panic.div_duration_f64(windows.stable));
+        let panic_percentage = 100.0 * windows.panic.div_duration_f64(windows.stable);
+        windows.panic = WindowSpec::panic_of(available, panic_percentage);
         windows.stable = available;
         spec.scale.stable_window = available;
     }
@@ -171,16 +232,13 @@ pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: boo
     Ok(())
 }
 
-impl Setting {
-    fn derived(&self, spec: &ServiceSpec) -> Option<Value> {
-        if let Fallback::Derived(_, derive) = self.default { Some(derive(spec)) } else { None }
-    }
-}
-
 impl ServiceSpec {
-    /// A service with the defaults of a snapshot file, which are Knative's.
+    /// Returns a service with the defaults of a snapshot file, which are Knative's.
     pub fn named(name: &str) -> ServiceSpec {
-        static DEFAULTS: LazyLock<ServiceSpec> = LazyLock::new(|| Given::default().resolve("", Platform::File).0);
+        static DEFAULTS: LazyLock<ServiceSpec> = LazyLock::new(|| {
+            let (spec, _) = Given::default().resolve("", Platform::File);
+            spec
+        });
         ServiceSpec { service: name.into(), configuration: name.into(), ..DEFAULTS.clone() }
     }
 }

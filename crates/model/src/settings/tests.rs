@@ -3,7 +3,7 @@ use super::*;
 fn given(values: &str) -> Given {
     let mut given = Given::default();
     for (name, text) in values.split_whitespace().filter_map(|pair| pair.split_once('=')) {
-        given.read(ALL.iter().find(|setting| setting.name == name).unwrap(), text);
+        given.read(named(name).unwrap(), text);
     }
     given
 }
@@ -18,7 +18,7 @@ fn resolved(values: &str) -> ServiceSpec {
 fn every_default_is_valid_and_reads_back() {
     for platform in [Platform::Local, Platform::File, Platform::Kubernetes, Platform::Simulator] {
         let spec = Given::default().resolve("shop", platform).0;
-        for setting in ALL.iter().filter(|setting| matches!(setting.default, Fallback::Text(_))) {
+        for setting in ALL.iter().filter(|setting| matches!(setting.default, Fallback::Fixed(_))) {
             assert_eq!(Some(setting.of(&spec)), setting.fixed_default(platform), "{}", setting.name);
         }
     }
@@ -39,13 +39,14 @@ fn a_bad_value_is_reported_and_replaced() {
         ("min-scale=11", "11 is above max-scale 10", false, "11"),
         ("activation-scale=11", "11 is above max-scale 10", true, "11"),
         ("target-burst-capacity=-0.5", "must be -1, or 0 or more, not -0.5", true, "-1"),
+        ("stop-signal=KILL", r#""KILL" is not one of TERM, INT, QUIT, HUP, USR1, USR2, WINCH"#, false, "SIGTERM"),
         ("metric=gpu", "`gpu` is not one of concurrency, rps", false, "concurrency"),
     ] {
         let (spec, problems) = given(values).resolve("shop", Platform::Local);
         let [problem] = &problems[..] else { panic!("{values}: {problems:?}") };
         let said = problem.message(|bound| bound.name.into());
         let value = problem.setting.of(&spec);
-        assert_eq!((&*said, problem.is_tolerated, &*problem.setting.text(value)), (message, is_tolerated, used));
+        assert_eq!((&*said, problem.is_tolerated, &*problem.setting.text(&value)), (message, is_tolerated, used));
     }
 }
 

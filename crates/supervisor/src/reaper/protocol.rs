@@ -1,7 +1,7 @@
 //! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair, with
 //! little-endian integers and length-prefixed strings.
 
-use crate::StopSignal;
+use model::service::StopSignal;
 use runtime::host_limit::HostLimit;
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{
@@ -294,5 +294,14 @@ mod tests {
             assert_eq!(Event::decode(&event.encode()), Some(event));
         }
         assert_eq!(Event::decode(&[]), None);
+    }
+
+    #[test]
+    fn the_numbers_of_the_stop_signals_are_this_systems() {
+        use rustix::process::Signal;
+        let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::USR1, Signal::USR2, Signal::WINCH];
+        for (name, signal) in ["TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"].into_iter().zip(signals) {
+            assert_eq!(name.parse::<StopSignal>().unwrap().number(), signal.as_raw(), "{name}");
+        }
     }
 }
