@@ -1,10 +1,10 @@
 //! The recorded form of a pod's count of responses, and of what has been learned from them.
 
 use super::number::Number;
-use super::ranges::{candidates, second};
+use super::ranges::{checked_candidates, checked_second};
 use model::moment::Moment;
 use model::service::ServiceSpec;
-use policy::scaling::capacity::{Capacity, Learned, Responses, Second, WINDOW_MAX};
+use policy::scaling::capacity::{Capacity, Learned, RecordRate, Responses, Second, WINDOW_MAX};
 use serde::{Deserialize, Serialize};
 
 /// The fields of [`Responses`], in order.
@@ -23,6 +23,7 @@ impl From<RecordedResponses> for Responses {
     }
 }
 
+/// The recorded form of [`Capacity`], which explains the fields. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RecordedCapacity {
@@ -31,10 +32,12 @@ pub(super) struct RecordedCapacity {
     evaluated: i64,
     last_arrival: i64,
     best: Number,
+    /// The `rate` and the `pods` of [`RecordRate`].
     record: (Number, u32),
+    /// The `rate` and the `max_pods` of [`Learned`].
     learned: Option<(Number, u32)>,
     needed: Vec<(i64, i32)>,
-    /// Release 0.4.0 did not record the next three.
+    /// The third field of [`Learned`]. Recordings of release 0.4.0 lack this field and the next two.
     #[serde(default)]
     overloaded: u32,
     #[serde(default)]
@@ -48,7 +51,10 @@ impl RecordedCapacity {
         let Capacity { seconds, evaluated, last_arrival, best, record, has_slowed, learned, needed, response_times } =
             capacity;
         RecordedCapacity {
-            seconds: seconds.iter().map(|it| (it.at, it.ready, it.reports, it.sum.into())).collect(),
+            seconds: seconds
+                .iter()
+                .map(|second| (second.at, second.ready, second.reports, second.sum.into()))
+                .collect(),
             evaluated: *evaluated,
             last_arrival: *last_arrival,
             best: Number(*best),
@@ -65,22 +71,22 @@ impl RecordedCapacity {
         if self.seconds.len() as i64 > WINDOW_MAX + 1 {
             return Err(format!("`seconds`: too many entries ({})", self.seconds.len()));
         }
-        let checked = |(at, ready, reports, sum): (i64, u32, u32, RecordedResponses)| {
-            Ok(Second { at: second("seconds", at)?, ready, reports, sum: sum.into() })
-        };
+        let mut seconds = Vec::new();
+        for (at, ready, reports, sum) in self.seconds {
+            seconds.push(Second { at: checked_second("seconds", at)?, ready, reports, sum: sum.into() });
+        }
+        let (record_rate, record_pods) = self.record;
+        let overloaded = self.overloaded;
+        let empty = Capacity::new(spec, Moment::default());
         Ok(Capacity {
-            seconds: self.seconds.into_iter().map(checked).collect::<Result<_, String>>()?,
-            evaluated: second("evaluated", self.evaluated)?,
-            last_arrival: second("last_arrival", self.last_arrival)?,
-            best: self.best.0,
-            record: policy::scaling::capacity::RecordRate { rate: self.record.0.0, pods: self.record.1 },
+            seconds: seconds.into(),
+            evaluated: checked_second("evaluated", self.evaluated)?,
+            last_arrival: checked_second("last_arrival", self.last_arrival)?,
+            best: self.best.get(),
+            record: RecordRate { rate: record_rate.get(), pods: record_pods },
             has_slowed: self.has_slowed,
-            learned: self.learned.map(|(rate, max_pods)| Learned {
-                rate: rate.0,
-                max_pods,
-                overloaded: self.overloaded,
-            }),
-            needed: Capacity::new(spec, Moment::default()).needed.with_values(&candidates("needed", self.needed)?),
+            learned: self.learned.map(|(rate, max_pods)| Learned { rate: rate.get(), max_pods, overloaded }),
+            needed: empty.needed.with_values(&checked_candidates("needed", self.needed)?),
             response_times: self.response_times,
         })
     }

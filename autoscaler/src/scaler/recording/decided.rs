@@ -29,14 +29,16 @@ pub struct Decided {
     /// The bounds and scale-to-zero limits that applied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bounds: Vec<Limit>,
-    /// Pods wanted after `bounds`; -1 = unknown.
+    /// The pod count after `bounds`, or -1 if it is unknown.
     pub(crate) want: i32,
-    /// Set if another service's need has raised the order.
+    /// The dependant's need that has raised the order, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<KeptReport>,
-    /// Pods ordered so far.
+    /// The pods that are ordered now; `None` before the first order.
     pub(crate) ordered: Option<u32>,
+    /// Whether requests take the direct path.
     pub(crate) direct: bool,
+    /// The number of activators that the revision should use.
     pub(crate) activators: u32,
     /// Whether the revision became active, idle or starting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -62,7 +64,7 @@ pub struct Outcome {
     needs: Option<String>,
 }
 
-/// The recorded form of [`Decision`].
+/// The recorded form of [`Decision`], which explains the fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LoadDecision {
@@ -118,89 +120,116 @@ impl Decided {
         }
     }
 
-    /// Pods ordered; `None` before the first order.
+    /// Returns the pods that are ordered, or `None` before the first order.
     pub fn ordered(&self) -> Option<u32> {
         self.ordered
     }
 
-    /// The parts that determine whether two decisions count as the same.
+    /// Returns the parts that determine whether two decisions count as the same.
     pub fn outcome(&self) -> Outcome {
-        let Decided { wish, undecided, want, ordered, direct, .. } = self;
-        let in_panic = wish.as_ref().is_some_and(|wish| wish.in_panic);
-        let signal_states = self.signals.iter().flat_map(|of| &of.sources).map(|of| of.state.clone()).collect();
+        let sources = self.signals.iter().flat_map(|signals| &signals.sources);
         Outcome {
-            ordered: *ordered,
-            want: *want,
-            direct: *direct,
+            ordered: self.ordered,
+            want: self.want,
+            direct: self.direct,
             doze: self.doze,
-            in_panic,
-            undecided: undecided.clone(),
-            signal_states,
+            in_panic: self.wish.as_ref().is_some_and(|wish| wish.in_panic),
+            undecided: self.undecided.clone(),
+            signal_states: sources.map(|source| source.state.clone()).collect(),
             needs: self.needs.as_ref().map(KeptReport::phrase),
         }
     }
 
-    /// The first field in which `now` differs, in the order of evaluation.
+    /// Compares this recorded decision with the replayed one, `now`. Returns the first field that differs, in the order
+    /// of evaluation.
     pub fn difference(&self, now: &Decided) -> Option<Difference> {
         if self == now {
             return None;
         }
-        let differ = |(recorded, now): (Fact, Fact)| {
-            (recorded != now).then_some(Difference { what: recorded.0, recorded: recorded.1, now: now.1 })
-        };
-        self.facts(now).into_iter().zip(now.facts(self)).find_map(differ)
+        let mut pairs = self.fields(now).into_iter().zip(now.fields(self));
+        let (recorded, replayed) = pairs.find(|(recorded, replayed)| recorded.value != replayed.value)?;
+        Some(Difference { what: recorded.name, recorded: recorded.value, now: replayed.value })
     }
 
-    fn facts(&self, other: &Decided) -> Vec<Fact> {
-        // `Debug` prints every digit, so even the smallest difference shows.
-        fn fact(what: &'static str, value: impl Debug) -> Fact {
-            (what, format!("{value:?}"))
-        }
+    /// Lists the fields in the order of evaluation, for a comparison with `other`. Without a decision on load, that
+    /// decision's numbers are NaN and its counts are -1.
+    fn fields(&self, other: &Decided) -> Vec<Field> {
         let wish = self.wish.as_ref();
-        let number = |of: fn(&LoadDecision) -> Number| wish.map_or(f64::NAN, |wish| of(wish).0);
-        let count = |of: fn(&LoadDecision) -> i64| wish.map_or(-1, of);
-        let acted = |limits: Option<&Vec<Limit>>| {
-            let words = limits.into_iter().flatten().map(|(name, from, to)| format!("{name} {from}->{to}"));
-            words.collect::<Vec<_>>().join(", ")
-        };
         let signals = self.signals.as_deref();
-        let others = other.signals.as_deref().map(SignalsReport::lines).unwrap_or_default();
-        let own_line = signals.into_iter().flat_map(SignalsReport::lines).find(|line| !others.contains(line));
-        let signal_limits = signals.map(|of| of.limits.iter().map(|of| (of.limit.clone(), of.from, of.to)).collect());
         vec![
-            ("undecided", self.undecided.clone().unwrap_or_else(|| "no".to_owned())),
-            fact("stable", number(|wish| wish.stable)),
-            fact("panic", number(|wish| wish.panic)),
-            fact("ready", count(|wish| wish.ready.into())),
-            fact("starting", count(|wish| wish.starting.into())),
-            fact("target", number(|wish| wish.target)),
-            fact("wish_stable", number(|wish| wish.wish_stable)),
-            fact("wish_panic", number(|wish| wish.wish_panic)),
-            fact("ratio", number(|wish| wish.ratio)),
-            fact("in_panic", wish.is_some_and(|wish| wish.in_panic)),
-            fact("by_panic_window", wish.is_some_and(|wish| wish.by_panic_window)),
-            ("limits", acted(wish.map(|wish| &wish.limits))),
-            fact("max_panic_pods", count(|wish| wish.max_panic_pods.into())),
-            ("signals", own_line.unwrap_or_default()),
-            ("signal_limits", acted(signal_limits.as_ref())),
-            fact("desired", count(|wish| wish.desired.into())),
-            fact("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
-            ("bounds", acted(Some(&self.bounds))),
-            fact("want", self.want),
-            ("needs", self.needs.as_ref().map_or("no".to_owned(), KeptReport::phrase)),
-            fact("ordered", self.ordered),
-            ("path", if self.direct { "direct" } else { "activator" }.to_owned()),
-            fact("activators", self.activators),
-            fact("changed", self.changed),
-            fact("go_first", &self.go_first),
-            fact("doze", self.doze),
-            fact("signal_details", signals),
-            fact("needs_details", &self.needs),
+            Field::text("undecided", self.undecided.as_deref().unwrap_or("no")),
+            Field::number("stable", wish.map(|wish| wish.stable)),
+            Field::number("panic", wish.map(|wish| wish.panic)),
+            Field::count("ready", wish.map(|wish| wish.ready)),
+            Field::count("starting", wish.map(|wish| wish.starting)),
+            Field::number("target", wish.map(|wish| wish.target)),
+            Field::number("wish_stable", wish.map(|wish| wish.wish_stable)),
+            Field::number("wish_panic", wish.map(|wish| wish.wish_panic)),
+            Field::number("ratio", wish.map(|wish| wish.ratio)),
+            Field::debug("in_panic", wish.is_some_and(|wish| wish.in_panic)),
+            Field::debug("by_panic_window", wish.is_some_and(|wish| wish.by_panic_window)),
+            Field::limits("limits", wish.map_or(&[], |wish| &wish.limits)),
+            Field::count("max_panic_pods", wish.map(|wish| wish.max_panic_pods)),
+            Field::text("signals", self.first_signal_line_not_in(other).unwrap_or_default()),
+            Field::limits("signal_limits", &self.signal_limits()),
+            Field::count("desired", wish.map(|wish| wish.desired)),
+            Field::debug("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
+            Field::limits("bounds", &self.bounds),
+            Field::debug("want", self.want),
+            Field::text("needs", self.needs.as_ref().map_or("no".to_owned(), KeptReport::phrase)),
+            Field::debug("ordered", self.ordered),
+            Field::text("path", if self.direct { "direct" } else { "activator" }),
+            Field::debug("activators", self.activators),
+            Field::debug("changed", self.changed),
+            Field::debug("go_first", &self.go_first),
+            Field::debug("doze", self.doze),
+            // These two catch any difference that the wording of `signals` and `needs` hides.
+            Field::debug("signal_details", signals),
+            Field::debug("needs_details", &self.needs),
         ]
+    }
+
+    /// Returns the first line in the description of the signals that `other` does not have.
+    fn first_signal_line_not_in(&self, other: &Decided) -> Option<String> {
+        let other_lines = other.signals.as_deref().map(SignalsReport::lines).unwrap_or_default();
+        self.signals.as_ref()?.lines().into_iter().find(|line| !other_lines.contains(line))
+    }
+
+    fn signal_limits(&self) -> Vec<Limit> {
+        let limits = self.signals.iter().flat_map(|signals| &signals.limits);
+        limits.map(|status| (status.limit.clone(), status.from, status.to)).collect()
     }
 }
 
-type Fact = (&'static str, String);
+/// One field of a decision, with its value as a [`Difference`] shows it.
+struct Field {
+    name: &'static str,
+    value: String,
+}
+
+impl Field {
+    fn text(name: &'static str, value: impl Into<String>) -> Field {
+        Field { name, value: value.into() }
+    }
+
+    /// Formats the value with `Debug`, which prints every digit of a float, so that even the smallest difference shows.
+    fn debug(name: &'static str, value: impl Debug) -> Field {
+        Field::text(name, format!("{value:?}"))
+    }
+
+    fn number(name: &'static str, number: Option<Number>) -> Field {
+        Field::debug(name, number.map_or(f64::NAN, Number::get))
+    }
+
+    fn count(name: &'static str, count: Option<impl Into<i64>>) -> Field {
+        Field::debug(name, count.map_or(-1, Into::into))
+    }
+
+    fn limits(name: &'static str, limits: &[Limit]) -> Field {
+        let texts: Vec<_> = limits.iter().map(|(limit, from, to)| format!("{limit} {from}->{to}")).collect();
+        Field::text(name, texts.join(", "))
+    }
+}
 
 impl LoadDecision {
     fn of(decision: &Decision, by_capacity: bool) -> LoadDecision {

@@ -4,7 +4,7 @@ use super::capacity::RecordedResponses;
 use super::checkpoint::Checkpoint;
 use super::decided::Decided;
 use super::need::RecordedNeed;
-use super::number::Number;
+use super::number::{Number, nanos};
 use super::signal::{RecordedReading, RecordedSpec};
 use super::view::View;
 use crate::scaler::config::Config;
@@ -19,9 +19,11 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The version of the format.
 pub(crate) const FORMAT: u32 = 1;
 
-/// Times are nanoseconds since 1970.
+/// One line of a recording. In all lines, `now` is the time of the event, `n` is the number of the revision, and times
+/// are Unix nanoseconds.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Line {
@@ -37,6 +39,7 @@ pub(crate) enum Line {
     Gap(Gap),
 }
 
+/// The first line of a file, with the autoscaler's settings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Head {
@@ -77,10 +80,10 @@ pub(crate) struct RevisionLine {
     /// The number by which later lines refer to the revision.
     pub(crate) n: u32,
     pub(crate) now: i64,
-    /// `namespace/name`.
+    /// The revision, as `namespace/name`.
     pub(crate) id: String,
     pub(crate) view: View,
-    /// `None` for a new decider.
+    /// The decider's state, or `None` if the decider is new.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) state: Option<Checkpoint>,
 }
@@ -90,6 +93,7 @@ pub(crate) struct RevisionLine {
 pub(crate) struct InputLine {
     pub(crate) n: u32,
     pub(crate) now: i64,
+    /// The input.
     pub(crate) got: RecordedInput,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) decided: Option<Decided>,
@@ -128,6 +132,7 @@ pub(crate) struct Round {
     pub(crate) error: Option<String>,
 }
 
+/// The recorded form of [`Stat`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Numbers {
@@ -169,7 +174,7 @@ impl Head {
                 Silence::Unknown => RecordedSilence::Unknown,
                 Silence::Idle => RecordedSilence::Idle,
             },
-            tick_nanos: u64::try_from(config.tick.as_nanos()).unwrap_or(u64::MAX),
+            tick_nanos: nanos(config.tick),
             services,
             schedules: config.schedules.iter().map(Entry::from).collect(),
         }
@@ -209,7 +214,7 @@ impl From<Mode> for Compat {
 }
 
 impl RecordedInput {
-    /// Call this before `decider` applies the input: a view is recorded as a delta from the current one.
+    /// Converts an input that `decider` has not applied yet. A new view is recorded as a change to the decider's view.
     pub(crate) fn of(input: &Input<'_>, decider: &Decider) -> RecordedInput {
         match input {
             Input::View(view) => RecordedInput::View(View::change(&decider.view, view)),
@@ -217,10 +222,7 @@ impl RecordedInput {
                 RecordedInput::Stat(RecordedStat { at: at.unix_nanos(), urgent: *urgent, stat: Numbers::of(stat) })
             }
             Input::Responses(responses) => RecordedInput::Responses((*responses).into()),
-            Input::Scraped { outcome, .. } => RecordedInput::Scraped(Round {
-                stat: outcome.stat.as_ref().ok().and_then(Option::as_ref).map(Numbers::of),
-                error: outcome.stat.as_ref().err().map(|error| error.as_str().to_owned()),
-            }),
+            Input::Scraped { outcome, .. } => RecordedInput::Scraped(Round::of(outcome)),
             Input::Signals(spec) => RecordedInput::Signals(spec.map(|spec| RecordedSpec::of(spec))),
             Input::Reading(reading) => RecordedInput::Reading(RecordedReading::of(reading)),
             Input::Need(need) => RecordedInput::Need(RecordedNeed::of(need)),
@@ -230,6 +232,13 @@ impl RecordedInput {
 }
 
 impl Round {
+    fn of(outcome: &Outcome) -> Round {
+        match &outcome.stat {
+            Ok(stat) => Round { stat: stat.as_ref().map(Numbers::of), error: None },
+            Err(error) => Round { stat: None, error: Some(error.as_str().to_owned()) },
+        }
+    }
+
     pub(crate) fn outcome(self) -> Outcome {
         let stat = match self.error {
             // The kind of error does not affect decisions.
@@ -254,10 +263,10 @@ impl Numbers {
     pub(crate) fn stat(self) -> Stat {
         Stat {
             pod_name: self.pod,
-            average_concurrency: self.concurrency.0,
-            average_proxied_concurrency: self.proxied_concurrency.0,
-            request_count: self.requests.0,
-            proxied_request_count: self.proxied_requests.0,
+            average_concurrency: self.concurrency.get(),
+            average_proxied_concurrency: self.proxied_concurrency.get(),
+            request_count: self.requests.get(),
+            proxied_request_count: self.proxied_requests.get(),
         }
     }
 }

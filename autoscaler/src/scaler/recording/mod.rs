@@ -1,17 +1,19 @@
 //! Records the scaler's inputs and decisions in order, for `explain` to replay.
 //!
-//! `tap` captures inputs and [`stream`] buffers them. The other modules define the format.
+//! `tap` captures inputs and [`stream`] buffers them. The other modules define the format, starting with `line`. The
+//! format is stored in files, so it has types of its own. Each is made from the live type by its function `of`.
 //!
-//! The scaler never waits for a reader. Beyond [`stream::UNREAD_MAX`] inputs are dropped, counted
-//! and marked as a gap. Each affected revision then restarts with a checkpoint of its full state,
-//! as it does at the start of a file.
+//! The scaler never waits for a reader. When [`stream::UNREAD_MAX`] bytes are unread, further inputs are dropped,
+//! counted and marked as a gap. Each affected revision then restarts with a checkpoint of its full state, as it does
+//! at the start of a file.
 
+mod backlog;
 mod capacity;
 mod checkpoint;
 pub(crate) mod decided;
 pub(crate) mod line;
 mod need;
-mod number;
+pub(crate) mod number;
 mod ranges;
 pub(crate) mod signal;
 pub mod stream;
@@ -19,6 +21,7 @@ pub(crate) mod tap;
 mod usage;
 pub(crate) mod view;
 
+/// A request for a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ask {
     /// The services or revisions (`name` or `namespace/name`) to record; empty means all.
@@ -29,7 +32,9 @@ pub struct Ask {
 
 /// The default of [`Ask::file_bytes`].
 pub const FILE_BYTES: u64 = 64 << 20;
+/// The smallest [`Ask::file_bytes`] that a query may set.
 pub const FILE_BYTES_MIN: u64 = 64 << 10;
+/// The most recordings that may run at once.
 pub const RECORDINGS_MAX: usize = 4;
 
 impl Default for Ask {

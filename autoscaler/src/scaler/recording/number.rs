@@ -16,6 +16,10 @@ impl PartialEq for Number {
 }
 
 impl Number {
+    pub(crate) fn get(self) -> f64 {
+        self.0
+    }
+
     pub(crate) fn is_zero(&self) -> bool {
         *self == Number(0.0)
     }
@@ -29,24 +33,28 @@ impl fmt::Display for Number {
 
 impl Serialize for Number {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
-            number if number.is_finite() => to.serialize_f64(number),
-            number if number.is_nan() => to.serialize_str("NaN"),
-            number if number > 0.0 => to.serialize_str("inf"),
-            _ => to.serialize_str("-inf"),
+        let number = self.get();
+        if number.is_finite() {
+            to.serialize_f64(number)
+        } else if number.is_nan() {
+            to.serialize_str("NaN")
+        } else if number > 0.0 {
+            to.serialize_str("inf")
+        } else {
+            to.serialize_str("-inf")
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Number {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Number, D::Error> {
-        from.deserialize_any(Reader).map(Number)
+        from.deserialize_any(NumberVisitor).map(Number)
     }
 }
 
-struct Reader;
+struct NumberVisitor;
 
-impl Visitor<'_> for Reader {
+impl Visitor<'_> for NumberVisitor {
     type Value = f64;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -75,6 +83,7 @@ impl Visitor<'_> for Reader {
     }
 }
 
+/// Converts a duration to the nanoseconds that a recording stores, saturating at about 584 years.
 pub(super) fn nanos(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }

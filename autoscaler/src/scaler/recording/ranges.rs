@@ -1,20 +1,26 @@
-//! Checks of the times and lengths in a recorded state.
+//! Checks of the times and lengths in a recorded state. Each error message names the `field` that is invalid.
 
 /// The largest Unix second that fits in an `i64` of nanoseconds, rounded up.
 const SECONDS_MAX: i64 = 9_300_000_000;
-/// Maximum buckets or candidates of one window: a day.
+/// The most buckets that one window may have: the seconds of a day.
 pub(super) const BUCKETS_MAX: usize = 86_400;
 
-/// Rejects a second that could overflow time arithmetic.
-pub(super) fn second(name: &str, second: i64) -> Result<i64, String> {
-    let valid = (-SECONDS_MAX..=SECONDS_MAX).contains(&second);
-    valid.then_some(second).ok_or_else(|| format!("`{name}`: {second} is not a valid second"))
+/// Returns `second`, unless it could overflow time arithmetic.
+pub(super) fn checked_second(field: &str, second: i64) -> Result<i64, String> {
+    if !(-SECONDS_MAX..=SECONDS_MAX).contains(&second) {
+        return Err(format!("`{field}`: {second} is not a valid second"));
+    }
+    Ok(second)
 }
 
-pub(super) fn candidates(name: &str, all: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
-    if all.len() > BUCKETS_MAX {
-        return Err(format!("`{name}`: too many candidates ({})", all.len()));
+/// Returns the candidates for a sliding maximum, unless there are too many or one has an invalid time. Each candidate
+/// is a bucket index and a pod count.
+pub(super) fn checked_candidates(field: &str, candidates: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
+    if candidates.len() > BUCKETS_MAX {
+        return Err(format!("`{field}`: too many candidates ({})", candidates.len()));
     }
-    all.iter().try_for_each(|(at, _)| second(name, *at).map(drop))?;
-    Ok(all)
+    for &(bucket, _) in &candidates {
+        checked_second(field, bucket)?;
+    }
+    Ok(candidates)
 }

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 /// Maximum bytes buffered for one reader.
 pub const UNREAD_MAX: usize = 8 << 20;
 
+/// The state that both halves share.
 #[derive(Default)]
 struct Unread {
     lines: Vec<u8>,
@@ -20,20 +21,24 @@ struct Unread {
 }
 
 /// The writing half.
-pub(super) struct Lines(Arc<Mutex<Unread>>);
+pub(super) struct Lines {
+    unread: Arc<Mutex<Unread>>,
+}
 
 /// The reading half, which yields whole JSON lines until the autoscaler stops. Dropping it ends the recording.
-pub struct Recording(Arc<Mutex<Unread>>);
+pub struct Recording {
+    unread: Arc<Mutex<Unread>>,
+}
 
 pub(super) fn pair() -> (Lines, Recording) {
     let unread = Arc::new(Mutex::new(Unread::default()));
-    (Lines(unread.clone()), Recording(unread))
+    (Lines { unread: unread.clone() }, Recording { unread })
 }
 
 impl Lines {
-    /// Returns false if the buffer is full.
+    /// Appends a line and its newline. Returns false, and appends nothing, if the buffer is full.
     pub(super) fn put(&self, line: &[u8]) -> bool {
-        let mut unread = self.0.lock();
+        let mut unread = self.unread.lock();
         if unread.lines.len() + line.len() + 1 > UNREAD_MAX {
             return false;
         }
@@ -45,14 +50,15 @@ impl Lines {
         true
     }
 
+    /// Whether the reader was dropped.
     pub(super) fn is_closed(&self) -> bool {
-        self.0.lock().ended
+        self.unread.lock().ended
     }
 }
 
 impl Drop for Lines {
     fn drop(&mut self) {
-        let mut unread = self.0.lock();
+        let mut unread = self.unread.lock();
         unread.ended = true;
         if let Some(reader) = unread.reader.take() {
             reader.wake();
@@ -63,13 +69,13 @@ impl Drop for Lines {
 impl Recording {
     /// Takes the lines buffered since the last call.
     pub fn read(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.0.lock().lines)
+        std::mem::take(&mut self.unread.lock().lines)
     }
 }
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        let mut unread = self.0.lock();
+        let mut unread = self.unread.lock();
         unread.ended = true;
         unread.lines = Vec::new();
     }
@@ -80,9 +86,10 @@ impl Body for Recording {
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let mut unread = self.0.lock();
+        let mut unread = self.unread.lock();
         if !unread.lines.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut unread.lines).into()))));
+            let lines = std::mem::take(&mut unread.lines);
+            return Poll::Ready(Some(Ok(Frame::data(lines.into()))));
         }
         if unread.ended {
             return Poll::Ready(None);

@@ -1,6 +1,6 @@
 //! The recorded form of a usage reading.
 //!
-//! Times are nanoseconds since 1970, and durations nanoseconds.
+//! Times are Unix nanoseconds, and durations are nanoseconds.
 
 use super::number::nanos;
 use model::moment::Moment;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// CPU and memory, in thousandths.
+/// [`Quantities`] as an array: CPU and memory, each in thousandths of its unit.
 type Amounts = (Option<i64>, Option<i64>);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,12 +28,14 @@ struct RecordedPod {
     phase: Phase,
     deleting: bool,
     started: Option<i64>,
-    /// Status and last transition.
+    /// The status of the pod's Ready condition, and the time of its last transition.
     ready: Option<(Option<bool>, i64)>,
     containers: Vec<RecordedContainer>,
+    /// The resource requests of the pod as a whole.
     requests: Amounts,
 }
 
+/// A [`Container`] as an array: its name, its kind and its resource requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct RecordedContainer(Arc<str>, #[serde(with = "KindName")] ContainerKind, Amounts);
 
@@ -43,6 +45,7 @@ struct RecordedMetrics {
     name: Arc<str>,
     at: i64,
     window: u64,
+    /// The name and the usage of each container.
     containers: Vec<(Arc<str>, Amounts)>,
 }
 
@@ -65,51 +68,84 @@ enum KindName {
 
 impl RecordedUsage {
     pub(super) fn of(usage: Arc<Usage>) -> RecordedUsage {
-        let amounts = |Quantities { cpu, memory }| (cpu, memory);
-        let container = |of: &Container| RecordedContainer(of.name.clone(), of.kind, amounts(of.requests));
-        let pod = |pod: &Pod| RecordedPod {
+        RecordedUsage {
+            pods: usage.pods.iter().map(RecordedPod::of).collect(),
+            metrics: usage.metrics.iter().map(RecordedMetrics::of).collect(),
+        }
+    }
+
+    pub(super) fn usage(self) -> Arc<Usage> {
+        Arc::new(Usage {
+            pods: self.pods.into_iter().map(RecordedPod::pod).collect(),
+            metrics: self.metrics.into_iter().map(RecordedMetrics::metrics).collect(),
+        })
+    }
+}
+
+impl RecordedPod {
+    fn of(pod: &Pod) -> RecordedPod {
+        RecordedPod {
             name: pod.name.clone(),
             phase: pod.phase,
             deleting: pod.deleting,
             started: pod.started.map(Moment::unix_nanos),
             ready: pod.ready.map(|ready| (ready.status, ready.since.unix_nanos())),
-            containers: pod.containers.iter().map(container).collect(),
+            containers: pod.containers.iter().map(RecordedContainer::of).collect(),
             requests: amounts(pod.requests),
-        };
-        let metrics = |pod: &PodMetrics| RecordedMetrics {
-            name: pod.name.clone(),
-            at: pod.at.unix_nanos(),
-            window: nanos(pod.window),
-            containers: pod.containers.iter().map(|of| (of.name.clone(), amounts(of.usage))).collect(),
-        };
-        RecordedUsage {
-            pods: usage.pods.iter().map(pod).collect(),
-            metrics: usage.metrics.iter().map(metrics).collect(),
         }
     }
 
-    pub(super) fn usage(self) -> Arc<Usage> {
-        let moment = Moment::from_unix_nanos;
-        let quantities = |(cpu, memory)| Quantities { cpu, memory };
-        let container =
-            |RecordedContainer(name, kind, requests)| Container { name, kind, requests: quantities(requests) };
-        let used = |(name, usage)| ContainerUsage { name, usage: quantities(usage) };
-        let pod = |pod: RecordedPod| Pod {
-            name: pod.name,
-            phase: pod.phase,
-            deleting: pod.deleting,
-            started: pod.started.map(moment),
-            ready: pod.ready.map(|(status, since)| Readiness { status, since: moment(since) }),
-            containers: pod.containers.into_iter().map(container).collect(),
-            requests: quantities(pod.requests),
-        };
-        let metrics = |pod: RecordedMetrics| PodMetrics {
-            name: pod.name,
-            at: moment(pod.at),
-            window: Duration::from_nanos(pod.window),
-            containers: pod.containers.into_iter().map(used).collect(),
-        };
-        let pods = self.pods.into_iter().map(pod).collect();
-        Arc::new(Usage { pods, metrics: self.metrics.into_iter().map(metrics).collect() })
+    fn pod(self) -> Pod {
+        Pod {
+            name: self.name,
+            phase: self.phase,
+            deleting: self.deleting,
+            started: self.started.map(Moment::from_unix_nanos),
+            ready: self.ready.map(|(status, since)| Readiness { status, since: Moment::from_unix_nanos(since) }),
+            containers: self.containers.into_iter().map(RecordedContainer::container).collect(),
+            requests: quantities(self.requests),
+        }
     }
+}
+
+impl RecordedContainer {
+    fn of(container: &Container) -> RecordedContainer {
+        RecordedContainer(container.name.clone(), container.kind, amounts(container.requests))
+    }
+
+    fn container(self) -> Container {
+        let RecordedContainer(name, kind, requests) = self;
+        Container { name, kind, requests: quantities(requests) }
+    }
+}
+
+impl RecordedMetrics {
+    fn of(metrics: &PodMetrics) -> RecordedMetrics {
+        let containers = metrics.containers.iter().map(|container| (container.name.clone(), amounts(container.usage)));
+        RecordedMetrics {
+            name: metrics.name.clone(),
+            at: metrics.at.unix_nanos(),
+            window: nanos(metrics.window),
+            containers: containers.collect(),
+        }
+    }
+
+    fn metrics(self) -> PodMetrics {
+        let containers =
+            self.containers.into_iter().map(|(name, usage)| ContainerUsage { name, usage: quantities(usage) });
+        PodMetrics {
+            name: self.name,
+            at: Moment::from_unix_nanos(self.at),
+            window: Duration::from_nanos(self.window),
+            containers: containers.collect(),
+        }
+    }
+}
+
+fn amounts(Quantities { cpu, memory }: Quantities) -> Amounts {
+    (cpu, memory)
+}
+
+fn quantities((cpu, memory): Amounts) -> Quantities {
+    Quantities { cpu, memory }
 }

@@ -1,6 +1,7 @@
-//! The recorded form of a revision's platform state: the fields that decisions read, as deltas.
+//! The recorded form of the platform's view of a revision. It has only the fields that decisions read, and after the
+//! first view only their changes.
 
-use super::number::Number;
+use super::number::{Number, nanos};
 use model::doze::Doze;
 use model::moment::Moment;
 use model::revision::{Aggregation, Bounds, Metric, ScaleSpec, WindowSpec};
@@ -28,6 +29,7 @@ pub(crate) struct View {
     path: Option<RecordedPath>,
 }
 
+/// The recorded form of [`ServiceSpec`], which explains the fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Spec {
@@ -49,6 +51,7 @@ struct Spec {
     reachable: bool,
     /// Lengths of the stable and of the panic window.
     windows: (Nanos, Nanos),
+    /// Whether the windows' averages are weighted exponentially.
     weighted: bool,
     min_scale: i32,
     max_scale: i32,
@@ -60,7 +63,7 @@ struct Spec {
     doze: Option<Nanos>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     wait_limit: Option<Nanos>,
-    /// Release 0.4.0 set it for every service with neither a limit nor a target.
+    /// In recordings of release 0.4.0, this is set for every service with neither a limit nor a target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     learns_capacity: bool,
 }
@@ -76,6 +79,7 @@ enum Measure {
     Rps,
 }
 
+/// The recorded form of [`Pod`]. Times are Unix nanoseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecordedPod {
@@ -104,6 +108,7 @@ struct RecordedPath {
 }
 
 impl View {
+    /// Records a view without reference to an earlier one.
     pub(crate) fn whole(view: &ServiceView) -> View {
         View {
             spec: Some(Spec::of(&view.spec)),
@@ -113,6 +118,7 @@ impl View {
         }
     }
 
+    /// Records how `new` differs from `old`.
     pub(crate) fn change(old: &ServiceView, new: &ServiceView) -> View {
         let spec = Spec::of(&new.spec);
         let path = RecordedPath::of(new);
@@ -125,7 +131,7 @@ impl View {
         }
     }
 
-    /// Applies the change to `old`.
+    /// Returns `old` with the change applied.
     pub(crate) fn after(self, old: &ServiceView) -> ServiceView {
         let mut view = ServiceView { pods: self.pods_after(&old.pods), ..old.clone() };
         if let Some(spec) = self.spec {
@@ -150,11 +156,10 @@ impl View {
     fn pods_after(&self, old: &[Pod]) -> Vec<Pod> {
         let gone: HashSet<&Arc<str>> = self.gone.iter().collect();
         let mut pods: Vec<Pod> = old.iter().filter(|pod| !gone.contains(&pod.name)).cloned().collect();
-        let places: HashMap<Arc<str>, usize> =
-            pods.iter().enumerate().map(|(place, pod)| (pod.name.clone(), place)).collect();
+        let indexes: HashMap<_, _> = pods.iter().enumerate().map(|(index, pod)| (pod.name.clone(), index)).collect();
         for pod in self.pods.iter().map(RecordedPod::pod) {
-            match places.get(&pod.name) {
-                Some(place) => pods[*place] = pod,
+            match indexes.get(&pod.name) {
+                Some(&index) => pods[index] = pod,
                 None => pods.push(pod),
             }
         }
@@ -162,18 +167,24 @@ impl View {
     }
 }
 
-/// The removed pods, and the new or changed ones. If the remaining pods were reordered, all are replaced.
+/// Returns the names of the removed pods, and the pods that are new or have changed.
+///
+/// A replay keeps the remaining pods in their order, and appends the new ones. If that would not give the order of
+/// `new`, all pods are recorded as removed and added again.
 fn pods_changed(old: &ServiceView, new: &ServiceView) -> (Vec<Arc<str>>, Vec<RecordedPod>) {
-    let before: HashMap<&Arc<str>, &Pod> = old.pods.iter().map(|pod| (&pod.name, pod)).collect();
-    let there: HashSet<&Arc<str>> = new.pods.iter().map(|pod| &pod.name).collect();
-    let stay = old.pods.iter().map(|pod| &pod.name).filter(|name| there.contains(name));
-    let same_order = stay.clone().eq(new.pods.iter().map(|pod| &pod.name).take(stay.count()));
-    if !same_order {
-        return (old.pods.iter().map(|pod| pod.name.clone()).collect(), new.pods.iter().map(RecordedPod::of).collect());
+    let new_names: HashSet<&Arc<str>> = names(&new.pods).collect();
+    let (remaining, removed): (Vec<_>, Vec<_>) = names(&old.pods).partition(|name| new_names.contains(name));
+    let keeps_order = names(&new.pods).take(remaining.len()).eq(remaining);
+    if !keeps_order {
+        return (names(&old.pods).cloned().collect(), new.pods.iter().map(RecordedPod::of).collect());
     }
-    let gone = old.pods.iter().filter(|pod| !there.contains(&pod.name)).map(|pod| pod.name.clone()).collect();
-    let seen = |pod: &&Pod| before.get(&pod.name).is_none_or(|before| RecordedPod::of(before) != RecordedPod::of(pod));
-    (gone, new.pods.iter().filter(seen).map(RecordedPod::of).collect())
+    let old_pods: HashMap<_, _> = old.pods.iter().map(|pod| (&pod.name, RecordedPod::of(pod))).collect();
+    let changed = new.pods.iter().map(RecordedPod::of).filter(|pod| old_pods.get(&pod.name) != Some(pod));
+    (removed.into_iter().cloned().collect(), changed.collect())
+}
+
+fn names(pods: &[Pod]) -> impl Iterator<Item = &Arc<str>> {
+    pods.iter().map(|pod| &pod.name)
 }
 
 impl Spec {
@@ -207,13 +218,14 @@ impl Spec {
             grace: bounds.grace.into(),
             retention: bounds.retention.into(),
             progress_deadline: bounds.progress_deadline.into(),
-            doze: (!spec.doze.is_zero()).then(|| spec.doze.into()),
+            doze: if spec.doze.is_zero() { None } else { Some(spec.doze.into()) },
             wait_limit: spec.wait_limit.map(Nanos::from),
             learns_capacity: spec.learns_capacity,
         }
     }
 
     fn spec(self) -> ServiceSpec {
+        let (stable_length, panic_length) = self.windows;
         ServiceSpec {
             service: self.service,
             configuration: self.configuration,
@@ -223,22 +235,22 @@ impl Spec {
                     Measure::Concurrency => Metric::Concurrency,
                     Measure::Rps => Metric::Rps,
                 },
-                target: self.target.0,
-                total: self.total.0,
-                target_burst_capacity: self.target_burst_capacity.0,
-                activator_capacity: self.activator_capacity.0,
-                panic_threshold: self.panic_threshold.0,
+                target: self.target.get(),
+                total: self.total.get(),
+                target_burst_capacity: self.target_burst_capacity.get(),
+                activator_capacity: self.activator_capacity.get(),
+                panic_threshold: self.panic_threshold.get(),
                 stable_window: self.stable_window.into(),
-                max_scale_up_rate: self.max_scale_up_rate.0,
-                max_scale_down_rate: self.max_scale_down_rate.0,
+                max_scale_up_rate: self.max_scale_up_rate.get(),
+                max_scale_down_rate: self.max_scale_down_rate.get(),
                 scale_down_delay: self.scale_down_delay.into(),
                 initial_scale: self.initial_scale,
                 activation_scale: self.activation_scale,
                 reachable: self.reachable,
             },
             windows: WindowSpec {
-                stable: self.windows.0.into(),
-                panic: self.windows.1.into(),
+                stable: stable_length.into(),
+                panic: panic_length.into(),
                 aggregation: if self.weighted { Aggregation::WeightedExponential } else { Aggregation::Linear },
             },
             bounds: Bounds {
@@ -260,7 +272,7 @@ impl Spec {
 
 impl From<Duration> for Nanos {
     fn from(span: Duration) -> Nanos {
-        Nanos(u64::try_from(span.as_nanos()).unwrap_or(u64::MAX))
+        Nanos(nanos(span))
     }
 }
 
