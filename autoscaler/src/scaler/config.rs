@@ -7,10 +7,10 @@ use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Offset of a tick within its second, so that pushed reports have arrived.
+/// The offset of a tick within its second, by which the pushed stats have arrived.
 const AFTER_REPORTS: Duration = Duration::from_millis(100);
-/// The tick offset when pods are scraped. An earlier decision would see the current second as idle,
-/// which would dominate a panic window of one or two seconds.
+/// The offset of a tick within its second when pods are scraped, by which their responses have arrived. An earlier
+/// decision would see the current second as idle, and that second would dominate a panic window of one or two seconds.
 pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
@@ -19,14 +19,15 @@ pub struct Config {
     pub compat: Compat,
     /// Interval between evaluations; 2 s in Knative.
     pub tick: Duration,
-    /// Whether an empty window means unknown load or none. In a single process the stats link
-    /// cannot fail, so it means none.
+    /// Whether an empty window means that the load is unknown, or that there is no load. Within a single process no
+    /// stat can be lost, so there an empty window means no load.
     pub silence: Silence,
     /// Offset of a tick within its second, so that the second's stats are complete.
     pub after_reports: Duration,
     /// Scheduled minimum scales; ignored in strict mode.
     pub schedules: Arc<[Schedule]>,
-    /// Memory budget of all decision histories. Each is limited to 64 KiB and always keeps its newest decision.
+    /// The memory budget of all decision histories, in bytes. One history uses at most 64 KiB, and always keeps its
+    /// newest decision.
     pub history_bytes_max: usize,
 }
 

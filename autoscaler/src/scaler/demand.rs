@@ -1,6 +1,7 @@
 //! The signals' part of a decision, as the history, recordings and diagnostics store it.
 
-use policy::signal::{Demand, SignalDemand};
+use policy::scaling::capacity;
+use policy::signal::{Demand, Rule, SignalDemand};
 use serde::{Deserialize, Serialize};
 
 /// The demand of CPU, memory and triggers in one decision.
@@ -60,13 +61,6 @@ pub struct LimitStatus {
 }
 
 impl SignalsReport {
-    /// The policy knows one minimum from outside, and calls it a schedule's.
-    pub(crate) fn attribute_floor_to_capacity(&mut self) {
-        for limit in self.limits.iter_mut().filter(|limit| limit.limit == policy::signal::Rule::Schedule.as_str()) {
-            policy::scaling::capacity::RULE.clone_into(&mut limit.limit);
-        }
-    }
-
     pub(crate) fn of(demand: &Demand) -> SignalsReport {
         let limits = demand.steps.iter().map(|&(rule, from, to)| LimitStatus { limit: rule.as_str().into(), from, to });
         SignalsReport {
@@ -78,23 +72,36 @@ impl SignalsReport {
         }
     }
 
-    /// Whether the same rules applied to signals in the same states.
-    pub(crate) fn has_reasons_of(&self, other: &SignalsReport) -> bool {
-        fn states(of: &SignalsReport) -> impl Iterator<Item = (&str, &str)> {
-            of.sources.iter().map(|source| (&*source.name, &*source.state))
+    /// Renames the schedule's limit to that of a learned capacity. The policy is given a single minimum pod count, and
+    /// always reports it as a schedule's.
+    pub(crate) fn attribute_floor_to_capacity(&mut self) {
+        for status in &mut self.limits {
+            if status.limit == Rule::Schedule.as_str() {
+                capacity::RULE.clone_into(&mut status.limit);
+            }
         }
-        self.limits.iter().map(|of| &of.limit).eq(other.limits.iter().map(|of| &of.limit))
-            && states(self).eq(states(other))
+    }
+
+    /// Whether the same rules applied to signals in the same states. Readings and pod counts may differ.
+    pub(crate) fn has_reasons_of(&self, other: &SignalsReport) -> bool {
+        self.limit_names().eq(other.limit_names())
+            && self.source_states().eq(other.source_states())
             && self.cooldown_seconds.is_some() == other.cooldown_seconds.is_some()
     }
 
-    /// Memory in use, approximately.
+    fn limit_names(&self) -> impl Iterator<Item = &str> {
+        self.limits.iter().map(|status| &*status.limit)
+    }
+
+    /// Returns the name and the state of each signal.
+    fn source_states(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.sources.iter().map(|source| (&*source.name, &*source.state))
+    }
+
+    /// Estimates the bytes of memory in use.
     pub(crate) fn bytes(&self) -> usize {
-        let texts = |of: &SignalReport| {
-            of.name.len() + of.kind.len() + of.state.len() + of.unit.len() + of.error.as_ref().map_or(0, String::len)
-        };
-        let sources: usize = self.sources.iter().map(|of| size_of_val(of) + texts(of)).sum();
-        let limits: usize = self.limits.iter().map(|of| size_of_val(of) + of.limit.len()).sum();
+        let sources: usize = self.sources.iter().map(SignalReport::bytes).sum();
+        let limits: usize = self.limits.iter().map(|status| size_of_val(status) + status.limit.len()).sum();
         size_of::<SignalsReport>() + sources + limits
     }
 }
@@ -112,5 +119,10 @@ impl SignalReport {
             failures: signal.failures,
             error: signal.error.as_deref().map(str::to_owned),
         }
+    }
+
+    fn bytes(&self) -> usize {
+        let error = self.error.as_ref().map_or(0, String::len);
+        size_of::<SignalReport>() + self.name.len() + self.kind.len() + self.state.len() + self.unit.len() + error
     }
 }

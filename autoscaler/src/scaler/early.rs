@@ -1,8 +1,8 @@
 //! Load that an activator reported ahead of its next regular report.
 //!
-//! The windows count it at once, and the next report leaves it out, so 20 waiting
-//! requests are stored as `20 0 20`. `why` shows the load in the second that it
-//! belongs to (`0 20 20`), which has the same sum.
+//! The windows count such load at once, and the regular report of the next second leaves it out. Twenty requests that
+//! keep waiting are therefore stored as `20 0 20` over three seconds. `why` moves the early load to the second that it
+//! belongs to, and shows `0 20 20`, which has the same sum.
 
 use model::moment::Moment;
 use model::revision::Metric;
@@ -11,41 +11,52 @@ use model::stat::Stat;
 /// How long early reports are kept: the span of the sparkline in `why`.
 const SECONDS_MAX: usize = 60;
 
-/// The second and the load of recent early reports.
+/// The recent early reports, summed by second.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct EarlyReports(Vec<(i64, f64)>);
+pub(crate) struct EarlyReports {
+    reports: Vec<EarlyReport>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct EarlyReport {
+    /// The Unix second in which the load was reported.
+    second: i64,
+    load: f64,
+}
 
 impl EarlyReports {
     pub(crate) fn add(&mut self, at: Moment, stat: &Stat, metric: Metric) {
+        let second = at.unix_seconds();
         let load = match metric {
             Metric::Concurrency => stat.average_concurrency,
             Metric::Rps => stat.request_count,
         };
-        if let Some((_, sum)) = self.0.iter_mut().find(|(second, _)| *second == at.unix_seconds()) {
-            *sum += load;
-        } else if self.0.len() <= SECONDS_MAX {
-            self.0.push((at.unix_seconds(), load));
+        if let Some(report) = self.reports.iter_mut().find(|report| report.second == second) {
+            report.load += load;
+        } else if self.reports.len() <= SECONDS_MAX {
+            self.reports.push(EarlyReport { second, load });
         }
     }
 
     pub(crate) fn expire(&mut self, now: Moment) {
-        self.0.retain(|(second, _)| second.abs_diff(now.unix_seconds()) <= SECONDS_MAX as u64);
-        self.0.shrink_to_fit();
+        self.reports.retain(|report| report.second.abs_diff(now.unix_seconds()) <= SECONDS_MAX as u64);
+        self.reports.shrink_to_fit();
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {
-        self.0.capacity() * size_of::<(i64, f64)>()
+        self.reports.capacity() * size_of::<EarlyReport>()
     }
 
-    /// Moves each early load to the following second, once that has a report.
-    /// The last of `samples` is the second of `now`.
+    /// Moves each early load to the following second, if that second has a sample yet. `samples` has one entry per
+    /// second, and ends with the second of `now`.
     pub(crate) fn correct(&self, mut samples: Vec<Option<f64>>, now: Moment) -> Vec<Option<f64>> {
-        for (second, load) in &self.0 {
-            let Ok(next) = usize::try_from(samples.len() as i64 + second - now.unix_seconds()) else { continue };
-            let Some(Some(sample)) = samples.get_mut(next) else { continue };
-            *sample += load;
-            if let Some(Some(sample)) = samples[..next].last_mut() {
-                *sample -= load;
+        for report in &self.reports {
+            let age = now.unix_seconds() - report.second;
+            let Ok(following) = usize::try_from(samples.len() as i64 - age) else { continue };
+            let Some(Some(following_sample)) = samples.get_mut(following) else { continue };
+            *following_sample += report.load;
+            if let Some(Some(early_sample)) = samples[..following].last_mut() {
+                *early_sample -= report.load;
             }
         }
         samples

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 const SCHEDULES_MAX: usize = 10_000;
 const BYTES_MAX: usize = 4 << 20;
+const HOUR_MILLIS: i64 = 3_600_000;
 
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
@@ -19,10 +20,19 @@ pub struct Schedule {
     from: Crontab,
     to: Crontab,
     pods: i32,
-    written: Arc<Entry>,
-    /// Whether it applies, from when and until when (milliseconds since 1970).
-    /// The start matters because the system clock can step back.
-    known: Option<(bool, i64, i64)>,
+    /// The schedule as it was written, for recordings.
+    entry: Arc<Entry>,
+    /// The last result, which saves evaluating the cron expressions for every decision.
+    cached: Option<Period>,
+}
+
+/// A span of time, in Unix milliseconds, throughout which a schedule is either active or inactive.
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    is_active: bool,
+    /// The start is kept because the system clock can step back.
+    since: i64,
+    until: i64,
 }
 
 #[derive(Deserialize)]
@@ -48,11 +58,7 @@ impl Schedule {
     /// # Errors
     /// A message that names the invalid argument.
     pub fn new(revision: RevisionId, from: &str, to: &str, zone: &str, pods: u32) -> Result<Schedule, String> {
-        let parse = |name: &str, text: &str| {
-            cronexpr::parse_crontab(&format!("{text} {zone}"))
-                .map_err(|error| format!("`{name}: {text}` in the zone `{zone}` is invalid: {error}"))
-        };
-        let written = Entry {
+        let entry = Entry {
             revision: revision.to_string(),
             from: from.to_owned(),
             to: to.to_owned(),
@@ -60,33 +66,41 @@ impl Schedule {
             pods,
         };
         let pods = i32::try_from(pods).map_err(|_| format!("{pods} pods are too many"))?;
-        let from = parse("from", from)?;
-        let to = parse("to", to)?;
-        Ok(Schedule { revision, from, to, pods, written: written.into(), known: None })
+        let from = parse_cron("from", from, zone)?;
+        let to = parse_cron("to", to, zone)?;
+        Ok(Schedule { revision, from, to, pods, entry: entry.into(), cached: None })
     }
 
-    /// The minimum pod count at `now`, if the schedule is active: that is, if its next end precedes its next start.
+    /// Returns the minimum pod count, if the schedule is active at `now`.
     pub fn floor(&mut self, now: Moment) -> Option<i32> {
         let millis = now.unix_millis();
-        let known = match self.known.filter(|&(_, since, until)| (since..until).contains(&millis)) {
-            Some(known) => known,
-            None => self.at(millis),
-        };
-        self.known = Some(known);
-        known.0.then_some(self.pods)
+        let cached = self.cached.filter(|period| (period.since..period.until).contains(&millis));
+        let period = cached.unwrap_or_else(|| self.period_from(millis));
+        self.cached = Some(period);
+        period.is_active.then_some(self.pods)
     }
 
-    fn at(&self, millis: i64) -> (bool, i64, i64) {
-        let next = |of: &Crontab| {
-            let after = cronexpr::MakeTimestamp::from_millisecond(millis).ok()?;
-            of.find_next(after).ok().map(|time| time.timestamp().as_millisecond())
-        };
-        match (next(&self.from), next(&self.to)) {
-            (Some(from), Some(to)) => (to < from, millis, from.min(to)),
-            // An expression has no next match; check again in an hour.
-            _ => (false, millis, millis.saturating_add(3_600_000)),
+    /// Returns the period from `since` to the schedule's next start or end. The schedule is active if the end comes
+    /// first.
+    fn period_from(&self, since: i64) -> Period {
+        match (next_match(&self.from, since), next_match(&self.to, since)) {
+            (Some(start), Some(end)) => Period { is_active: end < start, since, until: start.min(end) },
+            // An expression has no next match, so the schedule is checked again in an hour.
+            _ => Period { is_active: false, since, until: since.saturating_add(HOUR_MILLIS) },
         }
     }
+}
+
+fn parse_cron(field: &str, expression: &str, zone: &str) -> Result<Crontab, String> {
+    cronexpr::parse_crontab(&format!("{expression} {zone}"))
+        .map_err(|error| format!("`{field}: {expression}` in the zone `{zone}` is invalid: {error}"))
+}
+
+/// Returns the first time after `millis` that the expression matches. Both times are Unix milliseconds.
+fn next_match(expression: &Crontab, millis: i64) -> Option<i64> {
+    let after = cronexpr::MakeTimestamp::from_millisecond(millis).ok()?;
+    let next = expression.find_next(after).ok()?;
+    Some(next.timestamp().as_millisecond())
 }
 
 /// Reads a file of schedules (JSON).
@@ -110,9 +124,11 @@ fn parse(text: &str) -> Result<Vec<Schedule>, String> {
     if schedules.len() > SCHEDULES_MAX {
         return Err(format!("there are more than {SCHEDULES_MAX} schedules"));
     }
-    let schedule =
-        |(number, entry): (usize, &Entry)| entry.schedule().map_err(|why| format!("schedules[{number}]: {why}"));
-    schedules.iter().enumerate().map(schedule).collect()
+    let mut parsed = Vec::new();
+    for (index, entry) in schedules.iter().enumerate() {
+        parsed.push(entry.schedule().map_err(|why| format!("schedules[{index}]: {why}"))?);
+    }
+    Ok(parsed)
 }
 
 impl Entry {
@@ -127,7 +143,7 @@ impl Entry {
 
 impl From<&Schedule> for Entry {
     fn from(schedule: &Schedule) -> Entry {
-        (*schedule.written).clone()
+        (*schedule.entry).clone()
     }
 }
 

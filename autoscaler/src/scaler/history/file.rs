@@ -1,5 +1,8 @@
-//! The history file: a JSON line for each revision, and one for each later change. Such a line replaces the revision's
-//! records from the time of its first one, and a line without records removes them all. Invalid lines are skipped.
+//! The file that stores the histories, as lines of JSON.
+//!
+//! A head with the version is followed by one line for each revision. Later saves append lines with changes. Such a
+//! line replaces the revision's records from the time of the line's first record on, and a line without records
+//! removes them all. Invalid lines are skipped.
 
 use super::{AGE_MAX, BYTES_MAX, History, Reasons, Record, Summary};
 use crate::scaler::demand::SignalsReport;
@@ -13,25 +16,29 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 const VERSION: u32 = 1;
 /// Maximum length of a line, in bytes.
 const LINE_MAX: u64 = 1 << 20;
+/// How far in the future a record may end. Later records were written before the clock stepped back.
+const FUTURE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Serialize, Deserialize)]
 struct Head {
+    /// The version of the format.
     zeroscale_history: u32,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Line {
     revision: String,
     /// Oldest first.
     records: Vec<Row>,
-    /// Keyed by record index.
+    /// The signals' demand of each record that has one, by its index in `records`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     signals: BTreeMap<usize, Arc<SignalsReport>>,
-    /// Keyed the same way.
+    /// The need that has raised a record's order, by the record's index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     needs: BTreeMap<usize, KeptReport>,
     /// The indexes of the records that a learned capacity has raised.
@@ -39,38 +46,34 @@ struct Line {
     capacity: BTreeSet<usize>,
 }
 
-/// A [`Record`] as an array. Times are Unix milliseconds, and the `bool` marks the direct path.
+/// A [`Record`] as an array, which keeps the file small. [`Row::record`] names the elements. Times are Unix
+/// milliseconds.
 #[derive(Serialize, Deserialize)]
-struct Row(i64, i64, u32, Option<u32>, bool, i32, Result<SummaryRow, String>, Vec<(String, i32, i32)>);
+struct Row(i64, i64, u32, Option<u32>, bool, i32, Result<SummaryRow, String>, Vec<StepRow>);
 
-/// A [`Summary`] as an array, in field order.
+/// A [`Step`] as an array: the limit's name, and the pod count before and after it.
+type StepRow = (String, i32, i32);
+
+/// A [`Summary`] as an array. [`SummaryRow::summary`] names the elements.
 #[derive(Serialize, Deserialize)]
 struct SummaryRow(i32, i32, u32, u32, f64, f64, f64, f64, (f32, f32), (f32, f32), bool, bool);
 
 impl Row {
     fn of(record: &Record) -> Row {
         let Record { at, last, times, ordered, path, want, summary, reasons: _ } = record;
-        let summary = summary.as_ref().map_err(|why| why.as_str().to_owned()).map(|summary| {
-            let stable = summary.stable_range;
-            let panic = summary.panic_range;
-            SummaryRow(
-                summary.desired,
-                summary.excess_burst_capacity,
-                summary.ready,
-                summary.starting,
-                summary.target,
-                summary.stable,
-                summary.panic,
-                summary.ratio,
-                stable,
-                panic,
-                summary.in_panic,
-                summary.by_panic_window,
-            )
-        });
+        let summary = match summary {
+            Ok(summary) => Ok(SummaryRow::of(summary)),
+            Err(undecided) => Err(undecided.as_str().to_owned()),
+        };
         let steps = record.steps().iter().map(|step| (step.limit.as_str().to_owned(), step.from, step.to)).collect();
-        let direct = *path == Path::Direct;
-        Row(at.unix_millis(), last.unix_millis(), *times, *ordered, direct, *want, summary, steps)
+        let is_direct = *path == Path::Direct;
+        Row(at.unix_millis(), last.unix_millis(), *times, *ordered, is_direct, *want, summary, steps)
+    }
+
+    /// Returns the time of the record's first decision.
+    fn at(&self) -> Moment {
+        let Row(at, ..) = self;
+        Moment::from_unix_millis(*at)
     }
 
     /// Returns `None` for an invalid row.
@@ -80,50 +83,121 @@ impl Row {
         kept: Option<KeptReport>,
         by_capacity: bool,
     ) -> Option<Record> {
-        let Row(at, last, times, ordered, direct, want, summary, steps) = self;
+        let Row(at, last, times, ordered, is_direct, want, summary, step_rows) = self;
+        if at > last {
+            return None;
+        }
         let summary = match summary {
             Ok(row) => Ok(row.summary(by_capacity)?),
-            Err(why) => Err(Undecided::parse(&why)?),
+            Err(undecided) => Err(Undecided::parse(&undecided)?),
         };
-        let step = |(limit, from, to): (String, i32, i32)| Some(Step { limit: LimitKind::parse(&limit)?, from, to });
-        (at <= last).then_some(())?;
+        let mut steps = Vec::new();
+        for (limit, from, to) in step_rows {
+            steps.push(Step { limit: LimitKind::parse(&limit)?, from, to });
+        }
         Some(Record {
             at: Moment::from_unix_millis(at),
             last: Moment::from_unix_millis(last),
             times,
             ordered,
-            path: if direct { Path::Direct } else { Path::Activator },
+            path: if is_direct { Path::Direct } else { Path::Activator },
             want,
             summary,
-            reasons: Reasons::new(steps.into_iter().map(step).collect::<Option<_>>()?, signals, kept),
+            reasons: Reasons::new(steps.into(), signals, kept),
         })
     }
 }
 
 impl SummaryRow {
+    fn of(summary: &Summary) -> SummaryRow {
+        SummaryRow(
+            summary.desired,
+            summary.excess_burst_capacity,
+            summary.ready,
+            summary.starting,
+            summary.target,
+            summary.stable,
+            summary.panic,
+            summary.ratio,
+            summary.stable_range,
+            summary.panic_range,
+            summary.in_panic,
+            summary.by_panic_window,
+        )
+    }
+
+    /// Returns `None` if a number is not finite.
     fn summary(self, by_capacity: bool) -> Option<Summary> {
-        let SummaryRow(desired, spare, ready, starting, target, stable, panic, ratio, low, high, in_panic, by_panic) =
-            self;
-        let summary = Summary {
+        let SummaryRow(
             desired,
-            excess_burst_capacity: spare,
+            excess_burst_capacity,
             ready,
             starting,
             target,
             stable,
             panic,
             ratio,
-            stable_range: low,
-            panic_range: high,
+            stable_range,
+            panic_range,
             in_panic,
-            by_panic_window: by_panic,
+            by_panic_window,
+        ) = self;
+        let summary = Summary {
+            desired,
+            excess_burst_capacity,
+            ready,
+            starting,
+            target,
+            stable,
+            panic,
+            ratio,
+            stable_range,
+            panic_range,
+            in_panic,
+            by_panic_window,
             by_capacity,
         };
         summary.is_finite().then_some(summary)
     }
 }
 
-/// When the newest record began that a file has of each revision.
+impl Line {
+    fn push(&mut self, record: &Record) {
+        let index = self.records.len();
+        self.records.push(Row::of(record));
+        if let Some(signals) = record.signals() {
+            self.signals.insert(index, signals.clone());
+        }
+        if let Some(kept) = record.kept() {
+            self.needs.insert(index, kept.clone());
+        }
+        if record.is_by_capacity() {
+            self.capacity.insert(index);
+        }
+    }
+
+    /// Replaces the records of `history` from the line's first record on.
+    fn apply_to(self, history: &mut History, now: Moment) {
+        let Line { records, mut signals, mut needs, capacity, .. } = self;
+        history.truncate(records.first().map_or(Moment::MIN, Row::at));
+        let mut previous_end = history.newest_first().next().map_or(Moment::MIN, |record| record.last);
+        for (index, row) in records.into_iter().enumerate() {
+            let signals = signals.remove(&index);
+            let kept = needs.remove(&index);
+            let Some(record) = row.record(signals, kept, capacity.contains(&index)) else { continue };
+            let is_in_order = record.at >= previous_end;
+            let is_in_future = record.last > now + FUTURE_MAX;
+            let has_expired = now.since(record.last) > AGE_MAX;
+            if is_in_order && !is_in_future && !has_expired {
+                previous_end = record.last;
+                history.push(record);
+            }
+        }
+        history.shrink_to(BYTES_MAX);
+    }
+}
+
+/// For each revision in a file, the time at which its newest record there began.
 pub(crate) type Written = BTreeMap<RevisionId, Moment>;
 
 pub(crate) fn write_head(to: &mut dyn Write) -> io::Result<()> {
@@ -131,74 +205,66 @@ pub(crate) fn write_head(to: &mut dyn Write) -> io::Result<()> {
     to.write_all(b"\n")
 }
 
+/// Writes a line with a revision's records. If `records` is empty, the line removes the revision's history.
 pub(crate) fn write_line(to: &mut dyn Write, revision: &RevisionId, records: &[Record]) -> io::Result<()> {
-    // JSON cannot represent NaN or infinity, which an average can be in strict mode.
-    let is_valid = |record: &&Record| record.summary.as_ref().map_or(true, Summary::is_finite);
-    let valid = || records.iter().filter(is_valid);
-    if !records.is_empty() && valid().next().is_none() {
+    let mut line = Line { revision: revision.to_string(), ..Line::default() };
+    for record in records {
+        // JSON cannot represent NaN or infinity, which an average can be in strict mode.
+        let is_representable = record.summary.as_ref().map_or(true, Summary::is_finite);
+        if is_representable {
+            line.push(record);
+        }
+    }
+    // If every record was left out, the line would wrongly remove the history.
+    if line.records.is_empty() && !records.is_empty() {
         return Ok(());
     }
-    let records = valid().map(Row::of).collect();
-    let signals = valid().enumerate().filter_map(|(index, record)| Some((index, record.signals()?.clone()))).collect();
-    let needs = valid().enumerate().filter_map(|(index, record)| Some((index, record.kept()?.clone()))).collect();
-    let capacity = valid().enumerate().filter(|(_, record)| record.is_by_capacity()).map(|(index, _)| index).collect();
-    serde_json::to_writer(&mut *to, &Line { revision: revision.to_string(), records, signals, needs, capacity })?;
+    serde_json::to_writer(&mut *to, &line)?;
     to.write_all(b"\n")
 }
 
-/// Reads the records that have not expired. Once they exceed `bytes_max`, it reads no further revision.
+/// Reads the records that have not expired. While they use more than `bytes_max`, further revisions are skipped.
 pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io::Result<BTreeMap<RevisionId, History>> {
-    let mut line = Vec::new();
-    let mut next = |line: &mut Vec<u8>| -> io::Result<bool> {
-        line.clear();
-        from.by_ref().take(LINE_MAX).read_until(b'\n', line)?;
-        if line.len() as u64 == LINE_MAX {
-            return Err(io::Error::other("a line is too long"));
-        }
-        Ok(!line.is_empty())
-    };
-    let head: Option<Head> = if next(&mut line)? { serde_json::from_slice(&line).ok() } else { None };
-    match head {
-        Some(Head { zeroscale_history: VERSION }) => {}
-        Some(Head { zeroscale_history: other }) => {
-            return Err(io::Error::other(format!("unsupported format {other}; expected {VERSION}")));
-        }
-        None => return Err(io::Error::other("not a history file")),
-    }
-    let mut all = BTreeMap::<RevisionId, History>::new();
-    let mut used = 0;
-    while next(&mut line)? {
-        let Ok(line) = serde_json::from_slice::<Line>(&line) else { continue };
+    let mut buffer = Vec::new();
+    read_line(&mut from, &mut buffer)?;
+    check_head(&buffer)?;
+
+    let mut histories = BTreeMap::<RevisionId, History>::new();
+    let mut used_bytes = 0;
+    while read_line(&mut from, &mut buffer)? {
+        let Ok(line) = serde_json::from_slice::<Line>(&buffer) else { continue };
         let Some((namespace, name)) = line.revision.split_once('/') else { continue };
         let id = RevisionId::new(namespace, name);
-        let Some(mut history) = all.remove(&id).or_else(|| (used <= bytes_max).then(History::default)) else {
+        if used_bytes > bytes_max && !histories.contains_key(&id) {
             continue;
-        };
-        used -= history.bytes();
+        }
+        let mut history = histories.remove(&id).unwrap_or_default();
+        used_bytes -= history.bytes();
         line.apply_to(&mut history, now);
-        if history.since().is_some() {
-            used += history.bytes();
-            all.insert(id, history);
+        if !history.records.is_empty() {
+            used_bytes += history.bytes();
+            histories.insert(id, history);
         }
     }
-    Ok(all)
+    Ok(histories)
 }
 
-impl Line {
-    fn apply_to(self, history: &mut History, now: Moment) {
-        let Line { records, mut signals, mut needs, capacity, .. } = self;
-        history.truncate(records.first().map_or(Moment::MIN, |first| Moment::from_unix_millis(first.0)));
-        let mut newest = history.newest_first().next().map_or(Moment::MIN, |record| record.last);
-        let record = |(index, row): (usize, Row)| {
-            row.record(signals.remove(&index), needs.remove(&index), capacity.contains(&index))
-        };
-        for record in records.into_iter().enumerate().filter_map(record) {
-            let is_valid = record.at >= newest && record.last <= now + std::time::Duration::from_secs(1);
-            if is_valid && now.since(record.last) <= AGE_MAX {
-                newest = record.last;
-                history.push(record);
-            }
-        }
-        history.shrink_to(BYTES_MAX);
+/// Replaces the content of `buffer` with the next line. Returns false at the end of the file.
+fn read_line(from: &mut impl BufRead, buffer: &mut Vec<u8>) -> io::Result<bool> {
+    buffer.clear();
+    from.take(LINE_MAX).read_until(b'\n', buffer)?;
+    if buffer.len() as u64 == LINE_MAX {
+        return Err(io::Error::other("a line is too long"));
     }
+    Ok(!buffer.is_empty())
+}
+
+fn check_head(line: &[u8]) -> io::Result<()> {
+    let Ok(Head { zeroscale_history: version }) = serde_json::from_slice(line) else {
+        return Err(io::Error::other("not a history file"));
+    };
+    if version != VERSION {
+        return Err(io::Error::other(format!("unsupported format {version}; expected {VERSION}")));
+    }
+    Ok(())
 }

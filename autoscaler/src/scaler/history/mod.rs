@@ -16,9 +16,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum size of one revision's history.
+/// The size limit of one revision's history.
 pub(crate) const BYTES_MAX: usize = 64 << 10;
-/// Older records are dropped.
+/// The age after which a record is dropped.
 pub(crate) const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// A decision with its inputs and limits. Consecutive decisions with the same outcome and reasons share a record.
@@ -33,18 +33,20 @@ pub(crate) struct Record {
     /// Pods ordered; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) path: Path,
-    /// Pods wanted after bounds; -1 = unknown.
+    /// The pod count after the scale bounds, or -1 if it is unknown.
     pub(crate) want: i32,
     /// The numbers of the last merged decision.
     pub(crate) summary: Result<Summary, Undecided>,
     pub(crate) reasons: Reasons,
 }
 
-/// The limits that applied (the decision's, then the bounds) and what else set the count. The second variant fits
-/// in the first one's space, so records that have only limits pay nothing for it.
+/// What set a record's pod count. This is an enum to save memory: `More` fits in the space of `Load`, so a record
+/// without signals or needs pays nothing for them.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reasons {
+    /// The limits that applied: first those of the decision, then the scale bounds.
     Load(Box<[Step]>),
+    /// The limits, together with the signals' demand or a dependant's need.
     More(Box<MoreReasons>),
 }
 
@@ -64,7 +66,8 @@ impl Reasons {
     }
 }
 
-/// The name of a limit. [`LimitKind`] is released and cannot grow, so a learned capacity applies as an override.
+/// Returns the name of a limit. [`LimitKind`] is released and cannot get a variant for a learned capacity, which
+/// therefore appears as [`LimitKind::Override`] with `by_capacity` set.
 pub(crate) fn limit_name(limit: LimitKind, by_capacity: bool) -> &'static str {
     if limit == LimitKind::Override && by_capacity { capacity::RULE } else { limit.as_str() }
 }
@@ -76,16 +79,22 @@ pub(crate) struct Summary {
     pub(crate) excess_burst_capacity: i32,
     pub(crate) ready: u32,
     pub(crate) starting: u32,
+    /// The load that one pod should carry.
     pub(crate) target: f64,
+    /// The average load over the stable window.
     pub(crate) stable: f64,
+    /// The average load over the panic window.
     pub(crate) panic: f64,
+    /// The ratio that is compared with the panic threshold.
     pub(crate) ratio: f64,
-    /// Lowest and highest average among the merged decisions.
+    /// The lowest and the highest `stable` among the merged decisions.
     pub(crate) stable_range: (f32, f32),
+    /// The lowest and the highest `panic` among the merged decisions.
     pub(crate) panic_range: (f32, f32),
     pub(crate) in_panic: bool,
+    /// Whether the panic window set the pod count, and not the stable window.
     pub(crate) by_panic_window: bool,
-    /// [`LimitKind::Override`] stands for a learned capacity.
+    /// Whether [`LimitKind::Override`] among the limits stands for a learned capacity.
     pub(crate) by_capacity: bool,
 }
 
@@ -111,28 +120,39 @@ impl Summary {
         }
     }
 
-    /// The fields that must match for two decisions to merge.
-    fn reasons(&self) -> (i32, u32, u32, u64, [bool; 3]) {
-        let flags = [self.in_panic, self.by_panic_window, self.by_capacity];
-        (self.desired, self.ready, self.starting, self.target.to_bits(), flags)
+    /// Whether both summaries have the same pod counts, target and mode. Their load figures may differ.
+    fn has_reasons_of(&self, other: &Summary) -> bool {
+        self.desired == other.desired
+            && self.ready == other.ready
+            && self.starting == other.starting
+            && self.target.to_bits() == other.target.to_bits()
+            && self.in_panic == other.in_panic
+            && self.by_panic_window == other.by_panic_window
+            && self.by_capacity == other.by_capacity
     }
 
-    fn spread(&mut self, before: &Summary) {
-        let wider = |a: (f32, f32), b: (f32, f32)| (a.0.min(b.0), a.1.max(b.1));
-        self.stable_range = wider(self.stable_range, before.stable_range);
-        self.panic_range = wider(self.panic_range, before.panic_range);
+    /// Widens the ranges to include those of `earlier`.
+    fn widen_ranges(&mut self, earlier: &Summary) {
+        self.stable_range = enclosing(self.stable_range, earlier.stable_range);
+        self.panic_range = enclosing(self.panic_range, earlier.panic_range);
     }
 
     fn is_finite(&self) -> bool {
-        let ranges = [self.stable_range.0, self.stable_range.1, self.panic_range.0, self.panic_range.1];
         let numbers = [self.target, self.stable, self.panic, self.ratio];
-        numbers.iter().all(|number| number.is_finite()) && ranges.iter().all(|number| number.is_finite())
+        let ranges = [self.stable_range, self.panic_range];
+        numbers.iter().all(|number| number.is_finite())
+            && ranges.iter().all(|(low, high)| low.is_finite() && high.is_finite())
     }
 
-    /// Pods that `load` needs, before any limit.
+    /// Returns the pods that `load` needs, before any limit.
     pub(crate) fn needed_pods(&self, load: f64) -> f64 {
         (load / self.target).ceil()
     }
+}
+
+/// Returns the smallest range that contains both ranges.
+fn enclosing((low, high): (f32, f32), (other_low, other_high): (f32, f32)) -> (f32, f32) {
+    (low.min(other_low), high.max(other_high))
 }
 
 /// An evaluation's result, borrowed until it is known to need a new record.
@@ -148,13 +168,17 @@ pub(crate) struct NewDecision<'a> {
 }
 
 impl NewDecision<'_> {
+    /// Returns the limits that applied: first those of the decision, then the scale bounds.
     fn steps(&self) -> impl Iterator<Item = &Step> {
-        let decided = self.decision.as_ref().ok().map(|decision| &decision.why.steps);
-        decided.into_iter().chain([&self.verdict.steps]).flat_map(|steps| steps.iter())
+        let decision_steps = self.decision.iter().flat_map(|decision| decision.why.steps.iter());
+        decision_steps.chain(self.verdict.steps.iter())
     }
 
     fn summary(&self) -> Result<Summary, Undecided> {
-        self.decision.as_ref().map(|decision| Summary::of(decision, self.by_capacity)).map_err(|why| *why)
+        match self.decision {
+            Ok(decision) => Ok(Summary::of(decision, self.by_capacity)),
+            Err(undecided) => Err(*undecided),
+        }
     }
 
     fn record(&self) -> Record {
@@ -201,41 +225,67 @@ impl Record {
         }
     }
 
-    /// Whether only the averages differ, and the limits' pod counts that derive from them.
-    fn can_merge(&self, fresh: &NewDecision<'_>) -> bool {
-        let reasons = |summary: &Result<Summary, Undecided>| summary.as_ref().map(Summary::reasons).map_err(|why| *why);
-        let kind = |step: &Step| -> LimitKind { step.limit };
-        (self.ordered, self.path, self.want) == (fresh.ordered, fresh.verdict.path, fresh.verdict.want)
-            && reasons(&self.summary) == reasons(&fresh.summary())
-            && self.steps().iter().map(kind).eq(fresh.steps().map(kind))
-            && self.kept() == fresh.kept
-            && match (self.signals(), fresh.signals) {
-                (Some(before), Some(now)) => before.has_reasons_of(now),
-                (before, now) => before.is_none() && now.is_none(),
-            }
+    /// Whether `new` has the same outcome for the same reasons. The averages may differ, and so may the pod counts
+    /// within the limits, which derive from the averages.
+    fn can_merge(&self, new: &NewDecision<'_>) -> bool {
+        self.has_same_outcome(new)
+            && self.has_same_summary(new)
+            && self.has_same_limits(new)
+            && self.kept() == new.kept
+            && self.has_same_signals(new)
     }
 
-    fn merge(&mut self, fresh: &NewDecision<'_>) {
-        self.last = fresh.at;
+    fn has_same_outcome(&self, new: &NewDecision<'_>) -> bool {
+        self.ordered == new.ordered && self.path == new.verdict.path && self.want == new.verdict.want
+    }
+
+    fn has_same_summary(&self, new: &NewDecision<'_>) -> bool {
+        match (&self.summary, &new.summary()) {
+            (Ok(earlier), Ok(later)) => earlier.has_reasons_of(later),
+            (Err(earlier), Err(later)) => earlier == later,
+            _ => false,
+        }
+    }
+
+    fn has_same_limits(&self, new: &NewDecision<'_>) -> bool {
+        self.steps().iter().map(|step| step.limit).eq(new.steps().map(|step| step.limit))
+    }
+
+    fn has_same_signals(&self, new: &NewDecision<'_>) -> bool {
+        match (self.signals(), new.signals) {
+            (Some(earlier), Some(later)) => earlier.has_reasons_of(later),
+            (None, None) => true,
+            _ => false,
+        }
+    }
+
+    /// Extends the record by `new`, whose numbers replace the earlier ones.
+    fn merge(&mut self, new: &NewDecision<'_>) {
+        self.last = new.at;
         self.times = self.times.saturating_add(1);
-        let mut summary = fresh.summary();
-        if let (Ok(summary), Ok(before)) = (&mut summary, &self.summary) {
-            summary.spread(before);
+        let mut summary = new.summary();
+        if let (Ok(summary), Ok(earlier)) = (&mut summary, &self.summary) {
+            summary.widen_ranges(earlier);
         }
         self.summary = summary;
-        match &mut self.reasons {
+        if let Reasons::Load(steps) = &mut self.reasons {
             // Merged decisions have the same kinds of steps, so the allocation is reused.
-            Reasons::Load(steps) => steps.iter_mut().zip(fresh.steps()).for_each(|(place, step)| *place = *step),
-            reasons => *reasons = fresh.reasons(),
+            for (step, new_step) in steps.iter_mut().zip(new.steps()) {
+                *step = *new_step;
+            }
+        } else {
+            self.reasons = new.reasons();
         }
     }
 
     fn heap_bytes(&self) -> usize {
+        let signals = self.signals().map_or(0, |signals| signals.bytes());
         let kept = self.kept().map_or(0, |kept| size_of::<MoreReasons>() + kept.needed_by.len() + kept.state.len());
-        size_of_val(self.steps()) + self.signals().map_or(0, |signals| signals.bytes()) + kept
+        size_of_val(self.steps()) + signals + kept
     }
 }
 
+/// The records of one revision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct History {
     /// Oldest first.
@@ -246,33 +296,39 @@ pub(crate) struct History {
 
 impl History {
     /// Adds a decision. Returns true if it differs from the previous one.
-    pub(crate) fn add(&mut self, fresh: &NewDecision<'_>) -> bool {
-        if let Some(last) = self.records.back_mut().filter(|last| last.can_merge(fresh)) {
+    pub(crate) fn add(&mut self, new: &NewDecision<'_>) -> bool {
+        if let Some(last) = self.records.back_mut()
+            && last.can_merge(new)
+        {
             self.heap -= last.heap_bytes();
-            last.merge(fresh);
+            last.merge(new);
             self.heap += last.heap_bytes();
             return false;
         }
-        while self.records.front().is_some_and(|oldest| fresh.at.since(oldest.last) > AGE_MAX) {
+        while self.records.front().is_some_and(|oldest| new.at.since(oldest.last) > AGE_MAX) {
             self.drop_oldest();
         }
-        self.push(fresh.record());
+        self.push(new.record());
         true
     }
 
-    /// Appends a record, which must be newer than all others.
+    /// Appends a record, which must be newer than all others. The oldest records make room for it if necessary.
     pub(crate) fn push(&mut self, record: Record) {
         self.heap += record.heap_bytes();
-        if self.records.len() == self.records.capacity() {
-            // Grow by a quarter: doubling would waste up to half of a busy revision's budget.
-            let more = (self.records.len() / 4).max(1);
-            let spare = BYTES_MAX.saturating_sub(self.bytes()) / size_of::<Record>();
-            self.records.reserve_exact(more.min(spare));
+        if self.is_at_capacity() {
+            // The capacity grows by a quarter, because doubling would waste up to half of a busy revision's budget.
+            let quarter = (self.records.len() / 4).max(1);
+            let affordable = BYTES_MAX.saturating_sub(self.bytes()) / size_of::<Record>();
+            self.records.reserve_exact(quarter.min(affordable));
         }
-        while self.records.len() > 1 && (self.records.len() == self.records.capacity() || self.bytes() > BYTES_MAX) {
+        while self.records.len() > 1 && (self.is_at_capacity() || self.bytes() > BYTES_MAX) {
             self.drop_oldest();
         }
         self.records.push_back(record);
+    }
+
+    fn is_at_capacity(&self) -> bool {
+        self.records.len() == self.records.capacity()
     }
 
     /// Drops the records that began at `time` or later.
@@ -282,14 +338,15 @@ impl History {
         }
     }
 
-    /// What a file lacks whose newest record began at `written`: nothing, or that record and all later ones.
+    /// Returns the records that a file needs, given that its newest record began at `written`. If there are later
+    /// records, the file needs them and that record again, because that record may have lasted longer.
     pub(crate) fn changed_since(&self, written: Option<Moment>) -> Vec<Record> {
         if self.records.back().map(|newest| newest.at) == written {
             return Vec::new();
         }
-        // The file has milliseconds, so it replaces all records of that one.
-        let is_changed = |record: &&Record| written.is_none_or(|at| record.at.unix_millis() >= at.unix_millis());
-        self.records.iter().filter(is_changed).cloned().collect()
+        // The file stores milliseconds, so a new line replaces every record that began in the same millisecond.
+        let first_millis = written.map_or(i64::MIN, Moment::unix_millis);
+        self.records.iter().filter(|record| record.at.unix_millis() >= first_millis).cloned().collect()
     }
 
     fn drop_oldest(&mut self) {
@@ -300,19 +357,22 @@ impl History {
 
     /// Drops the oldest records until at most `bytes` are used. The newest record always stays.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
-        let is_less = |history: &History| history.records.len() * size_of::<Record>() + history.heap <= bytes;
-        while self.records.len() > 1 && !is_less(self) {
+        while self.records.len() > 1 && self.bytes_without_spare_capacity() > bytes {
             self.drop_oldest();
         }
         self.records.shrink_to_fit();
     }
 
-    /// Loads the newest record into the CPU cache.
+    fn bytes_without_spare_capacity(&self) -> usize {
+        self.records.len() * size_of::<Record>() + self.heap
+    }
+
+    /// Loads the newest record into the CPU cache. The result has no meaning.
     pub(crate) fn prefetch(&self) -> u64 {
         self.records.back().map_or(0, |record| u64::from(record.times))
     }
 
-    /// Heap memory in use.
+    /// Returns the bytes of heap memory in use.
     pub(crate) fn bytes(&self) -> usize {
         self.records.capacity() * size_of::<Record>() + self.heap
     }
@@ -321,14 +381,15 @@ impl History {
         self.records.iter().rev()
     }
 
-    /// The time of the oldest record.
+    /// Returns the time of the oldest record.
     pub(crate) fn since(&self) -> Option<Moment> {
         self.records.front().map(|oldest| oldest.at)
     }
 
-    /// The record in effect at `time`, between its predecessor and its successor. `None` if the history starts later.
+    /// Returns three consecutive records, of which the middle one was in effect at `time`. Returns `None` if the
+    /// history starts later.
     pub(crate) fn at(&self, time: Moment) -> Option<(Option<&Record>, &Record, Option<&Record>)> {
-        // Compare milliseconds, so that a time printed by `why` finds its own record.
+        // Milliseconds are compared, so that a time printed by `why` finds its own record.
         let after = self.records.partition_point(|record| record.at.unix_millis() <= time.unix_millis());
         let current = after.checked_sub(1)?;
         let before = current.checked_sub(1).and_then(|before| self.records.get(before));
