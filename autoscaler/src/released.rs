@@ -1,5 +1,8 @@
-//! What releases made public and the product no longer uses. It converts to the current model.
+//! The items that releases made public and the programs no longer use. Each converts to the current types and calls
+//! the current function.
 
+use crate::scaler::history::file::Written;
+use crate::scaler::journal::Extent;
 use crate::scaler::task;
 use crate::stats::grpc::{self, Access, Limits, intake};
 use crate::{Autoscaler, keda};
@@ -11,23 +14,25 @@ use policy::world::{Frontends, Order, Snapshot};
 use runtime::released::bridge;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{StatSink, StatSource};
+use std::io::{self, Write};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
 /// An autoscaler's input and output channels.
 pub struct Links {
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
-    /// Takes the orders to the platform.
+    /// Carries the orders to the platform.
     pub orders: mpsc::Sender<Order>,
-    /// Stats of sidecars and activators.
+    /// The stats of sidecars and activators.
     pub stats: StatSource,
 }
 
 /// Runs the decision loop until `shutdown` stops.
 pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
     let converter = autoscaler.converter.clone();
-    let (world, _) = bridge::mirror(world, watch::channel(()).1, move |snapshot| import(&converter, snapshot));
+    let world = bridge::convert(world, move |snapshot| import(&converter, snapshot));
     task::run(autoscaler, task::Links { world, orders, stats }, shutdown).await;
 }
 
@@ -46,9 +51,17 @@ impl Autoscaler {
         self.record_stats(batch, now).into_iter().map(Order::from).collect()
     }
 
-    /// Evaluates up to `most` due revisions.
-    pub fn decide(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
-        self.evaluate_due(most, now, |order| give(order.into()));
+    /// Evaluates up to `limit` revisions that are due, and passes their orders to `send`.
+    pub fn decide(&self, limit: usize, now: Moment, mut send: impl FnMut(Order)) {
+        self.evaluate_due(limit, now, |order| send(order.into()));
+    }
+
+    /// Writes the histories of all revisions, in the form that [`Autoscaler::read_history`] reads.
+    ///
+    /// # Errors
+    /// If writing fails.
+    pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
+        self.write_histories(Extent::Whole, &mut Written::new(), to)
     }
 }
 
@@ -66,12 +79,12 @@ impl From<StatSink> for Intake {
     }
 }
 
-/// Serves until `shutdown` drains, then closes the listener and sends GOAWAY.
+/// Receives stats by gRPC until `shutdown` drains, then closes the listener and sends GOAWAY.
 pub async fn serve(listener: TcpListener, into: impl Into<Intake>, limits: Limits, shutdown: Shutdown) {
     serve_with(listener, into.into(), limits, Access::Open, shutdown).await;
 }
 
-/// Like [`serve`], for the callers that `access` admits.
+/// Works like [`serve`], but only for the callers that `access` admits.
 pub async fn serve_with(listener: TcpListener, intake: Intake, limits: Limits, access: Access, shutdown: Shutdown) {
     let intake = match intake {
         Intake::Link(sink) => intake::Intake::Link(sink),

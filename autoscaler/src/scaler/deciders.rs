@@ -1,7 +1,7 @@
-//! The table of deciders, and which of them are due.
+//! The table of all deciders, with the queue of those that are due and the graph of the needs between them.
 //!
-//! Each decider has a stable index, so a round can pause and resume while revisions are added and
-//! removed.
+//! A round evaluates every decider once. Each decider has a stable index, so a round can pause and resume while
+//! revisions are added and removed.
 
 use crate::scaler::decider::{Decider, Effect};
 use crate::scaler::history::History;
@@ -10,258 +10,315 @@ use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Order;
 use policy::scaling::forecast::Beat;
-use policy::scaling::needs::{Edge, Graph, Need, State};
+use policy::scaling::needs::{Edge, Graph, Keeper, Need, State};
 use policy::signal::Signals;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
 pub(crate) struct Deciders {
-    /// Bounds all histories, including `earlier`.
-    budget: Budget,
-    /// Restored histories of revisions that no snapshot has listed yet.
-    pub(crate) earlier: BTreeMap<RevisionId, History>,
-    /// Signals of revisions without a decider, which may not be listed yet or be another replica's.
-    pub(crate) unclaimed: BTreeMap<RevisionId, Box<Signals>>,
+    /// The memory budget of all histories, including the unclaimed ones.
+    history_budget: Budget,
+    /// The restored histories of revisions that no snapshot has listed yet.
+    pub(crate) unclaimed_histories: BTreeMap<RevisionId, History>,
+    /// The signals of revisions without a decider. Such a revision is not listed yet, or belongs to another replica.
+    pub(crate) unclaimed_signals: BTreeMap<RevisionId, Box<Signals>>,
+    /// Each revision's index in `entries`.
     indexes: HashMap<RevisionId, usize>,
-    all: Vec<Option<Decider>>,
+    /// The deciders. A removed decider leaves `None`, until its index is reused.
+    entries: Vec<Option<Decider>>,
+    /// The indexes of the empty entries.
     free: Vec<usize>,
-    /// Indexes of the deciders that await evaluation, in order.
+    /// The indexes of the deciders that await evaluation, in order.
     due: VecDeque<usize>,
     round: Round,
-    /// Decisions made by removed deciders.
-    past: u64,
-    /// The last serial number assigned.
-    serials: u64,
+    /// The number of decisions that removed deciders have made.
+    decisions_of_removed: u64,
+    last_serial: u64,
     /// The needs between the deciders, by their indexes; `None` while there are none.
     graph: Option<Graph>,
-    /// Whether the deciders may lack a change of what their dependants ask.
+    /// Whether what the dependants need of a revision may have changed since its decider was last told.
     are_needs_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Round {
-    /// Whether the round has begun without an evaluation so far.
-    begun: bool,
+    /// Whether a round has begun, but has evaluated no decider yet.
+    awaits_first_evaluation: bool,
     /// The time of the round's first evaluation.
-    at: Option<Moment>,
+    started_at: Option<Moment>,
 }
 
-/// A cached decider index, valid while the serial number matches.
+/// A decider's index, cached to save a hash lookup. It is valid while the decider at that index has this serial number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CachedIndex {
     index: usize,
     serial: u64,
 }
 
+// The table.
 impl Deciders {
     pub(crate) fn new(history_bytes_max: usize) -> Deciders {
         Deciders {
-            budget: Budget::new(history_bytes_max),
-            earlier: BTreeMap::new(),
-            unclaimed: BTreeMap::new(),
+            history_budget: Budget::new(history_bytes_max),
+            unclaimed_histories: BTreeMap::new(),
+            unclaimed_signals: BTreeMap::new(),
             indexes: HashMap::new(),
-            all: Vec::new(),
+            entries: Vec::new(),
             free: Vec::new(),
             due: VecDeque::new(),
             round: Round::default(),
-            past: 0,
-            serials: 0,
+            decisions_of_removed: 0,
+            last_serial: 0,
             graph: None,
             are_needs_stale: false,
         }
     }
 
-    /// Records `now` as the start of the round, if this is its first evaluation.
-    pub(crate) fn note_evaluation(&mut self, now: Moment) {
-        if std::mem::take(&mut self.round.begun) {
-            self.round.at = Some(now);
-        }
+    fn at(&self, index: usize) -> Option<&Decider> {
+        self.entries.get(index)?.as_ref()
     }
 
-    /// When the next round will begin.
-    pub(crate) fn beat(&self, every: Duration, now: Moment) -> Beat {
-        let every = every.max(Duration::from_millis(1));
-        let mut next = self.round.at.unwrap_or(now) + every;
-        if next <= now {
-            let rounds = now.since(next).as_nanos() / every.as_nanos() + 1;
-            next = next + Duration::from_nanos_u128(every.as_nanos() * rounds);
-        }
-        Beat { next, every }
+    fn at_mut(&mut self, index: usize) -> Option<&mut Decider> {
+        self.entries.get_mut(index)?.as_mut()
     }
 
     pub(crate) fn get(&self, id: &RevisionId) -> Option<&Decider> {
-        self.all.get(*self.indexes.get(id)?)?.as_ref()
+        self.at(*self.indexes.get(id)?)
     }
 
-    /// Also that of a revision which no snapshot has listed yet.
+    pub(crate) fn get_mut(&mut self, id: &RevisionId) -> Option<&mut Decider> {
+        self.at_mut(*self.indexes.get(id)?)
+    }
+
+    /// Returns the revision's decider, without hashing if `cached` is still valid. Otherwise it renews `cached`.
+    pub(crate) fn get_cached(&mut self, id: &RevisionId, cached: &mut CachedIndex) -> Option<&mut Decider> {
+        let is_valid = self.at(cached.index).is_some_and(|decider| decider.serial == cached.serial);
+        if !is_valid {
+            let index = *self.indexes.get(id)?;
+            *cached = CachedIndex { index, serial: self.at(index)?.serial };
+        }
+        self.at_mut(cached.index)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Decider> {
+        self.entries.iter().flatten()
+    }
+
+    /// Returns all deciders in the order of their revisions' names.
+    pub(crate) fn sorted(&self) -> Vec<(&RevisionId, &Decider)> {
+        let mut sorted: Vec<_> = self.indexes.iter().filter_map(|(id, &index)| Some((id, self.at(index)?))).collect();
+        sorted.sort_unstable_by_key(|(id, _)| *id);
+        sorted
+    }
+
+    /// Adds the decider of a new revision, and makes it due before all others.
+    pub(crate) fn insert(&mut self, id: RevisionId, mut decider: Decider) {
+        // Serial numbers start at 1, so a default `CachedIndex` matches no decider.
+        self.last_serial += 1;
+        decider.serial = self.last_serial;
+        let index = match self.free.pop() {
+            Some(index) => index,
+            None => {
+                self.entries.push(None);
+                self.entries.len() - 1
+            }
+        };
+        self.entries[index] = Some(decider);
+        self.indexes.insert(id, index);
+        self.due.push_front(index);
+    }
+
+    /// Removes the deciders for which `stays` returns false. Their signals are kept, in case the revision returns.
+    pub(crate) fn retain(&mut self, stays: impl Fn(&RevisionId) -> bool) {
+        for (id, index) in self.indexes.extract_if(|id, _| !stays(id)) {
+            if let Some(mut decider) = self.entries[index].take() {
+                self.decisions_of_removed += decider.decisions;
+                if let Some(signals) = decider.release_signals() {
+                    self.unclaimed_signals.insert(id, signals);
+                }
+            }
+            self.free.push(index);
+        }
+    }
+
+    /// Returns the number of decisions so far, including those of removed deciders.
+    pub(crate) fn decisions(&self) -> u64 {
+        self.decisions_of_removed + self.iter().map(|decider| decider.decisions).sum::<u64>()
+    }
+
+    /// Returns a revision's history, even if no snapshot has listed the revision yet.
     pub(crate) fn history(&self, id: &RevisionId) -> Option<&History> {
-        self.get(id).map(|decider| &decider.history).or_else(|| self.earlier.get(id))
+        self.get(id).map(|decider| &decider.history).or_else(|| self.unclaimed_histories.get(id))
     }
 
-    /// Accounts for the history's growth, and returns the evaluation's order, if any.
-    pub(crate) fn order(&mut self, effect: Effect) -> Option<Order> {
+    /// Trims the histories to the budget.
+    pub(crate) fn trim_histories(&mut self) {
+        let claimed = self.entries.iter_mut().flatten().map(|decider| &mut decider.history);
+        self.history_budget.trim(claimed.chain(self.unclaimed_histories.values_mut()));
+    }
+
+    /// Accounts for what an input has changed beyond its decider: the needs, and the memory of the histories. Returns
+    /// the order that the input caused, if any.
+    pub(crate) fn settle(&mut self, effect: Effect) -> Option<Order> {
         let Effect::Decided(evaluated) = effect else { return None };
         self.are_needs_stale |= evaluated.concerns_dependencies;
-        let (before, after) = evaluated.history;
-        if self.budget.changed(before, after) {
+        let must_trim =
+            self.history_budget.record_change(evaluated.history_bytes_before, evaluated.history_bytes_after);
+        if must_trim {
             self.trim_histories();
         }
         evaluated.order
     }
 
-    /// Reads the needs from the views. Call it after deciders were added or removed, or a view's needs changed.
-    pub(crate) fn link(&mut self) {
-        let edges_of = |decider: &Option<Decider>| -> Vec<Edge> {
-            let needs = decider.iter().flat_map(|decider| decider.view.needs.iter());
-            let known = needs.filter_map(|need| Some((self.indexes.get(&need.revision)?, need.is_awaited)));
-            known.map(|(&to, is_awaited)| Edge { to, is_awaited }).collect()
-        };
-        let edges: Vec<_> = self.all.iter().map(edges_of).collect();
-        self.are_needs_stale |= self.graph.is_some();
-        self.graph = edges.iter().any(|edges| !edges.is_empty()).then(|| Graph::new(edges));
-    }
-
-    /// Notes that a revision may ask something else of its dependencies, other than by an evaluation.
-    pub(crate) fn expire_needs(&mut self) {
-        self.are_needs_stale |= self.graph.is_some();
-    }
-
-    /// Notes that a view's `held_by` has changed.
-    pub(crate) fn expire_holds(&mut self) {
-        self.are_needs_stale = true;
-    }
-
-    /// The revisions whose need differs from the one that they were last given, with the new one.
-    pub(crate) fn changed_needs(&mut self) -> Vec<(RevisionId, Need)> {
-        if !std::mem::take(&mut self.are_needs_stale) {
-            return Vec::new();
-        }
-        let states: Vec<_> = self.all.iter().map(|it| it.as_ref().map_or(State::Asleep, Decider::state)).collect();
-        let keepers = self.graph.as_ref().map(|graph| graph.keepers(&states)).unwrap_or_default();
-        let need_of = |index: usize, own: &Decider| match keepers.get(index).copied().flatten() {
-            _ if let Some(holder) = &own.view.held_by => Need::By { service: holder.clone(), state: State::Active },
-            Some(keeper) if let Some(decider) = &self.all[keeper.node] => {
-                Need::By { service: decider.view.spec.service.clone(), state: keeper.state }
-            }
-            _ if self.graph.as_ref().is_some_and(|graph| graph.is_dependency(index)) => Need::Idle,
-            _ => Need::None,
-        };
-        let all = self.all.iter().enumerate().filter_map(|(index, it)| it.as_ref().map(|it| (it, need_of(index, it))));
-        all.filter(|(decider, need)| decider.needs.need != *need).map(|(decider, need)| (decider.id(), need)).collect()
-    }
-
-    /// Trims the histories to the budget.
-    pub(crate) fn trim_histories(&mut self) {
-        let there = self.all.iter_mut().flatten().map(|decider| &mut decider.history);
-        self.budget.trim(there.chain(self.earlier.values_mut()));
-    }
-
-    pub(crate) fn get_mut(&mut self, id: &RevisionId) -> Option<&mut Decider> {
-        let index = *self.indexes.get(id)?;
-        self.all.get_mut(index)?.as_mut()
-    }
-
-    /// Like [`Deciders::get_mut`], but tries the cached index before hashing.
-    pub(crate) fn find(&mut self, id: &RevisionId, found: &mut CachedIndex) -> Option<&mut Decider> {
-        let is_there = self.all.get(found.index).and_then(Option::as_ref).is_some_and(|of| of.serial == found.serial);
-        if !is_there {
-            let index = *self.indexes.get(id)?;
-            *found = CachedIndex { index, serial: self.all.get(index)?.as_ref()?.serial };
-        }
-        self.all.get_mut(found.index)?.as_mut()
-    }
-
-    /// Reads several deciders in a tight loop, so that their cache misses overlap.
+    /// Loads several deciders into the CPU cache. It reads them in tight loops, so that their cache misses overlap.
+    ///
+    /// The first loop loads the deciders themselves. The second calls `read` with each one and its position in
+    /// `indexes`, to load the memory that it points to.
     pub(crate) fn prefetch(
         &self,
-        found: impl Iterator<Item = CachedIndex> + Clone,
+        indexes: impl Iterator<Item = CachedIndex> + Clone,
         read: impl Fn(usize, &Decider) -> u64,
     ) {
-        let of = |found: CachedIndex| self.all.get(found.index).and_then(Option::as_ref);
-        let first = found.clone().filter_map(of).fold(0, |sum, decider| sum ^ decider.serial);
-        let rest =
-            found.enumerate().filter_map(|(n, found)| Some(read(n, of(found)?))).fold(first, |sum, one| sum ^ one);
-        std::hint::black_box(rest);
-    }
-
-    /// Prefetches the next `count` deciders that are due.
-    pub(crate) fn prefetch_due(&self, count: usize, read: impl Fn(&Decider) -> u64) {
-        let found = self.due.iter().take(count).map(|&index| CachedIndex { index, serial: 0 });
-        self.prefetch(found, |_, decider| read(decider));
-    }
-
-    /// Adds a new revision, which is due before all others.
-    pub(crate) fn insert(&mut self, id: RevisionId, mut decider: Decider) {
-        // Serial numbers start at 1, so a default `CachedIndex` matches no decider.
-        self.serials += 1;
-        decider.serial = self.serials;
-        let index = self.free.pop().unwrap_or_else(|| {
-            self.all.push(None);
-            self.all.len() - 1
-        });
-        self.all[index] = Some(decider);
-        self.indexes.insert(id, index);
-        self.due.push_front(index);
-    }
-
-    pub(crate) fn retain(&mut self, stays: impl Fn(&RevisionId) -> bool) {
-        let Deciders { indexes, all, free, past, unclaimed, .. } = self;
-        indexes.retain(|id, index| {
-            let stays = stays(id);
-            if !stays {
-                if let Some(mut decider) = all[*index].take() {
-                    *past += decider.decisions;
-                    unclaimed.extend(decider.release_signals().map(|signals| (id.clone(), signals)));
-                }
-                free.push(*index);
-            }
-            stays
-        });
-    }
-
-    pub(crate) fn decisions(&self) -> u64 {
-        self.past + self.iter().map(|decider| decider.decisions).sum::<u64>()
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Decider> {
-        self.all.iter().flatten()
-    }
-
-    pub(crate) fn sorted(&self) -> Vec<(&RevisionId, &Decider)> {
-        let found = |(id, index): (_, &usize)| Some((id, self.all.get(*index)?.as_ref()?));
-        let mut all: Vec<_> = self.indexes.iter().filter_map(found).collect();
-        all.sort_unstable_by_key(|(id, _)| *id);
-        all
-    }
-
-    /// Marks all deciders as due. Returns false, and does nothing, while the previous round is running.
-    pub(crate) fn begin(&mut self) -> bool {
-        let over = self.due.is_empty();
-        if over {
-            self.due.extend((0..self.all.len()).filter(|index| self.all[*index].is_some()));
-            self.round.begun = true;
+        // The checksum only keeps the compiler from removing the reads.
+        let mut checksum = 0;
+        for decider in indexes.clone().filter_map(|cached| self.at(cached.index)) {
+            checksum ^= decider.serial;
         }
-        over
+        for (position, cached) in indexes.enumerate() {
+            if let Some(decider) = self.at(cached.index) {
+                checksum ^= read(position, decider);
+            }
+        }
+        std::hint::black_box(checksum);
+    }
+}
+
+// Rounds, and the deciders that are due.
+impl Deciders {
+    /// Makes all deciders due. Returns false, and does nothing, while the previous round is running.
+    pub(crate) fn begin_round(&mut self) -> bool {
+        if self.are_due() {
+            return false;
+        }
+        self.due.extend((0..self.entries.len()).filter(|&index| self.entries[index].is_some()));
+        self.round.awaits_first_evaluation = true;
+        true
+    }
+
+    /// Records `now` as the start of the round, if this is the round's first evaluation.
+    pub(crate) fn note_evaluation(&mut self, now: Moment) {
+        if self.round.awaits_first_evaluation {
+            self.round.awaits_first_evaluation = false;
+            self.round.started_at = Some(now);
+        }
+    }
+
+    /// Predicts when the next round will begin, given that rounds begin at intervals of `every`.
+    pub(crate) fn beat(&self, every: Duration, now: Moment) -> Beat {
+        let every = every.max(Duration::from_millis(1));
+        let mut next = self.round.started_at.unwrap_or(now) + every;
+        if next <= now {
+            let missed_rounds = now.since(next).as_nanos() / every.as_nanos() + 1;
+            next = next + Duration::from_nanos_u128(every.as_nanos() * missed_rounds);
+        }
+        Beat { next, every }
     }
 
     /// Makes a revision due before all others.
-    pub(crate) fn again(&mut self, id: &RevisionId) {
+    pub(crate) fn make_due(&mut self, id: &RevisionId) {
         if let Some(index) = self.indexes.get(id) {
             self.due.push_front(*index);
         }
     }
 
+    /// Whether any decider awaits evaluation.
     pub(crate) fn are_due(&self) -> bool {
         !self.due.is_empty()
     }
 
     /// Dequeues the next decider that is due.
-    pub(crate) fn next(&mut self) -> Option<&mut Decider> {
+    pub(crate) fn next_due(&mut self) -> Option<&mut Decider> {
         loop {
             let index = self.due.pop_front()?;
-            if self.all.get(index).is_some_and(Option::is_some) {
-                return self.all[index].as_mut();
+            if self.at(index).is_some() {
+                return self.at_mut(index);
             }
         }
+    }
+
+    /// Loads the next `count` deciders that are due into the CPU cache.
+    pub(crate) fn prefetch_due(&self, count: usize, read: impl Fn(&Decider) -> u64) {
+        let indexes = self.due.iter().take(count).map(|&index| CachedIndex { index, serial: 0 });
+        self.prefetch(indexes, |_, decider| read(decider));
+    }
+}
+
+// The needs between the revisions.
+impl Deciders {
+    /// Builds the graph from the views. Call it after deciders were added or removed, or a view's needs changed.
+    pub(crate) fn rebuild_graph(&mut self) {
+        let edges: Vec<_> = (0..self.entries.len()).map(|index| self.edges_from(index)).collect();
+        // The needs of the old graph must be withdrawn even if there is no new graph.
+        self.expire_needs();
+        let has_edges = edges.iter().any(|edges| !edges.is_empty());
+        self.graph = if has_edges { Some(Graph::new(edges)) } else { None };
+    }
+
+    /// Returns the edges from the decider at `index` to those of its dependencies that have a decider.
+    fn edges_from(&self, index: usize) -> Vec<Edge> {
+        let Some(decider) = self.at(index) else { return Vec::new() };
+        let mut edges = Vec::new();
+        for dependency in decider.view.needs.iter() {
+            if let Some(&to) = self.indexes.get(&dependency.revision) {
+                edges.push(Edge { to, is_awaited: dependency.is_awaited });
+            }
+        }
+        edges
+    }
+
+    /// Marks the needs as stale, because a dependant's state may have changed outside an evaluation.
+    pub(crate) fn expire_needs(&mut self) {
+        self.are_needs_stale |= self.graph.is_some();
+    }
+
+    /// Marks the needs as stale, because a view's `held_by` has changed. That matters even without a graph.
+    pub(crate) fn expire_holds(&mut self) {
+        self.are_needs_stale = true;
+    }
+
+    /// Recomputes the needs if they are stale. Returns each revision whose decider has another need, with the new one.
+    pub(crate) fn changed_needs(&mut self) -> Vec<(RevisionId, Need)> {
+        if !self.are_needs_stale {
+            return Vec::new();
+        }
+        self.are_needs_stale = false;
+        let states = self.entries.iter().map(|entry| entry.as_ref().map_or(State::Asleep, Decider::state_as_dependant));
+        let states: Vec<_> = states.collect();
+        let keepers = self.graph.as_ref().map(|graph| graph.keepers(&states)).unwrap_or_default();
+        let mut changed = Vec::new();
+        for (index, entry) in self.entries.iter().enumerate() {
+            let Some(decider) = entry else { continue };
+            let keeper = keepers.get(index).copied().flatten();
+            let need = self.need_for(decider, index, keeper);
+            if need != decider.needs.need {
+                changed.push((decider.id(), need));
+            }
+        }
+        changed
+    }
+
+    /// Returns what the dependants need of the decider at `index`. `keeper` is the dependant in the graph that keeps
+    /// the revision from zero, if there is one.
+    fn need_for(&self, decider: &Decider, index: usize, keeper: Option<Keeper>) -> Need {
+        if let Some(holder) = &decider.view.held_by {
+            return Need::By { service: holder.clone(), state: State::Active };
+        }
+        if let Some(keeper) = keeper
+            && let Some(dependant) = &self.entries[keeper.node]
+        {
+            return Need::By { service: dependant.view.spec.service.clone(), state: keeper.state };
+        }
+        let has_dependants = self.graph.as_ref().is_some_and(|graph| graph.is_dependency(index));
+        if has_dependants { Need::Idle } else { Need::None }
     }
 }

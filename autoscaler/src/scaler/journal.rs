@@ -1,14 +1,16 @@
-//! A file whose later lines replace earlier ones, so that a save writes only what has changed.
+//! A file whose later lines replace earlier ones, so that a save appends only what has changed.
+//!
+//! The file is rewritten as a whole when it has grown too much, or when it is not as the last save left it.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file is written anew once it has twice its first size, and this much more.
+/// A file may grow to twice the size that it had after its last rewrite, plus this many bytes.
 const SLACK_BYTES: u64 = 64 << 10;
 
-/// What to write.
+/// What a save writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {
     Whole,
@@ -19,14 +21,16 @@ pub(crate) enum Extent {
 #[derive(Debug)]
 pub(crate) struct Journal {
     path: PathBuf,
-    /// `None` until a save has succeeded, and after one has failed.
+    /// `None` until a save has succeeded, and again after a save has failed.
     written: Option<Written>,
 }
 
+/// The file as the last save left it.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     inode: u64,
     bytes: u64,
+    /// The size beyond which the file is rewritten.
     bytes_max: u64,
 }
 
@@ -39,17 +43,20 @@ impl Journal {
         &self.path
     }
 
-    /// Writes at least `extent`. A file that is not as the last save has left it is replaced.
+    /// Appends the changes if `extent` and the file allow that, and otherwise rewrites the file. `write` produces the
+    /// content for the extent that it is given, and may be called once for each extent.
     pub(crate) fn save(
         &mut self,
         extent: Extent,
-        mut fill: impl FnMut(Extent, &mut dyn Write) -> io::Result<()>,
+        mut write: impl FnMut(Extent, &mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        let is_intact =
-            |it: &Written| fs::metadata(&self.path).is_ok_and(|file| (file.ino(), file.len()) == (it.inode, it.bytes));
-        if let Some(written) = self.written.take().filter(|it| extent == Extent::Changes && is_intact(it)) {
+        // After an error `self.written` stays empty, so the next save rewrites the file.
+        if let Some(written) = self.written.take()
+            && extent == Extent::Changes
+            && self.is_intact(&written)
+        {
             let mut changes = Vec::new();
-            fill(Extent::Changes, &mut changes)?;
+            write(Extent::Changes, &mut changes)?;
             let bytes = written.bytes + changes.len() as u64;
             if bytes <= written.bytes_max {
                 self.append(&changes)?;
@@ -57,10 +64,15 @@ impl Journal {
                 return Ok(());
             }
         }
-        replace(&self.path, &with_end(&self.path, ".new"), |to| fill(Extent::Whole, to))?;
+        replace(&self.path, &with_suffix(&self.path, ".new"), |to| write(Extent::Whole, to))?;
         let file = fs::metadata(&self.path)?;
         self.written = Some(Written { inode: file.ino(), bytes: file.len(), bytes_max: 2 * file.len() + SLACK_BYTES });
         Ok(())
+    }
+
+    /// Whether the file is still the same one, with the same length.
+    fn is_intact(&self, written: &Written) -> bool {
+        fs::metadata(&self.path).is_ok_and(|file| file.ino() == written.inode && file.len() == written.bytes)
     }
 
     fn append(&self, changes: &[u8]) -> io::Result<()> {
@@ -73,36 +85,49 @@ impl Journal {
     }
 }
 
-/// Replaces a file by way of the file `beside`, so that a crash or a full disk leaves the old or the new content.
+/// Replaces a file by writing `temporary` and renaming it, so that a crash or a full disk leaves either the old or the
+/// new content.
 ///
 /// # Errors
-/// When a step fails. `beside` is then removed.
-pub fn replace(path: &Path, beside: &Path, fill: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
-    let steps = || {
-        let mut to = BufWriter::new(File::create(beside)?);
-        fill(&mut to)?;
-        to.into_inner()?.sync_all()?;
-        fs::rename(beside, path)?;
-        File::open(folder_of(path))?.sync_all()
-    };
-    steps().inspect_err(|_| drop(fs::remove_file(beside)))
+/// If a step fails. `temporary` is then removed.
+pub fn replace(path: &Path, temporary: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+    let result = write_and_rename(path, temporary, write);
+    if result.is_err() {
+        let _ = fs::remove_file(temporary);
+    }
+    result
+}
+
+fn write_and_rename(
+    path: &Path,
+    temporary: &Path,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut writer = BufWriter::new(File::create(temporary)?);
+    write(&mut writer)?;
+    writer.into_inner()?.sync_all()?;
+    fs::rename(temporary, path)?;
+    File::open(folder_of(path))?.sync_all()
 }
 
 pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-pub(crate) fn with_end(path: &Path, end: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut longer = path.as_os_str().to_owned();
-    longer.push(end);
+    longer.push(suffix);
     PathBuf::from(longer)
 }
 
-/// The first JSON value of a journal, and those after it up to one that a crash has cut short.
+/// Parses the JSON values of a journal. The first value must be valid. A later one may have been cut short by a crash,
+/// so parsing stops there without an error.
 pub(crate) fn values<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<Vec<T>> {
-    let mut values = serde_json::Deserializer::from_slice(bytes).into_iter();
-    let first = values.next().ok_or_else(|| io::Error::other("the file is empty"))??;
-    Ok([first].into_iter().chain(values.map_while(Result::ok)).collect())
+    let mut parsed = serde_json::Deserializer::from_slice(bytes).into_iter();
+    let Some(first) = parsed.next() else { return Err(io::Error::other("the file is empty")) };
+    let mut values = vec![first?];
+    values.extend(parsed.map_while(Result::ok));
+    Ok(values)
 }
 
 #[cfg(test)]

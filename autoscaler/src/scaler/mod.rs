@@ -1,7 +1,10 @@
 //! The decision loop and its per-revision state.
 //!
-//! [`run`] feeds snapshots, stats and ticks to one decider per revision and sends the resulting
-//! orders to the platform. The arithmetic is in `policy`; this module adds the clock and channels.
+//! [`task::run`] feeds snapshots, stats and ticks to the [`Autoscaler`], which has one decider per revision, and sends
+//! the resulting orders to the platform. The arithmetic is in `policy`; this module adds the clock and the channels.
+//!
+//! This file has the rounds of evaluations. The autoscaler's other inputs each have a module: `revisions` for
+//! snapshots, `reports` for stats and scrapes, `signals` for readings, and `needs` for what dependants need.
 
 #[doc(hidden)]
 pub mod archive;
@@ -19,6 +22,8 @@ mod needs;
 mod pace;
 pub(crate) mod profiles;
 pub(crate) mod recording;
+mod reports;
+mod revisions;
 pub mod schedule;
 mod signals;
 pub mod state;
@@ -31,43 +36,33 @@ pub(crate) mod wakes;
 pub use crate::released::{Links, run};
 
 use crate::stats::forward::Owners;
-use crate::stats::grpc::rows::Row;
 pub use config::{AFTER_ANSWERS, Config};
-use decider::{Decider, Effect, Input, Target};
+use decider::{Decider, Effect, Input};
 use deciders::Deciders;
-use history::file::Written;
-use journal::Extent;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::profile::Profile;
 use model::revision::RevisionId;
-use model::service::{Order, Snapshot};
-use model::stat::StatBatch;
-use model::world::Path;
+use model::service::Order;
 use pace::Pace;
 pub use pace::Tick;
 use parking_lot::Mutex;
-use policy::load::scrape::Outcome;
 use policy::released::convert::Converter;
-use policy::scaling::active::{Active, Activity, Idle};
-use policy::scaling::capacity::{self, Responses};
-use policy::scaling::reconciler::{Reconciler, Takeover};
+use policy::scaling::reconciler::Reconciler;
 use policy::scaling::saved::{self, Saved};
 use recording::tap::Tap;
 use runtime::clock;
-use runtime::telemetry::stats::Report;
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::{Notify, mpsc, watch};
 
-/// Revisions copied per lock acquisition.
+/// The number of revisions whose state is copied at a time, so that a save holds the deciders' lock only briefly.
 const COPY_BATCH: usize = 16;
-/// Revisions prefetched at a time.
+/// The number of deciders that are loaded into the CPU cache at a time.
 const PREFETCH_BATCH: usize = 16;
 
-/// An autoscaler. Clones share it.
+/// A handle to an autoscaler. Clones share the same state.
 #[derive(Clone)]
 pub struct Autoscaler {
     pub(crate) config: Config,
@@ -75,16 +70,19 @@ pub struct Autoscaler {
     pace: Arc<Mutex<Pace>>,
     /// Selects the revisions that this replica scales; `None` selects all.
     owners: Option<watch::Receiver<Arc<Owners>>>,
+    /// Receives the decisions in place of orders, under Knative.
     reconciler: Option<Arc<dyn Reconciler>>,
-    /// Restored state of revisions that no snapshot has listed yet.
+    /// The restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
-    /// Why the state file is not saved.
+    /// The error message of the last save of the state file, if that save failed.
     pub(crate) state_trouble: Arc<Mutex<Option<String>>>,
-    /// Locked after `deciders`.
+    /// Code that needs both locks takes `deciders` first.
     pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
+    /// Copies the deciders' inputs to the recordings.
     pub(crate) tap: Arc<Tap>,
-    /// Serializes `why` queries.
+    /// Lets only one `why` query run at a time.
     pub(crate) why_lock: Arc<Mutex<()>>,
+    /// Wakes the decision loop when a revision becomes due between ticks.
     work_due: Arc<Notify>,
     /// Converts the snapshots that callers of the released API pass.
     pub(crate) converter: Arc<Mutex<Converter>>,
@@ -110,7 +108,7 @@ impl Autoscaler {
         }
     }
 
-    /// Makes this one of several replicas, which scales only the revisions in its own buckets.
+    /// Makes this autoscaler one of several replicas. It then scales only the revisions that `owners` assigns to it.
     pub fn among(mut self, owners: watch::Receiver<Arc<Owners>>) -> Autoscaler {
         self.owners = Some(owners);
         self
@@ -133,97 +131,30 @@ impl Autoscaler {
 
     /// Exports the state for a restart, including restored state that is still unused.
     pub fn save(&self, now: Moment) -> BTreeMap<RevisionId, Saved> {
-        let mut all = self.saved.lock().clone();
-        all.retain(|_, saved| now.since(saved.at) <= saved::AGE_MAX);
+        let mut states = self.saved.lock().clone();
+        states.retain(|_, saved| now.since(saved.at) <= saved::AGE_MAX);
         let ids: Vec<RevisionId> = self.deciders.lock().iter().map(Decider::id).collect();
-        for few in ids.chunks(COPY_BATCH) {
+        for batch in ids.chunks(COPY_BATCH) {
             let mut deciders = self.deciders.lock();
-            let saved = few.iter().filter_map(|id| Some((id.clone(), deciders.get_mut(id)?.save(now))));
-            all.extend(saved);
-        }
-        all
-    }
-
-    /// Writes the histories of all revisions, a few at a time.
-    ///
-    /// # Errors
-    /// If writing fails.
-    pub fn write_history(&self, to: &mut impl Write) -> io::Result<()> {
-        self.write_histories(Extent::Whole, &mut Written::new(), to)
-    }
-
-    /// Writes the histories of a few revisions at a time. A record that only lasts longer is no change.
-    fn write_histories(&self, extent: Extent, written: &mut Written, to: &mut dyn Write) -> io::Result<()> {
-        if extent == Extent::Whole {
-            written.clear();
-            history::file::write_head(to)?;
-        }
-        let (ids, removed) = {
-            let deciders = self.deciders.lock();
-            let ids = Vec::from_iter(deciders.iter().map(Decider::id).chain(deciders.earlier.keys().cloned()));
-            (ids, Vec::from_iter(written.extract_if(.., |id, _| deciders.history(id).is_none())))
-        };
-        for (id, _) in removed {
-            history::file::write_line(to, &id, &[])?;
-        }
-        for few in ids.chunks(COPY_BATCH) {
-            let changed: Vec<_> = {
-                let deciders = self.deciders.lock();
-                few.iter()
-                    .filter_map(|id| Some((id, deciders.history(id)?.changed_since(written.get(id).copied()))))
-                    .collect()
-            };
-            for (id, records) in changed {
-                let Some(newest) = records.last() else { continue };
-                written.insert(id.clone(), newest.at);
-                history::file::write_line(to, id, &records)?;
+            for id in batch {
+                if let Some(decider) = deciders.get_mut(id) {
+                    states.insert(id.clone(), decider.save(now));
+                }
             }
         }
-        Ok(())
+        states
     }
 
-    /// Loads saved histories, which do not affect decisions, and returns their number.
-    ///
-    /// # Errors
-    /// If the input cannot be read or is not a history.
-    pub fn read_history(&self, from: impl BufRead, now: Moment) -> io::Result<usize> {
-        let read = history::file::read(from, now, self.config.history_bytes_max)?;
-        let mut deciders = self.deciders.lock();
-        let count = read.len();
-        deciders.earlier = read;
-        deciders.trim_histories();
-        Ok(count)
-    }
-
-    /// What has been learned of a revision.
-    #[doc(hidden)]
-    pub fn profile(&self, revision: &RevisionId) -> Profile {
-        self.deciders.lock().get(revision).map(|decider| decider.backlog.profile()).unwrap_or_default()
-    }
-
-    #[doc(hidden)]
-    pub fn write_profiles(&self, to: &mut impl Write) -> io::Result<()> {
-        self.current_profiles().write(to)
-    }
-
-    fn current_profiles(&self) -> profiles::Profiles {
-        let deciders = self.deciders.lock();
-        let mut profiles = self.profiles.lock();
-        profiles.update(&deciders);
-        profiles.clone()
-    }
-
-    /// Reads what [`Autoscaler::write_profiles`] wrote. Call it before the first snapshot.
-    #[doc(hidden)]
-    pub fn read_profiles(&self, from: impl Read) -> io::Result<()> {
-        *self.profiles.lock() = profiles::Profiles::read(from)?;
-        Ok(())
-    }
-
-    /// Why [`state::keep`] cannot save at present.
+    /// Returns why [`state::keep`] cannot save at present, if it cannot.
     #[doc(hidden)]
     pub fn state_trouble(&self) -> Option<String> {
         self.state_trouble.lock().clone()
+    }
+
+    /// Returns what has been learned about a revision's requests and starts.
+    #[doc(hidden)]
+    pub fn profile(&self, revision: &RevisionId) -> Profile {
+        self.deciders.lock().get(revision).map(|decider| decider.backlog.profile()).unwrap_or_default()
     }
 
     /// Ends all recordings after their buffered lines, and rejects new ones.
@@ -231,229 +162,40 @@ impl Autoscaler {
         self.tap.end(clock::now());
     }
 
-    /// Decisions made so far.
+    /// Returns the number of decisions made so far.
     pub fn decisions(&self) -> u64 {
         self.deciders.lock().decisions()
     }
 
-    /// The last round of decisions over all revisions.
+    /// Returns the timing of the last round of decisions over all revisions.
     pub fn last_tick(&self) -> Tick {
         self.pace.lock().last()
     }
 
-    /// Memory used by the histories, and by the other state except platform views.
+    /// Returns the bytes that the histories use, and the bytes of all other state except the platform's views.
     pub fn bytes(&self) -> (usize, usize) {
-        let sum = |(history, rest), decider: &Decider| (history + decider.history.bytes(), rest + decider.bytes());
-        self.deciders.lock().iter().fold((0, 0), sum)
+        let mut history_bytes = 0;
+        let mut other_bytes = 0;
+        for decider in self.deciders.lock().iter() {
+            history_bytes += decider.history.bytes();
+            other_bytes += decider.bytes();
+        }
+        (history_bytes, other_bytes)
     }
 
     pub(crate) fn pod_count(&self) -> usize {
         self.deciders.lock().iter().map(|decider| decider.view.pods.len()).sum()
     }
 
-    pub(crate) fn targets(&self, now: Moment) -> Vec<Target> {
-        self.deciders.lock().iter().filter_map(|decider| decider.target(now)).collect()
-    }
-
-    /// Applies a scrape round. `conclude` gets a predicate for pods that push their own stats.
-    /// Returns `None` if the revision was deleted.
-    pub fn scraped(
-        &self,
-        revision: &RevisionId,
-        now: Moment,
-        took: Duration,
-        conclude: impl FnOnce(&dyn Fn(&str) -> bool) -> Outcome,
-    ) -> Option<Outcome> {
-        let mut deciders = self.deciders.lock();
-        let decider = deciders.get_mut(revision)?;
-        let outcome = conclude(&|pod| decider.is_pushed_by(pod, now));
-        self.tap.pass(decider, &Input::Scraped { outcome: &outcome, took }, now);
-        if let Some(reconciler) = &self.reconciler {
-            reconciler.scraped(revision, outcome.stat.as_ref().err().copied());
-        }
-        Some(outcome)
-    }
-
-    /// Adds and removes deciders to match a snapshot. New ones are due immediately.
-    ///
-    /// [`run`] calls this method and the following ones; a simulation calls them with its own
-    /// clock.
-    #[doc(hidden)]
-    pub fn apply(&self, snapshot: &Snapshot, now: Moment) {
-        let owners = self.owners.as_ref().map(|owners| owners.borrow().clone());
-        let is_here = |id: &RevisionId| owners.as_ref().is_none_or(|owners| owners.are_here(id));
-        let mut deciders = self.deciders.lock();
-        let mut profiles = self.profiles.lock();
-        let listed = || snapshot.revisions.keys().filter(|id| is_here(id));
-        let mut must_link =
-            listed().count() != deciders.iter().count() || listed().any(|id| deciders.get(id).is_none());
-        if must_link {
-            profiles.update(&deciders);
-        }
-        deciders.retain(|id| {
-            let stays = snapshot.revisions.contains_key(id) && is_here(id);
-            if !stays {
-                self.tap.gone(id, now);
-            }
-            stays
-        });
-        let mut holds_differ = false;
-        for (id, view) in snapshot.revisions.iter().filter(|(id, _)| is_here(id)) {
-            if let Some(decider) = deciders.get_mut(id) {
-                if !Arc::ptr_eq(view, &decider.view) {
-                    must_link |= view.needs != decider.view.needs;
-                    holds_differ |= view.held_by != decider.view.held_by;
-                    self.tap.pass(decider, &Input::View(view), now);
-                }
-                continue;
-            }
-            let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
-            if let Some(conflict) = capacity::conflict(&view.spec, false, self.config.compat) {
-                tracing::warn!(revision = %id, "learn-capacity has no effect: {conflict}");
-            }
-            holds_differ |= view.held_by.is_some();
-            decider.signals = deciders.unclaimed.remove(id);
-            let profile = profiles.get(&decider).or(view.profile);
-            decider.backlog.assume(profile);
-            let takeover = self.reconciler.as_ref().and_then(|reconciler| reconciler.takeover(id));
-            match (takeover, self.saved.lock().remove(id)) {
-                (Some(takeover), _) => decider.take_over(&takeover, now),
-                (None, Some(saved)) => decider.restore(&saved, now),
-                // A recording gets these with the checkpoint before the first input.
-                (None, None) if decider.signals.is_some() || profile != Default::default() => {}
-                (None, None) => self.tap.begun(&decider, now),
-            }
-            if let Some(earlier) = deciders.earlier.remove(id) {
-                decider.history = earlier;
-            }
-            deciders.insert(id.clone(), decider);
-        }
-        if must_link {
-            deciders.link();
-        }
-        if holds_differ {
-            deciders.expire_holds();
-        }
-        deciders.expire_needs();
-        self.schedule_dependencies(&mut deciders, now);
-        deciders.trim_histories();
-    }
-
-    /// Forgets the load of a revision whose pods were stopped by hand, and leaves it idle. Its
-    /// history and its signals stay, so an active trigger wakes it again.
-    pub fn reset(&self, revision: &RevisionId, now: Moment) {
-        let mut deciders = self.deciders.lock();
-        let Some(old) = deciders.get_mut(revision) else { return };
-        // A recording sees this as a removal, followed by the new decider's state.
-        self.tap.gone(revision, now);
-        let mut new = Decider::new(revision.clone(), old.view.clone(), &self.config, now);
-        let bounds = &old.view.spec.bounds;
-        let kept = bounds.retention.saturating_add(old.view.spec.doze).max(bounds.grace);
-        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - kept, true);
-        new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
-        new.serial = old.serial;
-        new.decisions = old.decisions;
-        new.history = std::mem::take(&mut old.history);
-        new.backlog.assume(old.backlog.profile());
-        new.signals = old.release_signals();
-        new.evaluations = old.evaluations.take();
-        new.needs.need = old.needs.need.clone();
-        new.last_used = old.last_used;
-        std::mem::swap(&mut new.wakes, &mut old.wakes);
-        new.wakes.reset();
-        *old = new;
-        deciders.again(revision);
-        deciders.expire_needs();
-        self.schedule_dependencies(&mut deciders, now);
-        self.work_due.notify_one();
-    }
-
-    /// Records stats, and returns the orders that pokes among them caused.
-    #[doc(hidden)]
-    pub fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
-        let mut deciders = self.deciders.lock();
-        let mut orders = Vec::new();
-        for (id, stat) in &batch.stats {
-            let Some(decider) = deciders.get_mut(id) else { continue };
-            let mut effect = self.pass(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
-            // Knative's stat link cannot mark a burst as urgent, so it is recognized by its size.
-            if self.reconciler.is_some() && effect.decided().is_none() && decider.is_outgrown_by(stat) {
-                effect = self.pass(decider, &Input::Due, now);
-            }
-            orders.extend(deciders.order(effect));
-        }
-        self.evaluate_dependencies(&mut deciders, &mut orders, now);
-        orders
-    }
-
-    /// [`Autoscaler::record_stats`], with a sidecar's count of responses.
-    pub(crate) fn record_report(&self, report: &Report, now: Moment) -> Vec<Order> {
-        if let (Some(responses), [(revision, _)]) = (report.responses, &report.batch.stats[..]) {
-            self.record_responses(revision, responses, now);
-        }
-        self.record_stats(&report.batch, now)
-    }
-
-    /// Records one pod's count of responses.
-    #[doc(hidden)]
-    pub fn record_responses(&self, revision: &RevisionId, responses: Responses, now: Moment) {
-        if let Some(decider) = self.deciders.lock().get_mut(revision).filter(|it| it.has_use_for(&responses)) {
-            self.tap.pass(decider, &Input::Responses(responses), now);
-        }
-    }
-
-    /// Applies an input. A reconciler gets the resulting decision in place of the order.
-    fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
-        let mut effect = self.tap.pass(decider, input, now);
-        if let (Some(reconciler), Effect::Decided(evaluated)) = (&self.reconciler, &mut effect) {
-            evaluated.order = None;
-            reconciler.decided(&decider.id, decider.status);
-        }
-        effect
-    }
-
-    /// Like [`Autoscaler::record_stats`], for rows that cache their decider's position.
-    pub(crate) fn ingest_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
-        let mut deciders = self.deciders.lock();
-        let mut orders = Vec::new();
-        for rows in rows.chunks_mut(PREFETCH_BATCH) {
-            let read = |index: usize, decider: &Decider| decider.prefetch(at, rows[index].reporter);
-            deciders.prefetch(rows.iter().map(|row| row.found), read);
-            for row in rows {
-                let Some(decider) = deciders.find(&row.revision, &mut row.found) else { continue };
-                let effect = if self.tap.is_on() || self.reconciler.is_some() {
-                    self.pass(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
-                } else {
-                    decider.apply_row(at, &mut row.stat, &mut row.reporter, now)
-                };
-                orders.extend(deciders.order(effect));
-            }
-        }
-        self.evaluate_dependencies(&mut deciders, &mut orders, now);
-        orders
-    }
-
-    /// Marks all revisions as due, unless the previous round is still running.
+    /// Begins a round, in which all revisions are due, unless the previous round is still running.
     pub fn tick(&self) {
-        if self.deciders.lock().begin() {
-            self.pace.lock().begin();
+        if self.deciders.lock().begin_round() {
+            self.pace.lock().begin_round();
         }
     }
 
-    fn are_due(&self) -> bool {
+    fn has_due_revisions(&self) -> bool {
         self.deciders.lock().are_due()
-    }
-
-    /// Sends urgent orders. If the channel is full, the revision is evaluated again later.
-    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<impl From<Order>>) {
-        for order in orders {
-            if let Ok(permit) = to.try_reserve() {
-                permit.send(order.into());
-            } else {
-                self.deciders.lock().again(&order.revision);
-                self.work_due.notify_one();
-            }
-        }
     }
 
     /// Evaluates every revision that is due, and returns the orders.
@@ -464,34 +206,62 @@ impl Autoscaler {
         orders
     }
 
-    /// Evaluates up to `most` due revisions.
-    pub(crate) fn evaluate_due(&self, most: usize, now: Moment, mut give: impl FnMut(Order)) {
+    /// Evaluates up to `limit` revisions that are due, and passes their orders to `send`.
+    pub(crate) fn evaluate_due(&self, limit: usize, now: Moment, mut send: impl FnMut(Order)) {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
         deciders.note_evaluation(now);
-        let mut revisions = 0;
-        while revisions < most {
-            if revisions % PREFETCH_BATCH == 0 {
-                deciders.prefetch_due(PREFETCH_BATCH.min(most - revisions), |decider| decider.prefetch_evaluation(now));
+        let mut evaluated = 0;
+        while evaluated < limit {
+            if evaluated % PREFETCH_BATCH == 0 {
+                let count = PREFETCH_BATCH.min(limit - evaluated);
+                deciders.prefetch_due(count, |decider| decider.prefetch_evaluation(now));
             }
-            // Spreading walks the whole graph, so it happens once for many evaluations.
+            // Finding the changed needs walks the whole graph, so it waits until no other revision is due.
             if !deciders.are_due() {
                 self.schedule_dependencies(&mut deciders, now);
             }
-            let Some(decider) = deciders.next() else { break };
-            revisions += 1;
-            let effect = self.pass(decider, &Input::Due, now);
-            if let Some(order) = deciders.order(effect) {
-                give(order);
+            let Some(decider) = deciders.next_due() else { break };
+            evaluated += 1;
+            let effect = self.apply_input(decider, &Input::Due, now);
+            if let Some(order) = deciders.settle(effect) {
+                send(order);
             }
         }
         self.schedule_dependencies(&mut deciders, now);
-        let over = !deciders.are_due();
+        let is_round_over = !deciders.are_due();
         drop(deciders);
+
         let mut pace = self.pace.lock();
-        pace.slice(revisions, began.elapsed());
-        if over {
-            pace.end();
+        pace.add_slice(evaluated, began.elapsed());
+        if is_round_over {
+            pace.end_round();
+        }
+    }
+
+    /// Applies an input that may cause a decision. If there is a reconciler, it gets the decision, and there is no
+    /// order.
+    fn apply_input(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
+        let mut effect = self.tap.apply(decider, input, now);
+        if let Some(reconciler) = &self.reconciler
+            && let Effect::Decided(evaluated) = &mut effect
+        {
+            evaluated.order = None;
+            reconciler.decided(&decider.id, decider.status);
+        }
+        effect
+    }
+
+    /// Sends urgent orders without waiting. If the channel is full, the order is dropped and its revision is evaluated
+    /// again as soon as there is room.
+    pub(crate) fn give(&self, orders: Vec<Order>, to: &mpsc::Sender<impl From<Order>>) {
+        for order in orders {
+            if let Ok(permit) = to.try_reserve() {
+                permit.send(order.into());
+            } else {
+                self.deciders.lock().make_due(&order.revision);
+                self.work_due.notify_one();
+            }
         }
     }
 }

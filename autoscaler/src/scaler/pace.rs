@@ -9,6 +9,7 @@ const TICK: &str = "zeroscale_autoscaler_tick_seconds";
 /// The last round of decisions over all revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tick {
+    /// The number of the round, counted from 1.
     pub number: u64,
     /// Revisions evaluated.
     pub revisions: usize,
@@ -20,11 +21,17 @@ pub struct Tick {
     pub longest: Duration,
 }
 
+/// The timing of the running round and of the last one.
 #[derive(Default)]
 pub(crate) struct Pace {
     last: Tick,
-    now: Option<(Instant, Tick)>,
+    running: Option<RunningRound>,
     gauge: Option<Gauge>,
+}
+
+struct RunningRound {
+    began: Instant,
+    tick: Tick,
 }
 
 impl Pace {
@@ -32,23 +39,23 @@ impl Pace {
         self.last
     }
 
-    pub(crate) fn begin(&mut self) {
-        let number = self.last.number + 1;
-        self.now = Some((Instant::now(), Tick { number, ..Tick::default() }));
+    pub(crate) fn begin_round(&mut self) {
+        let tick = Tick { number: self.last.number + 1, ..Tick::default() };
+        self.running = Some(RunningRound { began: Instant::now(), tick });
     }
 
-    /// Adds a slice of evaluations to the running round.
-    pub(crate) fn slice(&mut self, revisions: usize, took: Duration) {
-        if let Some((_, tick)) = &mut self.now {
+    /// Adds a slice of evaluations, which ran without a pause, to the running round.
+    pub(crate) fn add_slice(&mut self, revisions: usize, took: Duration) {
+        if let Some(RunningRound { tick, .. }) = &mut self.running {
             tick.revisions += revisions;
             tick.deciding += took;
             tick.longest = tick.longest.max(took);
         }
     }
 
-    pub(crate) fn end(&mut self) {
-        if let Some((since, mut tick)) = self.now.take() {
-            tick.took = since.elapsed();
+    pub(crate) fn end_round(&mut self) {
+        if let Some(RunningRound { began, mut tick }) = self.running.take() {
+            tick.took = began.elapsed();
             self.last = tick;
             self.gauge.get_or_insert_with(|| gauge!(TICK)).set(tick.took.as_secs_f64());
         }

@@ -1,4 +1,5 @@
-//! What has been learned of each service, as the first guess for its next revision and after a restart.
+//! The profile of each service: what the autoscaler has learned about its requests and starts. A new revision, or the
+//! same one after a restart, takes the profile as its first estimate.
 
 use super::decider::Decider;
 use super::deciders::Deciders;
@@ -7,55 +8,71 @@ use model::profile::Profile;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
-/// The most profiles that are kept of services without a revision.
+/// The most profiles that are kept for services that no longer have a revision.
 const ABSENT_MAX: usize = 10_000;
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// By `namespace/configuration`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Profiles(BTreeMap<String, Profile>);
+pub(crate) struct Profiles {
+    /// The keys are `namespace/configuration`, which all revisions of a service share.
+    by_service: BTreeMap<String, Profile>,
+}
 
 fn key(decider: &Decider) -> String {
     format!("{}/{}", decider.id.namespace, decider.view.spec.configuration)
 }
 
 impl Profiles {
+    /// Returns the profile of the decider's service.
     pub(crate) fn get(&self, decider: &Decider) -> Profile {
-        self.0.get(&key(decider)).copied().unwrap_or_default()
+        self.by_service.get(&key(decider)).copied().unwrap_or_default()
     }
 
-    /// Takes in what the running revisions know. Newer revisions sort last, and so take precedence.
+    /// Adds what the deciders have learned. Newer revisions of a service sort last, and so take precedence.
     pub(crate) fn update(&mut self, deciders: &Deciders) {
-        let learned = deciders.sorted().into_iter().map(|(_, decider)| (decider, decider.backlog.profile()));
-        let learned = Vec::from_iter(learned.filter(|(_, profile)| *profile != Profile::default()));
-        while self.0.len() > ABSENT_MAX + learned.len() {
-            self.0.pop_first();
+        let mut learned = Vec::new();
+        for (_, decider) in deciders.sorted() {
+            let profile = decider.backlog.profile();
+            if profile != Profile::default() {
+                learned.push((decider, profile));
+            }
+        }
+        while self.by_service.len() > ABSENT_MAX + learned.len() {
+            self.by_service.pop_first();
         }
         for (decider, profile) in learned {
-            let known = self.0.entry(key(decider)).or_default();
+            let known = self.by_service.entry(key(decider)).or_default();
             *known = profile.or(*known);
         }
     }
 
-    /// `None` if none has changed.
-    pub(crate) fn changed_since(&self, earlier: &Profiles) -> Option<Profiles> {
-        let changed = self.0.iter().filter(|(key, profile)| earlier.0.get(*key) != Some(profile));
-        let changed = BTreeMap::from_iter(changed.map(|(key, profile)| (key.clone(), *profile)));
-        (!changed.is_empty()).then_some(Profiles(changed))
+    /// Writes the profiles that differ from those in `written`, if there are any.
+    pub(crate) fn write_changes(&self, written: &Profiles, to: &mut dyn Write) -> io::Result<()> {
+        let mut changed = Profiles::default();
+        for (key, profile) in &self.by_service {
+            if written.by_service.get(key) != Some(profile) {
+                changed.by_service.insert(key.clone(), *profile);
+            }
+        }
+        if changed.by_service.is_empty() { Ok(()) } else { changed.write(to) }
     }
 
+    /// Writes all profiles as one line of JSON.
     pub(crate) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let texts = BTreeMap::from_iter(self.0.iter().map(|(key, profile)| (key, profile.to_string())));
+        let texts = BTreeMap::from_iter(self.by_service.iter().map(|(key, profile)| (key, profile.to_string())));
         serde_json::to_writer(&mut *to, &texts)?;
         to.write_all(b"\n")
     }
 
+    /// Reads the lines that [`Profiles::write`] wrote. A later profile of a service replaces an earlier one.
     pub(crate) fn read(from: impl Read) -> io::Result<Profiles> {
         let mut bytes = Vec::new();
         from.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-        let texts = journal::values::<BTreeMap<String, String>>(&bytes)?.into_iter().flatten();
+        let lines: Vec<BTreeMap<String, String>> = journal::values(&bytes)?;
         let mut profiles = Profiles::default();
-        profiles.0.extend(texts.map(|(key, text)| (key, Profile::parse(&text))));
+        for (key, text) in lines.into_iter().flatten() {
+            profiles.by_service.insert(key, Profile::parse(&text));
+        }
         Ok(profiles)
     }
 }

@@ -1,11 +1,12 @@
 //! Persists the scaler's state (`policy::scaling::saved`) across restarts.
 //!
-//! The file is a bounded journal, to which the changes are added every few seconds. An invalid file is logged and
-//! ignored. The history goes to `FILE.history`, and the profiles to `FILE.profiles`.
+//! The file is a journal of JSON values. The first value has all revisions, and every few seconds another one is
+//! appended with the changes. An invalid file is logged and ignored. The history goes to `FILE.history`, and the
+//! profiles to `FILE.profiles`.
 
 use super::Autoscaler;
 use super::archive::Archive;
-use super::journal::{self, Extent, Journal, with_end};
+use super::journal::{self, Extent, Journal, with_suffix};
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::world;
@@ -27,40 +28,48 @@ use std::time::{Duration, Instant};
 
 /// Interval between writes of the state file.
 pub const EVERY: Duration = Duration::from_secs(5);
-/// The least pause after a failed save, as a multiple of its duration. A full disk fails only at the end of a write.
+/// The least pause after a failed save, as a multiple of the time that the save took. On a full disk a save fails only
+/// at its end, so quick retries would keep the disk busy.
 #[doc(hidden)]
 pub const RETRY_PAUSE: u32 = 20;
+/// The size limit of one JSON value.
 const BYTES_MAX: u64 = 256 << 20;
+/// The most seconds of load that one revision may have.
 const SECONDS_MAX: usize = 3600;
-/// Maximum candidates in a delay window: an hour of ticks.
+/// The most entries that the window of the scale-down delay may have: an hour of ticks.
 const DELAY_MAX: usize = 1800;
 
 const VERSION: u32 = 1;
-/// The end of the name of the file that holds the services' profiles.
-const PROFILES: &str = ".profiles";
+const PROFILES_SUFFIX: &str = ".profiles";
 
+/// One JSON value of the file.
 #[derive(Serialize, Deserialize)]
 struct Whole {
     version: u32,
     revisions: BTreeMap<String, Revision>,
-    /// Revisions of earlier values that no longer exist.
+    /// The revisions that earlier values have, and that no longer exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     removed: Vec<String>,
 }
 
-/// Times are nanoseconds since 1970.
+/// The stored form of [`Saved`]. Times are Unix nanoseconds.
 #[derive(Serialize, Deserialize)]
 struct Revision {
     at: i64,
+    /// The concurrency and the arrivals of each second, oldest first.
     seconds: Vec<(f64, f64)>,
+    /// The seconds between the newest sample and the save.
     silent: u32,
     panic_since: Option<i64>,
     max_panic_pods: i32,
     after_panic: Option<i32>,
+    /// The fields of [`Steady`]: `pods`, `credit`, `at` and `since`.
     steady: (i32, f64, Option<i64>, Option<i64>),
+    /// The window of the scale-down delay, as pairs of a bucket index and a pod count.
     delay: Vec<(i64, i32)>,
     desired: i32,
     excess_burst_capacity: i32,
+    /// The status and the reason of [`Active`].
     active: (String, String),
     active_since: i64,
     initialized: bool,
@@ -93,16 +102,15 @@ impl Revision {
 
     /// Returns `None` for invalid state.
     fn saved(self) -> Option<Saved> {
-        let is_valid = self.seconds.iter().all(|second| second.0.is_finite() && second.1.is_finite())
-            && self.seconds.len() <= SECONDS_MAX
-            && self.delay.len() <= DELAY_MAX
-            && self.steady.1.is_finite();
-        if !is_valid {
+        let (pods, credit, decided, since) = self.steady;
+        let is_load_finite = self.seconds.iter().all(|(concurrency, rps)| concurrency.is_finite() && rps.is_finite());
+        let is_too_long = self.seconds.len() > SECONDS_MAX || self.delay.len() > DELAY_MAX;
+        if !is_load_finite || !credit.is_finite() || is_too_long {
             return None;
         }
+        let (status, reason) = &self.active;
+        let active = Active::parse(status, reason)?;
         let moment = Moment::from_unix_nanos;
-        let (pods, credit, decided, since) = self.steady;
-        let active = Active::parse(&self.active.0, &self.active.1)?;
         Some(Saved {
             at: moment(self.at),
             load: SavedLoad { seconds: self.seconds, silent: self.silent },
@@ -138,14 +146,19 @@ fn text_of(saved: Vec<(&RevisionId, &Saved)>, removed: Vec<String>) -> io::Resul
     Ok(text)
 }
 
-/// Writes the revisions whose state does not follow from `written`, if there are any.
+/// Writes the revisions that have changed or been removed since `written`, if there are any.
 fn write_changes(
     saved: &BTreeMap<RevisionId, Saved>,
     written: &BTreeMap<RevisionId, Saved>,
     to: &mut dyn Write,
 ) -> io::Result<()> {
-    let changed =
-        Vec::from_iter(saved.iter().filter(|(id, now)| !written.get(id).is_some_and(|it| it.stands_for(now))));
+    let mut changed = Vec::new();
+    for (id, current) in saved {
+        let is_up_to_date = written.get(id).is_some_and(|earlier| earlier.stands_for(current));
+        if !is_up_to_date {
+            changed.push((id, current));
+        }
+    }
     let removed = Vec::from_iter(written.keys().filter(|id| !saved.contains_key(id)).map(RevisionId::to_string));
     if changed.is_empty() && removed.is_empty() {
         return Ok(());
@@ -158,27 +171,31 @@ fn write_changes(
 /// # Errors
 /// If the file is unreadable, too large, malformed or of another version.
 pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
-    // The changes may be as long as the first value.
+    // A journal may grow to a little over twice the size of its first value.
     const FILE_BYTES_MAX: u64 = 3 * BYTES_MAX;
     let mut bytes = Vec::new();
-    if File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(io::Error::other(format!("the file is longer than {FILE_BYTES_MAX} bytes")));
     }
-    let mut all = BTreeMap::new();
+    let mut latest = BTreeMap::new();
     for Whole { version, revisions, removed } in journal::values(&bytes)? {
         if version != VERSION {
             return Err(io::Error::other(format!("unsupported format {version}; expected {VERSION}")));
         }
-        all.extend(revisions);
-        removed.iter().for_each(|id| drop(all.remove(id)));
+        latest.extend(revisions);
+        for id in &removed {
+            latest.remove(id);
+        }
     }
-    let known = all.into_iter().filter_map(|(id, revision)| {
+    let valid = latest.into_iter().filter_map(|(id, revision)| {
         let (namespace, name) = id.split_once('/')?;
         Some((RevisionId::new(namespace, name), revision.saved()?))
     });
-    Ok(known.collect())
+    Ok(valid.collect())
 }
 
+/// The state file, and the files of the history and the profiles beside it.
 struct Files {
     state: Journal,
     /// The state at the last save.
@@ -188,7 +205,7 @@ struct Files {
 
 impl Files {
     fn new(path: &Path) -> Files {
-        let archive = Archive::new(history_of(path), with_end(path, PROFILES));
+        let archive = Archive::new(history_of(path), with_suffix(path, PROFILES_SUFFIX));
         Files { state: Journal::new(path.to_owned()), written: BTreeMap::new(), archive }
     }
 
@@ -198,7 +215,8 @@ impl Files {
             std::fs::create_dir_all(folder)?;
         }
         let saved = autoscaler.save(clock::now());
-        self.state.save(if is_last { Extent::Whole } else { Extent::Changes }, |extent, to| match extent {
+        let extent = if is_last { Extent::Whole } else { Extent::Changes };
+        self.state.save(extent, |extent, to| match extent {
             Extent::Whole => writeln!(to, "{}", text(&saved)?),
             Extent::Changes => write_changes(&saved, &self.written, to),
         })?;
@@ -207,7 +225,7 @@ impl Files {
     }
 }
 
-/// Saves what has changed periodically, and everything when `shutdown` stops.
+/// Saves the changes periodically, and the whole state when `shutdown` stops.
 pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
     let files = Arc::new(Mutex::new(Files::new(&path)));
     let mut pause = EVERY;
@@ -218,24 +236,32 @@ pub async fn keep(autoscaler: Autoscaler, path: PathBuf, shutdown: Shutdown) {
             () = shutdown.stopping() => is_last = true,
         }
         let began = Instant::now();
-        let save = {
-            let (files, autoscaler) = (files.clone(), autoscaler.clone());
-            move || files.lock().save(&autoscaler, is_last)
-        };
-        let error = tokio::task::spawn_blocking(save).await.unwrap_or_else(|error| Err(error.into())).err();
-        pause = if error.is_some() { EVERY.max(began.elapsed() * RETRY_PAUSE) } else { EVERY };
-        let trouble = error.as_ref().map(|error| format!("cannot save {} (--state): {error}", path.display()));
-        match (std::mem::replace(&mut *autoscaler.state_trouble.lock(), trouble), error) {
-            (None, Some(error)) => {
-                tracing::error!(file = %path.display(), %error, "the state cannot be written; retrying")
-            }
-            (Some(_), None) => tracing::info!(file = %path.display(), "the state is saved again"),
-            _ => {}
-        }
+        let result = save_on_blocking_thread(files.clone(), autoscaler.clone(), is_last).await;
+        pause = if result.is_err() { EVERY.max(began.elapsed() * RETRY_PAUSE) } else { EVERY };
+        report_save(&autoscaler, &path, result.err());
     }
 }
 
-/// Restores the state and history files. An invalid file is logged and ignored.
+async fn save_on_blocking_thread(files: Arc<Mutex<Files>>, autoscaler: Autoscaler, is_last: bool) -> io::Result<()> {
+    tokio::task::spawn_blocking(move || files.lock().save(&autoscaler, is_last)).await?
+}
+
+/// Publishes a save's error for the status. Logs only the first failure of a series, and the recovery.
+fn report_save(autoscaler: &Autoscaler, path: &Path, error: Option<io::Error>) {
+    let message = error.as_ref().map(|error| format!("cannot save {} (--state): {error}", path.display()));
+    let mut trouble = autoscaler.state_trouble.lock();
+    let was_failing = trouble.is_some();
+    *trouble = message;
+    if let Some(error) = error {
+        if !was_failing {
+            tracing::error!(file = %path.display(), %error, "the state cannot be written; retrying");
+        }
+    } else if was_failing {
+        tracing::info!(file = %path.display(), "the state is saved again");
+    }
+}
+
+/// Restores the state, the history and the profiles. An invalid file is logged and ignored.
 pub fn restore(autoscaler: &Autoscaler, path: &Path) {
     match read(path) {
         Ok(saved) => {
@@ -252,7 +278,7 @@ pub fn restore(autoscaler: &Autoscaler, path: &Path) {
 
 /// The path of the history file that accompanies a state file.
 pub fn history_of(path: &Path) -> PathBuf {
-    with_end(path, ".history")
+    with_suffix(path, ".history")
 }
 
 #[cfg(test)]

@@ -9,15 +9,16 @@ use runtime::telemetry::stats::StatSource;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// Revisions evaluated before yielding to stats and pokes.
+/// The most revisions that are evaluated before stats and pokes get a turn.
 const SLICE: usize = 256;
 
 /// An autoscaler's input and output channels.
 pub struct Links<O = Order> {
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// Carries orders to the platform.
     pub orders: mpsc::Sender<O>,
-    /// Stats of sidecars and activators.
+    /// The stats of sidecars and activators.
     pub stats: StatSource,
 }
 
@@ -42,18 +43,20 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
                 let snapshot = world.borrow_and_update().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
-            () = changed(&mut owners) => {
+            () = owners_changed(&mut owners) => {
                 let snapshot = world.borrow().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
             report = stats.next_report() => {
                 let Some(report) = report else { return };
-                autoscaler.give(autoscaler.record_report(&report, clock::now()), &orders);
+                let urgent_orders = autoscaler.record_report(&report, clock::now());
+                autoscaler.give(urgent_orders, &orders);
             }
+            // The next turn of the loop finds the revision that has become due.
             () = autoscaler.work_due.notified() => {}
             _ = ticks.tick() => autoscaler.tick(),
-            // Evaluate only when the platform can accept the orders. Stats are recorded regardless.
-            permits = orders.reserve_many(slice), if autoscaler.are_due() => {
+            // Revisions are evaluated only when the platform can accept their orders. Stats are recorded regardless.
+            permits = orders.reserve_many(slice), if autoscaler.has_due_revisions() => {
                 let Ok(mut permits) = permits else { return };
                 autoscaler.evaluate_due(slice, clock::now(), |order| {
                     if let Some(permit) = permits.next() {
@@ -66,13 +69,13 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
     }
 }
 
-/// Resolves when bucket ownership changes.
-async fn changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
-    let changed = match owners {
-        Some(owners) => owners.changed().await.is_ok(),
-        None => false,
-    };
-    if !changed {
-        std::future::pending::<()>().await;
+/// Resolves when the revisions are assigned to the replicas anew. It never resolves if there is only one replica, or
+/// once the channel has closed.
+async fn owners_changed(owners: &mut Option<watch::Receiver<Arc<Owners>>>) {
+    if let Some(owners) = owners
+        && owners.changed().await.is_ok()
+    {
+        return;
     }
+    std::future::pending().await
 }

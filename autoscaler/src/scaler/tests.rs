@@ -2,14 +2,15 @@
 
 use super::*;
 use model::revision::{RevisionId, ScaleSpec};
-use model::service::{Pod, PodState, ServiceSpec, ServiceView};
-use model::stat::Stat;
+use model::service::{Pod, PodState, ServiceSpec, ServiceView, Snapshot};
+use model::stat::{Stat, StatBatch};
 use model::world::Path;
 use policy::load::collect::Silence;
 use policy::load::scrape::ScrapeError;
 use policy::scaling::active::{Active, Activity, Idle};
 use policy::scaling::decider::Status;
 use policy::scaling::reconciler::Takeover;
+use std::time::Duration;
 
 struct Recorder {
     takeover: Takeover,

@@ -1,4 +1,7 @@
-//! What woke a revision last, and how much of its time it has slept. Decisions do not depend on it.
+//! Tracks what last woke a revision, and how much of its time it has slept. Decisions do not depend on either.
+//!
+//! A stat says only that a request has arrived. Within one process the request is also described, as in `GET /`,
+//! through [`Autoscaler::name_waker`]. That description may arrive shortly before or after the stat.
 
 use crate::Autoscaler;
 use crate::scaler::demand::SignalsReport;
@@ -9,30 +12,32 @@ use policy::signal;
 use runtime::clock;
 use std::time::Duration;
 
-/// A request's description and its stat arrive by different ways, at most this far apart.
+/// The longest time between a request's description and its stat.
 const NAMING_WINDOW: Duration = Duration::from_secs(2);
-/// An autoscaler in a cluster gets only the stat.
+/// The cause for a request without a description. An autoscaler in a cluster never gets one.
 const SOME_REQUEST: &str = "a request";
 
 pub(crate) struct Wakes {
+    /// When the tracking began.
     known_since: Moment,
-    /// The time without any pod, before `asleep_since`.
+    /// The total time without any pod, not counting the current sleep.
     slept: Duration,
+    /// When the current sleep began; `None` while there are pods.
     asleep_since: Option<Moment>,
-    /// Pods are desired, and not for a doze.
+    /// Whether pods are ordered and do not doze.
     is_awake: bool,
-    /// The wake-ups so far.
+    /// The number of wake-ups so far.
     pub(crate) count: u64,
     /// The last wake-up.
     pub(crate) last: Option<Box<Wake>>,
-    /// The description of a request whose stat has yet to wake the revision.
+    /// The description of a request that has arrived ahead of its stat.
     announced: Option<Box<Wake>>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Wake {
     pub(crate) at: Moment,
-    /// It completes "woken by".
+    /// The words that follow "woken by".
     pub(crate) cause: String,
 }
 
@@ -59,6 +64,7 @@ impl Wakes {
         }
     }
 
+    /// Begins or ends a sleep, according to whether the revision now has pods.
     pub(crate) fn follow_pods(&mut self, has_pods: bool, now: Moment) {
         if has_pods {
             self.slept += self.asleep_since.take().map_or(Duration::ZERO, |since| now.since(since));
@@ -67,72 +73,90 @@ impl Wakes {
         }
     }
 
-    /// From 0 to 1.
+    /// Returns the share of its time that the revision has had no pod, from 0 to 1.
     pub(crate) fn share_asleep(&self, now: Moment) -> f64 {
         let slept = self.slept + self.asleep_since.map_or(Duration::ZERO, |since| now.since(since));
-        match now.since(self.known_since) {
-            Duration::ZERO => f64::from(self.asleep_since.is_some()),
-            known => slept.div_duration_f64(known).min(1.0),
+        let tracked = now.since(self.known_since);
+        if tracked.is_zero() {
+            return if self.asleep_since.is_some() { 1.0 } else { 0.0 };
         }
+        slept.div_duration_f64(tracked).min(1.0)
     }
 
-    /// Notes a decision. `is_awake` says whether it has ordered pods that do not doze.
-    pub(crate) fn decided(&mut self, id: &RevisionId, is_awake: bool, causes: &Causes<'_>, now: Moment) {
-        if std::mem::replace(&mut self.is_awake, is_awake) || !is_awake {
+    /// Records a wake-up if a decision has caused one. `is_awake` says whether the decision has ordered pods that do
+    /// not doze.
+    pub(crate) fn note_decision(&mut self, id: &RevisionId, is_awake: bool, causes: &Causes<'_>, now: Moment) {
+        let has_woken = is_awake && !self.is_awake;
+        self.is_awake = is_awake;
+        if !has_woken {
             return;
         }
         self.count += 1;
-        let announced = self.announced.take().filter(|wake| now.since(wake.at) <= NAMING_WINDOW);
-        self.set(id, Wake { at: now, cause: announced.map_or_else(|| causes.describe(), |wake| wake.cause) });
+        let announced = self.announced.take();
+        let cause = match announced {
+            Some(announced) if now.since(announced.at) <= NAMING_WINDOW => announced.cause,
+            _ => causes.describe(),
+        };
+        self.set_last(id, Wake { at: now, cause });
     }
 
-    fn name(&mut self, id: &RevisionId, cause: String, now: Moment) {
-        match &self.last {
-            _ if !self.is_awake => self.announced = Some(Box::new(Wake { at: now, cause })),
-            Some(last) if last.cause == SOME_REQUEST && now.since(last.at) <= NAMING_WINDOW => {
-                self.set(id, Wake { at: last.at, cause });
-            }
-            _ => {}
+    /// Keeps a request's description for the coming wake-up, or adds it to a wake-up that has just happened.
+    fn name_cause(&mut self, id: &RevisionId, cause: String, now: Moment) {
+        if !self.is_awake {
+            self.announced = Some(Box::new(Wake { at: now, cause }));
+        } else if let Some(last) = &self.last
+            && last.cause == SOME_REQUEST
+            && now.since(last.at) <= NAMING_WINDOW
+        {
+            self.set_last(id, Wake { at: last.at, cause });
         }
     }
 
-    fn set(&mut self, id: &RevisionId, wake: Wake) {
+    fn set_last(&mut self, id: &RevisionId, wake: Wake) {
         if wake.cause != SOME_REQUEST {
             tracing::info!(revision = %id, "woken by {}", wake.cause);
         }
         self.last = Some(Box::new(wake));
     }
 
-    /// The revision has been put to sleep by hand.
-    pub(crate) fn reset(&mut self) {
+    /// Records that the revision was put to sleep by hand, so that its next order of pods counts as a wake-up.
+    pub(crate) fn put_to_sleep(&mut self) {
         self.is_awake = false;
     }
 }
 
 impl Causes<'_> {
+    /// Describes the likeliest cause of a wake-up.
     fn describe(&self) -> String {
-        match (self.need, self.signals.and_then(active_trigger)) {
-            (Need::By { service, state: State::Active }, _) => format!("{service}, which needs it"),
-            _ if self.has_requests => SOME_REQUEST.to_owned(),
-            (_, Some(trigger)) => format!("the trigger {}", trigger.escape_debug()),
-            (Need::By { service, .. }, None) => format!("{service}, which needs it"),
-            (_, None) => format!("the rule {}", self.rule),
+        if let Need::By { service, state: State::Active } = self.need {
+            return format!("{service}, which needs it");
         }
+        if self.has_requests {
+            return SOME_REQUEST.to_owned();
+        }
+        if let Some(trigger) = self.signals.and_then(active_trigger) {
+            return format!("the trigger {}", trigger.escape_debug());
+        }
+        if let Need::By { service, .. } = self.need {
+            return format!("{service}, which needs it");
+        }
+        format!("the rule {}", self.rule)
     }
 }
 
-/// The name of a trigger that asks for pods.
+/// Returns the name of a trigger that asks for pods.
 pub(crate) fn active_trigger(signals: &SignalsReport) -> Option<&str> {
     let active = signals.sources.iter().find(|source| source.state == signal::State::Active.as_str());
     active.map(|source| source.name.as_str())
 }
 
 impl Autoscaler {
-    /// Names the cause of load that is reported for a revision at about this time, in case that wakes it.
+    /// Describes the cause of the load that is being reported for a revision. If that load wakes the revision,
+    /// diagnostics show the description.
     #[doc(hidden)]
     pub fn name_waker(&self, revision: &RevisionId, cause: String) {
         if let Some(decider) = self.deciders.lock().get_mut(revision) {
-            decider.wakes.name(revision, cause, clock::now());
+            decider.wakes.name_cause(revision, cause, clock::now());
         }
     }
 }
@@ -156,11 +180,11 @@ mod tests {
             let mut wakes = Wakes::new(false, at(0));
             for second in 0..=20 {
                 if second == named_at {
-                    wakes.name(&id, "GET /".to_owned(), at(second));
+                    wakes.name_cause(&id, "GET /".to_owned(), at(second));
                 }
-                wakes.decided(&id, second >= decided_at, &REQUEST, at(second));
+                wakes.note_decision(&id, second >= decided_at, &REQUEST, at(second));
             }
-            wakes.name(&id, "GET /later".to_owned(), at(21));
+            wakes.name_cause(&id, "GET /later".to_owned(), at(21));
             let last = wakes.last.unwrap();
             assert_eq!((last.at, last.cause.as_str()), (at(decided_at), expected), "named at {named_at}");
         }
@@ -172,8 +196,8 @@ mod tests {
         let mut wakes = Wakes::new(true, at(0));
         let mut counts = Vec::new();
         for is_awake in [true, false, true, true, false, false, true] {
-            wakes.decided(&id, is_awake, &REQUEST, at(1));
-            wakes.name(&id, "GET /".to_owned(), at(1));
+            wakes.note_decision(&id, is_awake, &REQUEST, at(1));
+            wakes.name_cause(&id, "GET /".to_owned(), at(1));
             counts.push(wakes.count);
         }
         assert_eq!(counts, [0, 0, 1, 1, 1, 1, 2]);

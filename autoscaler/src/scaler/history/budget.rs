@@ -6,53 +6,68 @@ use super::History;
 /// The default budget.
 pub(crate) const BYTES_MAX: usize = 64 << 20;
 
-/// Trimming frees an extra 1/16 of the budget, so that it runs rarely.
-const SHARE: usize = 16;
+/// Trimming leaves 1/16 of the budget free, so that it runs rarely.
+const HEADROOM_DIVISOR: usize = 16;
 
+/// All sizes are in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     max: usize,
     used: usize,
-    /// The usage that triggers trimming. It exceeds `max` when the newest records, which always stay, do not fit.
-    bound: usize,
+    /// The usage above which the histories are trimmed. Each history keeps its newest record, and if those records
+    /// alone do not fit, this threshold exceeds `max`.
+    trim_above: usize,
 }
 
 impl Budget {
     pub(crate) fn new(max: usize) -> Budget {
-        Budget { max, used: 0, bound: max }
+        Budget { max, used: 0, trim_above: max }
     }
 
     /// Accounts for a history's change in size. Returns true if trimming is due.
-    pub(crate) fn changed(&mut self, before: usize, after: usize) -> bool {
+    pub(crate) fn record_change(&mut self, before: usize, after: usize) -> bool {
         self.used = (self.used + after).saturating_sub(before);
-        self.used > self.bound
+        self.used > self.trim_above
     }
 
     /// Recounts the usage, and trims the longest histories if it exceeds the budget.
-    pub(crate) fn trim<'a>(&mut self, all: impl Iterator<Item = &'a mut History>) {
-        let mut all: Vec<&mut History> = all.collect();
-        self.used = all.iter().map(|history| history.bytes()).sum();
+    pub(crate) fn trim<'a>(&mut self, histories: impl Iterator<Item = &'a mut History>) {
+        let mut histories: Vec<&mut History> = histories.collect();
+        let headroom = self.max / HEADROOM_DIVISOR;
+        self.used = total_bytes(&histories);
         if self.used > self.max {
-            let level = level(all.iter().map(|history| history.bytes()).collect(), self.max - self.max / SHARE);
-            all.iter_mut().filter(|history| history.bytes() > level).for_each(|history| history.shrink_to(level));
-            self.used = all.iter().map(|history| history.bytes()).sum();
+            let sizes = histories.iter().map(|history| history.bytes()).collect();
+            let level = level(sizes, self.max - headroom);
+            for history in &mut histories {
+                if history.bytes() > level {
+                    history.shrink_to(level);
+                }
+            }
+            self.used = total_bytes(&histories);
         }
-        self.bound = if self.used > self.max { self.used + self.max / SHARE } else { self.max };
+        self.trim_above = if self.used > self.max { self.used + headroom } else { self.max };
     }
 }
 
-/// The largest size per history that keeps the total within `max`. Smaller histories are unaffected.
-fn level(mut bytes: Vec<usize>, max: usize) -> usize {
-    bytes.sort_unstable();
-    let mut left = max;
-    let mut others = bytes.len();
-    for bytes in bytes {
-        let each = left / others;
-        if bytes > each {
-            return each;
+fn total_bytes(histories: &[&mut History]) -> usize {
+    histories.iter().map(|history| history.bytes()).sum()
+}
+
+/// Returns the size to which the largest histories must be cut, so that the total is within `max`.
+///
+/// It goes through the histories from the smallest. Each keeps its size as long as that is within an equal share of the
+/// bytes that are left.
+fn level(mut sizes: Vec<usize>, max: usize) -> usize {
+    sizes.sort_unstable();
+    let mut bytes_left = max;
+    let mut histories_left = sizes.len();
+    for size in sizes {
+        let equal_share = bytes_left / histories_left;
+        if size > equal_share {
+            return equal_share;
         }
-        left -= bytes;
-        others -= 1;
+        bytes_left -= size;
+        histories_left -= 1;
     }
     usize::MAX
 }

@@ -180,7 +180,7 @@ fn the_budget_holds_by_trimming_the_longest_histories() {
             let which = (draw.below(40) * draw.below(40) / 40) as usize;
             let before = all[which].bytes();
             add(&mut all[which], at, &any(&mut draw), draw.below(9) as u32);
-            if budget.changed(before, all[which].bytes()) {
+            if budget.record_change(before, all[which].bytes()) {
                 budget.trim(all.iter_mut());
             }
             let bytes: usize = all.iter().map(History::bytes).sum();
@@ -200,7 +200,7 @@ fn the_newest_record_stays_even_over_budget() {
         let history = &mut all[at as usize % 50];
         let before = history.bytes();
         add(history, at, &Ok(decision(at as i32, 1.0, &[])), at as u32);
-        if budget.changed(before, history.bytes()) {
+        if budget.record_change(before, history.bytes()) {
             budget.trim(all.iter_mut());
         }
     }

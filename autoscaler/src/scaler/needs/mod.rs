@@ -1,4 +1,4 @@
-//! How a revision's demand reaches the deciders of its dependencies.
+//! Tells each decider what its dependants need of it, and has it evaluated when that changes.
 
 #[cfg(test)]
 mod tests;
@@ -12,37 +12,38 @@ use model::service::Order;
 use std::sync::Arc;
 
 impl Autoscaler {
-    /// Evaluates the revisions whose need has changed, so that their orders go with the wake-up that caused it.
+    /// Evaluates the revisions whose need has changed, and adds their orders to `orders`. A service that wakes and its
+    /// dependencies are thus ordered together.
     pub(super) fn evaluate_dependencies(&self, deciders: &mut Deciders, orders: &mut Vec<Order>, now: Moment) {
-        for id in self.pass_needs(deciders, now) {
+        for id in self.update_needs(deciders, now) {
             let Some(decider) = deciders.get_mut(&id) else { continue };
-            let effect = self.pass(decider, &Input::Due, now);
-            orders.extend(deciders.order(effect));
+            let effect = self.apply_input(decider, &Input::Due, now);
+            orders.extend(deciders.settle(effect));
         }
-        // One of them may have gone idle in that evaluation.
+        // A dependency may have gone idle in its evaluation, which changes the needs again.
         self.schedule_dependencies(deciders, now);
     }
 
     /// Makes the revisions whose need has changed due before all others.
     pub(super) fn schedule_dependencies(&self, deciders: &mut Deciders, now: Moment) {
-        for id in self.pass_needs(deciders, now) {
-            deciders.again(&id);
+        for id in self.update_needs(deciders, now) {
+            deciders.make_due(&id);
             self.work_due.notify_one();
         }
     }
 
-    /// Returns the revisions whose need has changed.
-    fn pass_needs(&self, deciders: &mut Deciders, now: Moment) -> Vec<RevisionId> {
+    /// Gives each decider its new need, if that has changed. Returns the revisions of those deciders.
+    fn update_needs(&self, deciders: &mut Deciders, now: Moment) -> Vec<RevisionId> {
         let changed = deciders.changed_needs();
         for (id, need) in &changed {
             if let Some(decider) = deciders.get_mut(id) {
-                self.tap.pass(decider, &Input::Need(need), now);
+                self.tap.apply(decider, &Input::Need(need), now);
             }
         }
         changed.into_iter().map(|(id, _)| id).collect()
     }
 
-    /// The service that keeps a revision from zero, if one does.
+    /// Returns the service that keeps a revision from zero, if there is one.
     #[doc(hidden)]
     pub fn needed_by(&self, revision: &RevisionId) -> Option<Arc<str>> {
         self.deciders.lock().get(revision)?.needs.need.by().cloned()

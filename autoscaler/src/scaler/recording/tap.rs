@@ -1,4 +1,4 @@
-//! Copies the deciders' inputs to active recordings. Without one, it costs a single flag check.
+//! Copies the deciders' inputs to the running recordings. While there are none, an input costs a single flag check.
 
 use super::decided::Decided;
 use super::line::{Gap, Gone, Head, InputLine, Line, RecordedInput, RevisionLine};
@@ -9,21 +9,14 @@ use crate::scaler::config::Config;
 use crate::scaler::decider::{Decider, Effect, Input};
 use model::moment::Moment;
 use model::revision::RevisionId;
-use model::service::ServiceView;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A new decider has no state yet, so it needs no checkpoint.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum IsNew {
-    Yes,
-    No,
-}
-
-/// Callers hold the deciders' lock, which orders the inputs.
+/// The running recordings. Callers hold the deciders' lock, which keeps the recorded inputs in order.
 #[derive(Default)]
 pub(crate) struct Tap {
+    /// Whether there may be a recording. It saves locking `recorders` when there is none.
     is_on: AtomicBool,
     recorders: Mutex<Recorders>,
 }
@@ -31,26 +24,37 @@ pub(crate) struct Tap {
 #[derive(Default)]
 struct Recorders {
     all: Vec<Recorder>,
+    /// Whether the autoscaler is shutting down.
     ended: bool,
 }
 
+/// Writes one recording, which is divided into files that can each be replayed on their own.
 struct Recorder {
     lines: Lines,
     head: Head,
+    /// The size after which a new file starts.
     file_bytes: u64,
-    /// Bytes written to the current file; `None` until its head is written.
+    /// The bytes written to the current file; `None` until its head is written.
     written: Option<u64>,
     /// The number of each revision that the current file has introduced.
     numbers: HashMap<RevisionId, u32>,
-    next: u32,
-    /// Inputs dropped since the last gap line.
+    next_number: u32,
+    /// The number of inputs dropped since the last gap line.
     lost: u64,
 }
 
+/// Whether a decider has just been created. If so it has no state yet, and needs no checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IsNew {
+    Yes,
+    No,
+}
+
 impl Tap {
+    /// Starts a recording.
     pub(crate) fn attach(&self, config: &Config, ask: Ask, now: Moment) -> Result<Recording, Refused> {
         let mut recorders = self.recorders.lock();
-        recorders.all.retain(|recorder| !recorder.lines.is_closed());
+        recorders.remove_closed();
         if recorders.ended {
             return Err(Refused::Ending);
         }
@@ -58,10 +62,15 @@ impl Tap {
             return Err(Refused::TooMany);
         }
         let (lines, recording) = stream::pair();
-        let head = Head::of(config, ask.services, now);
-        let file_bytes = ask.file_bytes;
-        let numbers = HashMap::new();
-        let mut recorder = Recorder { lines, head, file_bytes, written: None, numbers, next: 0, lost: 0 };
+        let mut recorder = Recorder {
+            lines,
+            head: Head::of(config, ask.services, now),
+            file_bytes: ask.file_bytes,
+            written: None,
+            numbers: HashMap::new(),
+            next_number: 0,
+            lost: 0,
+        };
         recorder.write_preamble(now);
         recorders.all.push(recorder);
         self.is_on.store(true, Ordering::Relaxed);
@@ -71,7 +80,10 @@ impl Tap {
     /// Ends all recordings and rejects new ones.
     pub(crate) fn end(&self, now: Moment) {
         let mut recorders = self.recorders.lock();
-        recorders.all.iter_mut().for_each(|recorder| _ = recorder.write_preamble(now));
+        for recorder in &mut recorders.all {
+            // A recording that has lost its last inputs must end with a gap line.
+            recorder.write_preamble(now);
+        }
         *recorders = Recorders { all: Vec::new(), ended: true };
         self.is_on.store(false, Ordering::Relaxed);
     }
@@ -80,69 +92,93 @@ impl Tap {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Applies an input to a decider and records it.
-    pub(crate) fn pass(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
+    /// Applies an input to a decider, and records the input with the decision that it causes.
+    pub(crate) fn apply(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
         if !self.is_on() {
             return decider.apply(input, now);
         }
         let mut recorders = self.recorders.lock();
-        recorders.all.retain(|recorder| !recorder.lines.is_closed());
+        recorders.remove_closed();
         self.is_on.store(!recorders.all.is_empty(), Ordering::Relaxed);
-        let mut matching: Vec<&mut Recorder> =
-            recorders.all.iter_mut().filter(|of| of.wants(&decider.view, &decider.id)).collect();
-        matching.iter_mut().for_each(|recorder| recorder.introduce(decider, IsNew::No, now));
-        let got = (!matching.is_empty()).then(|| RecordedInput::of(input, decider));
+        let mut matching: Vec<_> = recorders.all.iter_mut().filter(|recorder| recorder.wants(decider)).collect();
+        if matching.is_empty() {
+            return decider.apply(input, now);
+        }
+        // A checkpoint and a recorded input both refer to the decider's state before the input.
+        for recorder in &mut matching {
+            recorder.introduce(decider, IsNew::No, now);
+        }
+        let got = RecordedInput::of(input, decider);
         let effect = decider.apply(input, now);
-        if let Some(got) = got {
-            let decided = effect.decided().map(Decided::of);
-            let mut line = Line::Input(InputLine { n: 0, now: now.unix_nanos(), got, decided }.into());
-            matching.into_iter().for_each(|recorder| recorder.write_input(&decider.id, &mut line));
+        let decided = effect.decided().map(Decided::of);
+        let mut line = Line::Input(InputLine { n: 0, now: now.unix_nanos(), got, decided }.into());
+        for recorder in matching {
+            recorder.write_input(&decider.id, &mut line);
         }
         effect
     }
 
-    /// Records the creation of a decider.
-    pub(crate) fn begun(&self, decider: &Decider, now: Moment) {
-        if self.is_on() {
-            let mut recorders = self.recorders.lock();
-            let matching = recorders.all.iter_mut().filter(|of| of.wants(&decider.view, &decider.id));
-            matching.for_each(|recorder| recorder.introduce(decider, IsNew::Yes, now));
+    /// Records the creation of a decider that has no state yet.
+    pub(crate) fn record_creation(&self, decider: &Decider, now: Moment) {
+        if !self.is_on() {
+            return;
+        }
+        for recorder in &mut self.recorders.lock().all {
+            if recorder.wants(decider) {
+                recorder.introduce(decider, IsNew::Yes, now);
+            }
         }
     }
 
-    /// Records the removal of a decider.
-    pub(crate) fn gone(&self, id: &RevisionId, now: Moment) {
-        if self.is_on() {
-            self.recorders.lock().all.iter_mut().for_each(|recorder| recorder.forget(id, now));
+    pub(crate) fn record_removal(&self, id: &RevisionId, now: Moment) {
+        if !self.is_on() {
+            return;
+        }
+        for recorder in &mut self.recorders.lock().all {
+            recorder.write_removal(id, now);
         }
     }
 }
 
+impl Recorders {
+    /// Removes the recorders whose reader has gone.
+    fn remove_closed(&mut self) {
+        self.all.retain(|recorder| !recorder.lines.is_closed());
+    }
+}
+
+/// Whether `name` is the name of the decider's service, of its revision, or the revision's `namespace/name`.
+fn is_named(decider: &Decider, name: &str) -> bool {
+    let id = &decider.id;
+    *name == *decider.view.spec.service || *name == *id.name || name.split_once('/') == Some((&id.namespace, &id.name))
+}
+
 impl Recorder {
-    fn wants(&self, view: &ServiceView, id: &RevisionId) -> bool {
-        let matches = |name: &String| {
-            *name == *view.spec.service || *name == *id.name || name.split_once('/') == Some((&id.namespace, &id.name))
-        };
-        self.head.services.is_empty() || self.head.services.iter().any(matches)
+    /// Whether the recording includes the decider's revision.
+    fn wants(&self, decider: &Decider) -> bool {
+        self.head.services.is_empty() || self.head.services.iter().any(|name| is_named(decider, name))
     }
 
     /// Writes a line. Returns false if the buffer is full.
     fn put(&mut self, line: &Line) -> bool {
         let Ok(text) = serde_json::to_vec(line) else { return false };
-        let put = self.lines.put(&text);
-        if put && let Some(written) = &mut self.written {
+        if !self.lines.put(&text) {
+            return false;
+        }
+        if let Some(written) = &mut self.written {
             *written += text.len() as u64 + 1;
         }
-        put
+        true
     }
 
-    /// Writes a head and a gap line if they are due. Returns false if the buffer is full.
+    /// Writes the lines that must precede any other: the head of a new file, and a gap line if inputs were dropped.
+    /// Returns false if the buffer is full.
     fn write_preamble(&mut self, now: Moment) -> bool {
         if self.written.is_some_and(|written| written >= self.file_bytes) {
-            // Each file must be readable on its own.
+            // Each file must be readable on its own, so the next one introduces all revisions again.
             self.numbers.clear();
             self.written = None;
-            self.next = 0;
+            self.next_number = 0;
             self.head.part += 1;
         }
         if self.written.is_none() {
@@ -152,31 +188,39 @@ impl Recorder {
             }
             self.written = Some(0);
         }
-        if self.lost > 0 && self.put(&Line::Gap(Gap { now: now.unix_nanos(), lost: self.lost })) {
+        if self.lost > 0 {
+            if !self.put(&Line::Gap(Gap { now: now.unix_nanos(), lost: self.lost })) {
+                return false;
+            }
             self.lost = 0;
         }
-        self.lost == 0
+        true
     }
 
-    /// Writes a revision line, unless the current file has one.
+    /// Writes the line that introduces a revision, unless the current file has one.
     fn introduce(&mut self, decider: &Decider, is_new: IsNew, now: Moment) {
-        if !self.write_preamble(now) || self.numbers.contains_key(&decider.id) {
+        let has_room = self.write_preamble(now);
+        if !has_room || self.numbers.contains_key(&decider.id) {
             return;
         }
-        let begun = RevisionLine {
-            n: self.next,
+        let line = RevisionLine {
+            n: self.next_number,
             now: now.unix_nanos(),
             id: decider.id.to_string(),
             view: View::whole(&decider.view),
-            state: (is_new == IsNew::No).then(|| decider.checkpoint()),
+            state: match is_new {
+                IsNew::Yes => None,
+                IsNew::No => Some(decider.checkpoint()),
+            },
         };
-        if self.put(&Line::Revision(begun.into())) {
-            self.numbers.insert(decider.id.clone(), self.next);
-            self.next = self.next.wrapping_add(1);
+        if self.put(&Line::Revision(line.into())) {
+            self.numbers.insert(decider.id.clone(), self.next_number);
+            self.next_number = self.next_number.wrapping_add(1);
         }
     }
 
-    /// Writes an input line. After a dropped input, the revision must be introduced again.
+    /// Writes an input line, with this recording's number for the revision. After a dropped input, the revision must be
+    /// introduced again.
     fn write_input(&mut self, id: &RevisionId, line: &mut Line) {
         let Some(&n) = self.numbers.get(id) else {
             self.lost += 1;
@@ -191,7 +235,7 @@ impl Recorder {
         }
     }
 
-    fn forget(&mut self, id: &RevisionId, now: Moment) {
+    fn write_removal(&mut self, id: &RevisionId, now: Moment) {
         let Some(n) = self.numbers.remove(id) else { return };
         if !self.put(&Line::Gone(Gone { n, now: now.unix_nanos() })) {
             self.lost += 1;

@@ -1,4 +1,4 @@
-//! How the sources of CPU, memory and trigger readings reach the deciders.
+//! Passes the settings and the readings of CPU, memory and triggers to the deciders.
 
 #[cfg(test)]
 mod tests;
@@ -22,30 +22,40 @@ impl Autoscaler {
         }
         let mut deciders = self.deciders.lock();
         if let Some(decider) = deciders.get_mut(revision) {
-            if decider.signals.as_ref().map(|signals| &signals.spec) != spec.as_ref() {
-                self.tap.pass(decider, &Input::Signals(spec.as_ref()), now);
+            let current = decider.signals.as_ref().map(|signals| &signals.spec);
+            if current != spec.as_ref() {
+                self.tap.apply(decider, &Input::Signals(spec.as_ref()), now);
             }
             return;
         }
-        match (deciders.unclaimed.get_mut(revision), spec) {
-            (Some(signals), Some(spec)) => signals.configure(spec, now),
-            (None, Some(spec)) => _ = deciders.unclaimed.insert(revision.clone(), Signals::new(spec, now).into()),
-            (_, None) => _ = deciders.unclaimed.remove(revision),
+        let Some(spec) = spec else {
+            deciders.unclaimed_signals.remove(revision);
+            return;
+        };
+        if let Some(signals) = deciders.unclaimed_signals.get_mut(revision) {
+            signals.configure(spec, now);
+        } else {
+            deciders.unclaimed_signals.insert(revision.clone(), Signals::new(spec, now).into());
         }
     }
 
-    /// Stores a reading for the next decision. One that wakes the revision makes it due at once:
-    /// [`run`](super::run) then decides, and a simulation calls [`Autoscaler::decide`].
+    /// Stores a reading for the next decision. A reading that wakes the revision makes it due at once.
+    /// [`run`](super::run) then evaluates it, while a simulation must call [`Autoscaler::decide`].
     pub fn observe(&self, revision: &RevisionId, reading: &Reading, now: Moment) {
         let mut deciders = self.deciders.lock();
-        if let Some(signals) = deciders.unclaimed.get_mut(revision) {
-            return signals.observe(reading, 0, now);
+        if let Some(signals) = deciders.unclaimed_signals.get_mut(revision) {
+            let ready_pods = 0;
+            signals.observe(reading, ready_pods, now);
+            return;
         }
-        let Some(decider) = deciders.get_mut(revision).filter(|decider| decider.signals.is_some()) else { return };
+        let Some(decider) = deciders.get_mut(revision) else { return };
+        if decider.signals.is_none() {
+            return;
+        }
         let was_woken = decider.is_woken_by_trigger(now);
-        self.tap.pass(decider, &Input::Reading(reading), now);
+        self.tap.apply(decider, &Input::Reading(reading), now);
         if !was_woken && decider.is_woken_by_trigger(now) {
-            deciders.again(revision);
+            deciders.make_due(revision);
             self.work_due.notify_one();
         }
     }

@@ -1,0 +1,103 @@
+//! Passes the load that pods and activators report to the deciders.
+
+use super::decider::{Input, Target};
+use super::{Autoscaler, PREFETCH_BATCH};
+use crate::stats::grpc::rows::Row;
+use model::moment::Moment;
+use model::revision::RevisionId;
+use model::service::Order;
+use model::stat::StatBatch;
+use policy::load::scrape::Outcome;
+use policy::scaling::capacity::Responses;
+use runtime::telemetry::stats::Report;
+use std::time::Duration;
+
+impl Autoscaler {
+    /// Records a report's stats, and a sidecar's count of responses if the report has one. Returns the orders that
+    /// pokes among the stats caused.
+    pub(crate) fn record_report(&self, report: &Report, now: Moment) -> Vec<Order> {
+        if let Some(responses) = report.responses
+            && let [(revision, _)] = &report.batch.stats[..]
+        {
+            self.record_responses(revision, responses, now);
+        }
+        self.record_stats(&report.batch, now)
+    }
+
+    /// Records one pod's count of responses.
+    #[doc(hidden)]
+    pub fn record_responses(&self, revision: &RevisionId, responses: Responses, now: Moment) {
+        if let Some(decider) = self.deciders.lock().get_mut(revision)
+            && decider.has_use_for(&responses)
+        {
+            self.tap.apply(decider, &Input::Responses(responses), now);
+        }
+    }
+
+    /// Records stats, and returns the orders that pokes among them caused.
+    #[doc(hidden)]
+    pub fn record_stats(&self, batch: &StatBatch, now: Moment) -> Vec<Order> {
+        let mut deciders = self.deciders.lock();
+        let mut orders = Vec::new();
+        for (id, stat) in &batch.stats {
+            let Some(decider) = deciders.get_mut(id) else { continue };
+            let mut effect = self.apply_input(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
+            // Knative's stat link cannot mark a burst as urgent, so a burst is recognized by its size.
+            let is_under_knative = self.reconciler.is_some();
+            if is_under_knative && effect.decided().is_none() && decider.is_outgrown_by(stat) {
+                effect = self.apply_input(decider, &Input::Due, now);
+            }
+            orders.extend(deciders.settle(effect));
+        }
+        self.evaluate_dependencies(&mut deciders, &mut orders, now);
+        orders
+    }
+
+    /// Records the stats of a gRPC stream, and returns the orders that pokes among them caused. It is faster than
+    /// [`Autoscaler::record_stats`], because each row caches the indexes of its decider and of its reporter.
+    pub(crate) fn ingest_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
+        let mut deciders = self.deciders.lock();
+        let mut orders = Vec::new();
+        for batch in rows.chunks_mut(PREFETCH_BATCH) {
+            let indexes = batch.iter().map(|row| row.found);
+            deciders.prefetch(indexes, |position, decider| decider.prefetch(at, batch[position].reporter));
+            for row in batch {
+                let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else { continue };
+                // `apply_row` bypasses the recordings and the reconciler.
+                let effect = if self.tap.is_on() || self.reconciler.is_some() {
+                    self.apply_input(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
+                } else {
+                    decider.apply_row(at, &mut row.stat, &mut row.reporter, now)
+                };
+                orders.extend(deciders.settle(effect));
+            }
+        }
+        self.evaluate_dependencies(&mut deciders, &mut orders, now);
+        orders
+    }
+
+    /// Returns the revisions that have pods to scrape.
+    pub(crate) fn targets(&self, now: Moment) -> Vec<Target> {
+        self.deciders.lock().iter().filter_map(|decider| decider.scrape_target(now)).collect()
+    }
+
+    /// Records a scrape round and returns its outcome, or `None` if the revision was deleted.
+    ///
+    /// `conclude` computes the outcome. It is given a function that tells whether a pod pushes its own stats.
+    pub fn scraped(
+        &self,
+        revision: &RevisionId,
+        now: Moment,
+        took: Duration,
+        conclude: impl FnOnce(&dyn Fn(&str) -> bool) -> Outcome,
+    ) -> Option<Outcome> {
+        let mut deciders = self.deciders.lock();
+        let decider = deciders.get_mut(revision)?;
+        let outcome = conclude(&|pod| decider.is_pushed_by(pod, now));
+        self.tap.apply(decider, &Input::Scraped { outcome: &outcome, took }, now);
+        if let Some(reconciler) = &self.reconciler {
+            reconciler.scraped(revision, outcome.stat.as_ref().err().copied());
+        }
+        Some(outcome)
+    }
+}
