@@ -24,38 +24,45 @@ pub trait Reports {
     fn health(&self) -> Page;
 }
 
-/// `/status` of the autoscaler's program.
+/// The document that the `autoscaler` program serves at `/status`.
 #[derive(Serialize, Deserialize)]
 pub struct Status {
     pub version: String,
-    /// It describes one replica, so `zeroscale status --kube` leaves it out.
+    /// The state of the snapshot file. Each replica has its own, so `zeroscale status --kube` leaves this field out.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotStatus>,
-    /// Why the state file is not saved at present.
+    /// The error that currently prevents saving the state file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_error: Option<String>,
     pub revisions: Vec<RevisionReport>,
 }
 
+/// The results of reading the snapshot file.
 #[derive(Serialize)]
 pub struct SnapshotStatus {
-    /// 0 until a valid snapshot has been read.
+    /// The current snapshot's version, or 0 until a valid snapshot has been read.
     pub version: u64,
     /// The file's current error.
     pub fault: Option<Arc<str>>,
+    /// The number of changes to the file that were applied.
     pub good: u64,
+    /// The number of changes to the file that were rejected.
     pub bad: u64,
 }
 
-/// `None` for an unknown path.
+/// Responds to a request for one of the shared routes. Returns `None` for any other path.
 pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Option<Response<Body>> {
     let query = uri.query().unwrap_or_default();
     let path = uri.path();
-    if !matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) && !path.starts_with(api::PREFIX) {
+    let is_shared_route =
+        matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) || path.starts_with(api::PREFIX);
+    if !is_shared_route {
         return None;
     }
+    if method != Method::GET {
+        return Some(get_only().map(Either::Left));
+    }
     let page = match path {
-        _ if method != Method::GET => get_only(),
         recording::PATH => return Some(recording::answer(reports.autoscaler(), query)),
         "/status" => reports.status(query).await,
         "/metrics" => reports.metrics().await,
@@ -83,6 +90,7 @@ pub async fn in_background(render: impl FnOnce() -> Page + Send + 'static) -> Pa
     rendered.unwrap_or_else(|error| plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
+/// Returns the 405 response to a method other than GET.
 pub fn get_only() -> Page {
     let mut refusal = plain(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
     refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
@@ -104,9 +112,9 @@ pub fn prometheus(text: String) -> Page {
     page(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
 }
 
-fn page(code: StatusCode, kind: &'static str, body: String) -> Page {
+fn page(code: StatusCode, content_type: &'static str, body: String) -> Page {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = code;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }

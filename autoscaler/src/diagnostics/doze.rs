@@ -11,16 +11,19 @@ use serde::{Deserialize, Serialize};
 pub struct DozeReport {
     /// How long the pod has dozed.
     pub for_seconds: f64,
-    /// `None` until it is paged out, and where nothing measures it.
+    /// The pod's memory before it was paged out. `None` until the pod is paged out, or if the platform does not
+    /// measure memory.
     pub before_mib: Option<u64>,
+    /// The pod's memory after it was paged out and warmed up. `None` whenever `before_mib` is.
     pub after_mib: Option<u64>,
-    /// Why less came back than could have: a message for each reason code.
+    /// The reasons why the doze freed less memory than it could have, as a message for each reason code.
     pub problems: Problems,
     /// The memory and the problems in a sentence.
     pub summary: String,
 }
 
 impl DozeReport {
+    /// Returns `None` unless a pod dozes.
     pub(crate) fn of(view: &ServiceView, now: Moment) -> Option<DozeReport> {
         let state = doze::dozing_state(view)?;
         let memory = state.memory.map(|(before, after)| (mebibytes(before), mebibytes(after)));

@@ -15,15 +15,9 @@ pub type Body = Either<Full<Bytes>, Recording>;
 
 /// Starts a recording. Responds with 400 to an invalid query, and with 503 if the autoscaler refuses.
 pub fn answer(autoscaler: &Autoscaler, query: &str) -> Response<Body> {
-    let error = |code: StatusCode, why: &str| {
-        let mut error = Response::new(Either::Left(Full::from(format!("{why}\n"))));
-        *error.status_mut() = code;
-        error.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        error
-    };
     let ask = match Ask::parse(query) {
         Ok(ask) => ask,
-        Err(why) => return error(StatusCode::BAD_REQUEST, &why),
+        Err(message) => return error_response(StatusCode::BAD_REQUEST, &message),
     };
     match autoscaler.record(ask) {
         Ok(recording) => {
@@ -31,6 +25,13 @@ pub fn answer(autoscaler: &Autoscaler, query: &str) -> Response<Body> {
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
             response
         }
-        Err(refused) => error(StatusCode::SERVICE_UNAVAILABLE, refused.as_str()),
+        Err(refused) => error_response(StatusCode::SERVICE_UNAVAILABLE, refused.as_str()),
     }
+}
+
+fn error_response(code: StatusCode, message: &str) -> Response<Body> {
+    let mut response = Response::new(Either::Left(Full::from(format!("{message}\n"))));
+    *response.status_mut() = code;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
 }
