@@ -14,215 +14,335 @@ use std::sync::Arc;
 
 /// Knative's instrumentation scope, as its exporter writes it.
 const SCOPE: &str = "knative.dev/serving/pkg/autoscaler";
-/// The duration of a round of scrapes.
-const DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
+/// The name of the histogram of how long a round of scrapes takes.
+const SCRAPE_DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
+const REVISION_LABEL: &str = "kn_revision_name";
 
 /// A copy of one revision's values, so that rendering does not hold the deciders' lock.
 pub(crate) struct Row {
     id: RevisionId,
     view: Arc<ServiceView>,
-    desired: i32,
-    excess: i32,
-    panics: bool,
-    averages: Option<(f64, f64)>,
+    /// The pod count before the scale bounds; `None` while it is unknown.
+    desired: Option<u32>,
+    /// The pod count after the scale bounds.
+    wanted: Option<i32>,
+    /// The ready pods at the last decision.
     ready: Option<u32>,
-    requested: Option<i32>,
+    excess_burst_capacity: i32,
+    in_panic: bool,
+    stable_load: Option<f64>,
+    panic_load: Option<f64>,
     decisions: u64,
     wakes: u64,
-    durations: Durations,
+    scrape_durations: Durations,
     signals: Option<Arc<SignalsReport>>,
 }
 
 impl Row {
     pub(crate) fn of(id: &RevisionId, decider: &Decider) -> Row {
+        let (stable_load, panic_load) = decider.averages().unzip();
         Row {
             id: id.clone(),
             view: decider.view.clone(),
-            desired: decider.status.desired,
-            excess: decider.status.excess_burst_capacity,
-            panics: decider.is_in_panic(),
-            averages: decider.averages(),
+            desired: u32::try_from(decider.status.desired).ok(),
+            wanted: decider.requested,
             ready: decider.ready_then(),
-            requested: decider.requested,
+            excess_burst_capacity: decider.status.excess_burst_capacity,
+            in_panic: decider.is_in_panic(),
+            stable_load,
+            panic_load,
             decisions: decider.decisions,
             wakes: decider.wakes.count,
-            durations: decider.durations.clone(),
+            scrape_durations: decider.durations.clone(),
             signals: decider.signals_report().cloned(),
         }
     }
+
+    /// Returns `value` only if the revision scales on `metric`.
+    fn if_scaled_on(&self, metric: Metric, value: Option<f64>) -> Option<f64> {
+        if self.view.spec.scale.metric == metric { value } else { None }
+    }
+
+    /// Returns whether a pod dozes, or `None` if the revision may not doze.
+    fn is_dozing(&self) -> Option<bool> {
+        if !doze::is_enabled(&self.view.spec) {
+            return None;
+        }
+        Some(doze::dozing_state(&self.view).is_some())
+    }
+
+    /// Returns the dozing pod's memory in bytes, before and after it was paged out.
+    fn doze_memory(&self) -> Option<(u64, u64)> {
+        doze::dozing_state(&self.view)?.memory
+    }
 }
 
-const OWN: &[Family] = &[
-    ("zeroscale_autoscaler_desired_pods", "Desired pods, before bounds.", |d| {
-        (d.desired >= 0).then_some(f64::from(d.desired))
-    }),
-    ("zeroscale_autoscaler_wanted_pods", "Desired pods, after bounds and scale-to-zero.", |d| {
-        d.requested.map(f64::from)
-    }),
-    ("zeroscale_autoscaler_ready_pods", "Ready pods at the last decision.", |d| d.ready.map(f64::from)),
-    ("zeroscale_autoscaler_stable_load", "Average load over the stable window.", |d| d.averages.map(|of| of.0)),
-    ("zeroscale_autoscaler_panic_load", "Average load over the panic window.", |d| d.averages.map(|of| of.1)),
-    ("zeroscale_autoscaler_panic_mode", "1 in panic mode.", |d| Some(if d.panics { 1.0 } else { 0.0 })),
-    (
-        "zeroscale_autoscaler_excess_burst_capacity",
-        "Spare load before the activator must be in the path; negative = it must.",
-        |d| Some(f64::from(d.excess)),
-    ),
-    ("zeroscale_autoscaler_decisions_total", "Decisions made.", |d| Some(d.decisions as f64)),
-    ("zeroscale_autoscaler_wakes_total", "Wake-ups from zero or from a doze, whatever caused them.", |d| {
-        Some(d.wakes as f64)
-    }),
-    ("zeroscale_autoscaler_dozing", "1 while the last pod dozes; only for services that may doze.", |d| {
-        doze::is_enabled(&d.view.spec).then(|| doze::dozing_state(&d.view).is_some().into())
-    }),
-    ("zeroscale_autoscaler_doze_before_bytes", "A dozing pod's memory before it was paged out.", |d| {
-        Some(doze::dozing_state(&d.view)?.memory?.0 as f64)
-    }),
-    ("zeroscale_autoscaler_doze_after_bytes", "A dozing pod's memory after its warm-up.", |d| {
-        Some(doze::dozing_state(&d.view)?.memory?.1 as f64)
-    }),
-];
-
-const DOZE_PROBLEMS: &[Family<String>] =
-    &[("zeroscale_autoscaler_doze_problem", "1 for each reason why a dozing pod gives less back.", |_| Some(1.0))];
-
-/// One series for each resource and trigger.
-const SIGNALS: &[Family<SignalReport>] = &[
-    (
-        "zeroscale_autoscaler_signal_value",
-        "A signal's value at the last decision; a resource's is in percent of its request, cores or bytes.",
-        |signal| signal.value,
-    ),
-    ("zeroscale_autoscaler_signal_target", "A signal's target, in the unit of its value.", |signal| signal.target),
-    ("zeroscale_autoscaler_signal_desired_pods", "Pods that a signal asks for.", |signal| signal.pods.map(f64::from)),
-    ("zeroscale_autoscaler_signal_active", "1 while a trigger is active.", |signal| is(signal, &[State::Active])),
-    ("zeroscale_autoscaler_signal_failing", "1 while a signal fails or its reading is too old.", |signal| {
-        is(signal, &[State::Failing, State::Stale, State::Fallback])
-    }),
-    ("zeroscale_autoscaler_signal_fallback", "1 while a trigger's fallback applies.", |signal| {
-        is(signal, &[State::Fallback])
-    }),
-];
-
-fn is(signal: &SignalReport, states: &[State]) -> Option<f64> {
-    Some(states.iter().any(|state| signal.is(*state)).into())
+/// A counter or a gauge that has one series for each `T`.
+struct Family<T> {
+    name: &'static str,
+    help: &'static str,
+    /// Reads a series' value. `None` omits the series.
+    value: fn(&T) -> Option<f64>,
 }
 
-/// A metric's name, help text and value. `None` omits the series.
-type Family<T = Row> = (&'static str, &'static str, fn(&T) -> Option<f64>);
-
-const FAMILIES: &[Family] = &[
-    ("kn_revision_pods_desired", "Desired pods, before bounds.", |d| (d.desired >= 0).then_some(f64::from(d.desired))),
-    ("kn_revision_capacity_excess", "Spare capacity beyond the target burst capacity.", |d| Some(f64::from(d.excess))),
-    ("kn_revision_panic_mode", "1 in panic.", |d| Some(if d.panics { 1.0 } else { 0.0 })),
-    ("kn_revision_concurrency_stable", "Average over the stable window.", |d| {
-        of(d, Metric::Concurrency, Number::Stable)
-    }),
-    ("kn_revision_concurrency_panic", "Average over the panic window.", |d| of(d, Metric::Concurrency, Number::Panic)),
-    ("kn_revision_concurrency_target", "Load that one pod should carry.", |d| {
-        of(d, Metric::Concurrency, Number::Target)
-    }),
-    ("kn_revision_rps_stable_per_second", "Average over the stable window.", |d| of(d, Metric::Rps, Number::Stable)),
-    ("kn_revision_rps_panic_per_second", "Average over the panic window.", |d| of(d, Metric::Rps, Number::Panic)),
-    ("kn_revision_rps_target_per_second", "Load that one pod should carry.", |d| of(d, Metric::Rps, Number::Target)),
-    ("kn_revision_pods_requested", "Pods wanted.", |d| d.requested.map(f64::from)),
-    ("kn_revision_pods_count", "Ready pods.", |d| Some(d.view.count(Pod::takes_requests).into())),
-    ("kn_revision_pods_not_ready_count", "Pods that are not ready.", |d| {
-        Some(d.view.count(|pod| !pod.takes_requests()).into())
-    }),
-    ("kn_revision_pods_pending_count", "Starting pods.", |d| Some(d.view.count(Pod::is_starting).into())),
-    ("kn_revision_pods_terminating_count", "Terminating pods.", |d| Some(d.view.count(Pod::is_leaving).into())),
-];
-
-#[derive(Clone, Copy)]
-enum Number {
-    Stable,
-    Panic,
-    Target,
+/// The labels of one series, and the source of its value.
+struct Series<'a, T> {
+    labels: String,
+    source: &'a T,
 }
 
 /// Renders Knative's metrics.
-pub(crate) fn text(rows: &[Row]) -> String {
+pub(crate) fn render_knative(rows: &[Row]) -> String {
+    let mut revisions = Vec::new();
+    for row in rows {
+        revisions.push(Series { labels: prometheus::labels(knative_labels(row)), source: row });
+    }
     let mut out = String::new();
-    let labels: Vec<String> = rows.iter().map(|row| labels(row, true)).collect();
-    families(FAMILIES, rows.iter(), &labels, &mut out);
-    durations(rows, &mut out);
+    write_families(&mut out, KNATIVE_FAMILIES, &revisions);
+    write_scrape_durations(&mut out, rows);
     out
 }
 
 /// Renders Zeroscale's own metrics.
-pub(crate) fn own(rows: &[Row]) -> String {
+pub(crate) fn render_zeroscale(rows: &[Row]) -> String {
+    let mut revisions = Vec::new();
+    let mut signals = Vec::new();
+    let mut doze_problems = Vec::new();
+    for row in rows {
+        let revision = &row.id.to_string();
+        revisions.push(Series { labels: prometheus::labels([("revision", revision)]), source: row });
+        for signal in row.signals.iter().flat_map(|report| &report.sources) {
+            let labels = prometheus::labels([("revision", revision), ("signal", &signal.name), ("type", &signal.kind)]);
+            signals.push(Series { labels, source: signal });
+        }
+        if let Some(doze) = doze::dozing_state(&row.view) {
+            for reason in doze.problems.keys() {
+                let labels = prometheus::labels([("revision", revision), ("reason", reason)]);
+                doze_problems.push(Series { labels, source: reason });
+            }
+        }
+    }
     let mut out = String::new();
-    let labels: Vec<String> = rows.iter().map(|row| prometheus::labels([("revision", row.id.to_string())])).collect();
-    families(OWN, rows.iter(), &labels, &mut out);
-    let signals = rows.iter().flat_map(|row| row.signals.iter().flat_map(|of| &of.sources).map(move |of| (row, of)));
-    let labelled = |(row, of): (&Row, &SignalReport)| {
-        prometheus::labels([("revision", &*row.id.to_string()), ("signal", &*of.name), ("type", &*of.kind)])
-    };
-    let labels: Vec<String> = signals.clone().map(labelled).collect();
-    families(SIGNALS, signals.map(|(_, signal)| signal), &labels, &mut out);
-    let dozing = rows.iter().filter_map(|row| Some((row, doze::dozing_state(&row.view)?)));
-    let problems = dozing.flat_map(|(row, doze)| doze.problems.keys().map(move |reason| (row, reason)));
-    let labelled =
-        |(row, reason): (&Row, &String)| prometheus::labels([("revision", &row.id.to_string()), ("reason", reason)]);
-    let labels: Vec<String> = problems.clone().map(labelled).collect();
-    families(DOZE_PROBLEMS, problems.map(|(_, reason)| reason), &labels, &mut out);
+    write_families(&mut out, REVISION_FAMILIES, &revisions);
+    write_families(&mut out, SIGNAL_FAMILIES, &signals);
+    write_families(&mut out, DOZE_PROBLEM_FAMILIES, &doze_problems);
     out
 }
 
-fn families<'a, T: 'a>(
-    all: &[Family<T>],
-    rows: impl Iterator<Item = &'a T> + Clone,
-    labels: &[String],
-    out: &mut String,
-) {
-    for (name, help, value) in all {
-        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-        let values = rows.clone().zip(labels).filter_map(|(row, labels)| Some((labels, value(row)?)));
-        let mut begun = false;
-        for (labels, value) in values {
-            if !std::mem::replace(&mut begun, true) {
-                header(out, name, help, kind);
+/// Writes each family's header and samples. A family without any value gets no header either.
+fn write_families<T>(out: &mut String, families: &[Family<T>], all_series: &[Series<'_, T>]) {
+    for family in families {
+        let kind = if family.name.ends_with("_total") { "counter" } else { "gauge" };
+        let mut has_header = false;
+        for series in all_series {
+            let Some(value) = (family.value)(series.source) else { continue };
+            if !has_header {
+                header(out, family.name, family.help, kind);
+                has_header = true;
             }
-            sample(out, name, labels, value);
+            sample(out, family.name, &series.labels, value);
         }
     }
 }
 
-/// The histogram has no revision label, so revisions with otherwise equal labels are summed.
-fn durations(rows: &[Row], out: &mut String) {
-    let mut all: BTreeMap<String, Durations> = BTreeMap::new();
-    for row in rows.iter().filter(|row| !row.durations.is_empty()) {
-        all.entry(labels(row, false)).or_default().add(&row.durations);
+/// Writes the histogram of scrape durations. It has no revision label, so revisions whose other labels are equal
+/// share one series.
+fn write_scrape_durations(out: &mut String, rows: &[Row]) {
+    let mut by_labels: BTreeMap<String, Durations> = BTreeMap::new();
+    for row in rows.iter().filter(|row| !row.scrape_durations.is_empty()) {
+        let labels = knative_labels(row).into_iter().filter(|(name, _)| *name != REVISION_LABEL);
+        by_labels.entry(prometheus::labels(labels)).or_default().add(&row.scrape_durations);
     }
-    if !all.is_empty() {
-        header(out, DURATION, "Duration of a scrape round.", "histogram");
+    if !by_labels.is_empty() {
+        header(out, SCRAPE_DURATION, "Duration of a scrape round.", "histogram");
     }
-    all.iter().for_each(|(labels, durations)| durations.histogram().write(out, DURATION, labels, |n| n));
-}
-
-fn of(row: &Row, metric: Metric, number: Number) -> Option<f64> {
-    let spec = &row.view.spec.scale;
-    if spec.metric != metric {
-        return None;
-    }
-    match number {
-        Number::Target => Some(spec.target),
-        Number::Stable => row.averages.map(|(stable, _)| stable),
-        Number::Panic => row.averages.map(|(_, panic)| panic),
+    for (labels, durations) in &by_labels {
+        durations.histogram().write(out, SCRAPE_DURATION, labels, |number| number);
     }
 }
 
-fn labels(row: &Row, with_revision: bool) -> String {
+fn knative_labels(row: &Row) -> [(&'static str, &str); 7] {
     let spec = &row.view.spec;
-    let pairs = [
+    [
         ("k8s_namespace_name", &*row.id.namespace),
         ("kn_configuration_name", &*spec.configuration),
-        ("kn_revision_name", &*row.id.name),
+        (REVISION_LABEL, &*row.id.name),
         ("kn_service_name", &*spec.service),
         ("otel_scope_name", SCOPE),
         ("otel_scope_schema_url", ""),
         ("otel_scope_version", ""),
-    ];
-    prometheus::labels(pairs.into_iter().filter(|(name, _)| with_revision || *name != "kn_revision_name"))
+    ]
+}
+
+const KNATIVE_FAMILIES: &[Family<Row>] = &[
+    Family {
+        name: "kn_revision_pods_desired",
+        help: "Desired pods, before bounds.",
+        value: |row| row.desired.map(f64::from),
+    },
+    Family {
+        name: "kn_revision_capacity_excess",
+        help: "Spare capacity beyond the target burst capacity.",
+        value: |row| Some(row.excess_burst_capacity.into()),
+    },
+    Family { name: "kn_revision_panic_mode", help: "1 in panic.", value: |row| Some(row.in_panic.into()) },
+    Family {
+        name: "kn_revision_concurrency_stable",
+        help: "Average over the stable window.",
+        value: |row| row.if_scaled_on(Metric::Concurrency, row.stable_load),
+    },
+    Family {
+        name: "kn_revision_concurrency_panic",
+        help: "Average over the panic window.",
+        value: |row| row.if_scaled_on(Metric::Concurrency, row.panic_load),
+    },
+    Family {
+        name: "kn_revision_concurrency_target",
+        help: "Load that one pod should carry.",
+        value: |row| row.if_scaled_on(Metric::Concurrency, Some(row.view.spec.scale.target)),
+    },
+    Family {
+        name: "kn_revision_rps_stable_per_second",
+        help: "Average over the stable window.",
+        value: |row| row.if_scaled_on(Metric::Rps, row.stable_load),
+    },
+    Family {
+        name: "kn_revision_rps_panic_per_second",
+        help: "Average over the panic window.",
+        value: |row| row.if_scaled_on(Metric::Rps, row.panic_load),
+    },
+    Family {
+        name: "kn_revision_rps_target_per_second",
+        help: "Load that one pod should carry.",
+        value: |row| row.if_scaled_on(Metric::Rps, Some(row.view.spec.scale.target)),
+    },
+    Family { name: "kn_revision_pods_requested", help: "Pods wanted.", value: |row| row.wanted.map(f64::from) },
+    Family {
+        name: "kn_revision_pods_count",
+        help: "Ready pods.",
+        value: |row| Some(row.view.count(Pod::takes_requests).into()),
+    },
+    Family {
+        name: "kn_revision_pods_not_ready_count",
+        help: "Pods that are not ready.",
+        value: |row| Some(row.view.count(|pod| !pod.takes_requests()).into()),
+    },
+    Family {
+        name: "kn_revision_pods_pending_count",
+        help: "Starting pods.",
+        value: |row| Some(row.view.count(Pod::is_starting).into()),
+    },
+    Family {
+        name: "kn_revision_pods_terminating_count",
+        help: "Terminating pods.",
+        value: |row| Some(row.view.count(Pod::is_leaving).into()),
+    },
+];
+
+const REVISION_FAMILIES: &[Family<Row>] = &[
+    Family {
+        name: "zeroscale_autoscaler_desired_pods",
+        help: "Desired pods, before bounds.",
+        value: |row| row.desired.map(f64::from),
+    },
+    Family {
+        name: "zeroscale_autoscaler_wanted_pods",
+        help: "Desired pods, after bounds and scale-to-zero.",
+        value: |row| row.wanted.map(f64::from),
+    },
+    Family {
+        name: "zeroscale_autoscaler_ready_pods",
+        help: "Ready pods at the last decision.",
+        value: |row| row.ready.map(f64::from),
+    },
+    Family {
+        name: "zeroscale_autoscaler_stable_load",
+        help: "Average load over the stable window.",
+        value: |row| row.stable_load,
+    },
+    Family {
+        name: "zeroscale_autoscaler_panic_load",
+        help: "Average load over the panic window.",
+        value: |row| row.panic_load,
+    },
+    Family {
+        name: "zeroscale_autoscaler_panic_mode",
+        help: "1 in panic mode.",
+        value: |row| Some(row.in_panic.into()),
+    },
+    Family {
+        name: "zeroscale_autoscaler_excess_burst_capacity",
+        help: "Spare load before the activator must be in the path; negative = it must.",
+        value: |row| Some(row.excess_burst_capacity.into()),
+    },
+    Family {
+        name: "zeroscale_autoscaler_decisions_total",
+        help: "Decisions made.",
+        value: |row| Some(row.decisions as f64),
+    },
+    Family {
+        name: "zeroscale_autoscaler_wakes_total",
+        help: "Wake-ups from zero or from a doze, whatever caused them.",
+        value: |row| Some(row.wakes as f64),
+    },
+    Family {
+        name: "zeroscale_autoscaler_dozing",
+        help: "1 while the last pod dozes; only for services that may doze.",
+        value: |row| row.is_dozing().map(f64::from),
+    },
+    Family {
+        name: "zeroscale_autoscaler_doze_before_bytes",
+        help: "A dozing pod's memory before it was paged out.",
+        value: |row| row.doze_memory().map(|(before, _)| before as f64),
+    },
+    Family {
+        name: "zeroscale_autoscaler_doze_after_bytes",
+        help: "A dozing pod's memory after its warm-up.",
+        value: |row| row.doze_memory().map(|(_, after)| after as f64),
+    },
+];
+
+/// The metrics that have one series for each resource and trigger.
+const SIGNAL_FAMILIES: &[Family<SignalReport>] = &[
+    Family {
+        name: "zeroscale_autoscaler_signal_value",
+        help: "A signal's value at the last decision; a resource's is in percent of its request, cores or bytes.",
+        value: |signal| signal.value,
+    },
+    Family {
+        name: "zeroscale_autoscaler_signal_target",
+        help: "A signal's target, in the unit of its value.",
+        value: |signal| signal.target,
+    },
+    Family {
+        name: "zeroscale_autoscaler_signal_desired_pods",
+        help: "Pods that a signal asks for.",
+        value: |signal| signal.pods.map(f64::from),
+    },
+    Family {
+        name: "zeroscale_autoscaler_signal_active",
+        help: "1 while a trigger is active.",
+        value: |signal| Some(signal.has_state(State::Active).into()),
+    },
+    Family {
+        name: "zeroscale_autoscaler_signal_failing",
+        help: "1 while a signal fails or its reading is too old.",
+        value: |signal| Some(is_failing(signal).into()),
+    },
+    Family {
+        name: "zeroscale_autoscaler_signal_fallback",
+        help: "1 while a trigger's fallback applies.",
+        value: |signal| Some(signal.has_state(State::Fallback).into()),
+    },
+];
+
+/// The metrics that have one series for each reason code among a dozing pod's problems.
+const DOZE_PROBLEM_FAMILIES: &[Family<String>] = &[Family {
+    name: "zeroscale_autoscaler_doze_problem",
+    help: "1 for each reason why a dozing pod gives less back.",
+    value: |_| Some(1.0),
+}];
+
+fn is_failing(signal: &SignalReport) -> bool {
+    signal.has_state(State::Failing) || signal.has_state(State::Stale) || signal.has_state(State::Fallback)
 }

@@ -44,14 +44,14 @@ impl Autoscaler {
         self.tap.attach(&self.config, ask, now)
     }
 
-    /// Each revision's pods and recent decisions.
+    /// Returns each revision's pods and recent decisions.
     pub fn status(&self) -> Vec<RevisionStatus> {
         let now = clock::now();
         self.deciders
             .lock()
             .sorted()
             .into_iter()
-            .map(|(id, decider)| status::of(id, decider, now, status::DECISIONS_SHOWN))
+            .map(|(id, decider)| RevisionStatus::of(id, decider, now, status::DECISIONS_SHOWN))
             .collect()
     }
 
@@ -64,7 +64,7 @@ impl Autoscaler {
         Ok(self.explanations(name, at, now)?.into_iter().map(|explanation| explanation.why).collect())
     }
 
-    /// Like [`Autoscaler::why`], and includes the signals' demand.
+    /// Like [`Autoscaler::why`], but also returns the signals' demand and the other details of an [`Explanation`].
     ///
     /// # Errors
     /// As [`Autoscaler::why`].
@@ -72,67 +72,69 @@ impl Autoscaler {
         if at.is_some_and(|at| at > now) {
             return Err(why::Refused::Future);
         }
-        // One query at a time, so that queries use at most one core.
-        let _turn = self.why_lock.lock();
+        // Queries run one at a time, so that they use at most one core.
+        let _query_guard = self.why_lock.lock();
         let mut explanations = Vec::new();
-        let mut refused = None;
-        for id in self.named(name)? {
-            let (inquiry, beat) = {
-                let deciders = self.deciders.lock();
-                let inquiry = deciders.get(&id).map(|decider| Inquiry::new(decider, &deciders, now));
-                (inquiry, deciders.beat(self.config.tick, now))
+        let mut last_refusal = None;
+        for id in self.revisions_named(name)? {
+            let deciders = self.deciders.lock();
+            let Some(decider) = deciders.get(&id) else { continue };
+            let inquiry = Inquiry::new(decider, &deciders, now);
+            let beat = deciders.beat(self.config.tick, now);
+            drop(deciders);
+
+            let result = match at {
+                Some(at) => inquiry.explain_past(at, beat, now),
+                None => Ok(inquiry.explain_present(beat, now)),
             };
-            match (inquiry, at) {
-                (None, _) => {}
-                (Some(inquiry), None) => explanations.push(inquiry.now(beat, now)),
-                (Some(inquiry), Some(at)) => match inquiry.at(at, beat, now) {
-                    Ok(explanation) => explanations.push(explanation),
-                    Err(why) => refused = Some(why),
-                },
+            match result {
+                Ok(explanation) => explanations.push(explanation),
+                Err(refusal) => last_refusal = Some(refusal),
             }
         }
-        match refused {
-            Some(refused) if explanations.is_empty() => Err(refused),
+        // A revision whose history starts too late fails the query only if no other revision is explained.
+        match last_refusal {
+            Some(refusal) if explanations.is_empty() => Err(refusal),
             _ => Ok(explanations),
         }
     }
 
-    /// The revisions that a service name, a revision name or `namespace/name` refers to.
-    fn named(&self, name: &str) -> Result<Vec<RevisionId>, why::Refused> {
+    /// Returns the revisions that a service name, a revision name or `namespace/name` refers to.
+    fn revisions_named(&self, name: &str) -> Result<Vec<RevisionId>, why::Refused> {
         let deciders = self.deciders.lock();
-        if let Some((namespace, short)) = name.split_once('/') {
-            let id = RevisionId::new(namespace, short);
+        if let Some((namespace, revision)) = name.split_once('/') {
+            let id = RevisionId::new(namespace, revision);
             if deciders.get(&id).is_some() {
                 return Ok(vec![id]);
             }
         }
-        let is_meant = |decider: &&Decider| decider.is_called(name);
-        let mut found: Vec<RevisionId> = deciders.iter().filter(is_meant).map(Decider::id).collect();
+        let mut found: Vec<_> = deciders.iter().filter(|decider| decider.is_called(name)).map(Decider::id).collect();
         if found.is_empty() {
             let names: Vec<_> = deciders.iter().flat_map(Decider::names).collect();
             drop(deciders);
-            return Err(why::Refused::Unknown(why::near(name, names.iter().map(|name| &**name))));
+            let suggestions = why::similar_names(name, names.iter().map(|name| &**name));
+            return Err(why::Refused::Unknown(suggestions));
         }
         drop(deciders);
         found.sort_unstable();
-        // Keep the newest revisions, which usually sort last.
-        found.drain(..found.len().saturating_sub(why::REVISIONS_MAX));
+        // The newest revisions usually sort last, so any excess is removed from the front.
+        let excess = found.len().saturating_sub(why::REVISIONS_MAX);
+        found.drain(..excess);
         Ok(found)
     }
 
     /// Renders Knative's metrics for all revisions. Call it on a blocking thread: the text can be
     /// large.
     pub fn exposition(&self) -> String {
-        exposition::text(&self.rows())
+        exposition::render_knative(&self.metric_rows())
     }
 
     /// Like [`Autoscaler::exposition`], for Zeroscale's own metrics.
     pub fn own_exposition(&self) -> String {
-        exposition::own(&self.rows())
+        exposition::render_zeroscale(&self.metric_rows())
     }
 
-    fn rows(&self) -> Vec<exposition::Row> {
-        let row = |(id, decider): (&RevisionId, &Decider)| exposition::Row::of(id, decider);
-        self.deciders.lock().sorted().into_iter().map(row).collect()
+    fn metric_rows(&self) -> Vec<exposition::Row> {
+        self.deciders.lock().sorted().into_iter().map(|(id, decider)| exposition::Row::of(id, decider)).collect()
     }
 }

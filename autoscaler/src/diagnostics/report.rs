@@ -5,7 +5,7 @@ use super::doze::DozeReport;
 use super::needs::NeedsReport;
 use super::signals::SignalsReport;
 use super::sleep::SleepReport;
-use super::status::{self, DECISIONS_SHOWN, RevisionStatus, tidy};
+use super::status::{DECISIONS_SHOWN, RevisionStatus, snap_to_zero};
 use crate::Autoscaler;
 use crate::scaler::decider::Decider;
 use crate::scaler::deciders::Deciders;
@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Whole seconds that the current traffic is averaged over. A report can fall into the next
-/// second, so one alone would be too noisy.
+/// The number of whole seconds over which the current traffic is averaged. A stat can be counted in the following
+/// second, so a single second would be too noisy.
 const RECENT_SECONDS: i64 = 3;
 
+/// One revision in `GET /status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 #[non_exhaustive]
@@ -27,7 +28,7 @@ pub struct RevisionReport {
     /// The revision's pods and decisions.
     #[serde(flatten)]
     pub status: RevisionStatus,
-    /// Requests per second, over the last three seconds; `None` while its pods report nothing.
+    /// Requests per second, over the last three seconds; `None` while the revision's pods report nothing.
     pub request_rate: Option<f64>,
     /// Average concurrency over the same time, held requests included.
     pub concurrency: Option<f64>,
@@ -45,36 +46,45 @@ pub struct RevisionReport {
 }
 
 impl RevisionReport {
-    fn of(id: &RevisionId, decider: &Decider, deciders: &Deciders, shown: usize, now: Moment) -> RevisionReport {
-        let (concurrency, request_rate) = recent_traffic(decider, now).unzip();
-        let signals = decider.signals_report().cloned();
-        let doze = DozeReport::of(&decider.view, now);
-        let needs = NeedsReport::of(decider, deciders);
-        let status = status::of(id, decider, now, shown);
-        let sleep = Some(SleepReport::of(decider, now));
-        let capacity = CapacityReport::of(decider, now);
-        RevisionReport { status, request_rate, concurrency, signals, doze, needs, sleep, capacity }
+    fn of(
+        id: &RevisionId,
+        decider: &Decider,
+        deciders: &Deciders,
+        decisions_max: usize,
+        now: Moment,
+    ) -> RevisionReport {
+        let traffic = recent_traffic(decider, now);
+        RevisionReport {
+            status: RevisionStatus::of(id, decider, now, decisions_max),
+            request_rate: traffic.map(|traffic| traffic.request_rate),
+            concurrency: traffic.map(|traffic| traffic.concurrency),
+            signals: decider.signals_report().cloned(),
+            doze: DozeReport::of(&decider.view, now),
+            needs: NeedsReport::of(decider, deciders),
+            sleep: Some(SleepReport::of(decider, now)),
+            capacity: CapacityReport::of(decider, now),
+        }
     }
 
-    /// Set while the revision's last pod dozes.
+    /// Returns the state of the revision's last pod, while that pod dozes.
     #[doc(hidden)]
     pub fn doze(&self) -> Option<&DozeReport> {
         self.doze.as_ref()
     }
 
-    /// Set if the revision needs another, or another needs it now.
+    /// Returns `None` unless the revision has dependencies, or a service needs it now.
     #[doc(hidden)]
     pub fn needs(&self) -> Option<&NeedsReport> {
         self.needs.as_ref()
     }
 
-    /// Set if the revision needs a limit or a target, and has neither.
+    /// Returns advice if the revision needs a concurrency limit or a target, and has neither.
     #[doc(hidden)]
     pub fn capacity(&self) -> Option<&CapacityReport> {
         self.capacity.as_ref()
     }
 
-    /// `None` from an autoscaler of an earlier release.
+    /// Returns the last wake-up and the next sleep, or `None` if the report comes from an earlier release.
     #[doc(hidden)]
     pub fn sleep(&self) -> Option<&SleepReport> {
         self.sleep.as_ref()
@@ -82,22 +92,23 @@ impl RevisionReport {
 }
 
 impl Autoscaler {
-    /// All revisions, sorted by name. With `brief` in the URL `query`, only the services named by
-    /// `log=NAME` have more than their newest decision.
+    /// Reports all revisions, sorted by name. If the URL's `query` contains `brief`, each revision has only its newest
+    /// decision, unless `log=NAME` names its service.
     pub fn report(&self, query: &str) -> Vec<RevisionReport> {
         let pairs = form_urlencoded::parse(query.as_bytes());
-        let brief = pairs.clone().any(|(key, _)| key == "brief");
-        let logs: BTreeSet<_> = pairs.filter(|(key, _)| key == "log").map(|(_, service)| service).collect();
+        let is_brief = pairs.clone().any(|(key, _)| key == "brief");
+        let logged_services: BTreeSet<_> = pairs.filter(|(key, _)| key == "log").map(|(_, service)| service).collect();
         let now = clock::now();
         let deciders = self.deciders.lock();
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
-            let shown = if brief && !logs.contains(&*decider.view.spec.service) { 1 } else { DECISIONS_SHOWN };
-            RevisionReport::of(id, decider, &deciders, shown, now)
+            let shows_log = !is_brief || logged_services.contains(&*decider.view.spec.service);
+            let decisions_max = if shows_log { DECISIONS_SHOWN } else { 1 };
+            RevisionReport::of(id, decider, &deciders, decisions_max, now)
         });
         reports.collect()
     }
 
-    /// One revision, with only its newest decision.
+    /// Reports one revision, with only its newest decision.
     #[doc(hidden)]
     pub fn report_of(&self, id: &RevisionId) -> Option<RevisionReport> {
         let deciders = self.deciders.lock();
@@ -105,16 +116,36 @@ impl Autoscaler {
     }
 }
 
-/// Average concurrency and request rate.
-fn recent_traffic(decider: &Decider, now: Moment) -> Option<(f64, f64)> {
-    if decider.view.pods.is_empty() && decider.wanted().unwrap_or(0) == 0 {
-        return Some((0.0, 0.0));
+/// A revision's load, averaged over [`RECENT_SECONDS`].
+#[derive(Clone, Copy)]
+struct Traffic {
+    concurrency: f64,
+    request_rate: f64,
+}
+
+/// Returns the current traffic, or `None` if the revision is awake and its last decision had no load figures.
+fn recent_traffic(decider: &Decider, now: Moment) -> Option<Traffic> {
+    let is_asleep = decider.view.pods.is_empty() && decider.wanted().unwrap_or(0) == 0;
+    if is_asleep {
+        return Some(Traffic { concurrency: 0.0, request_rate: 0.0 });
     }
-    decider.history.newest_first().next()?.summary.as_ref().ok()?;
-    // Reading flushes pending stats into the windows, which only a decision may do.
+    let newest = decider.history.newest_first().next()?;
+    if newest.summary.is_err() {
+        return None;
+    }
+    // Reading flushes pending stats into the windows. Only a decision may do that, so this reads a copy.
     let mut collection = decider.collection.clone();
-    let seconds = (1..=RECENT_SECONDS).filter_map(|ago| collection.second(now.unix_seconds() - ago));
-    let (concurrency, requests) = seconds.fold((0.0, 0.0), |sum, second| (sum.0 + second.0, sum.1 + second.1));
-    let average = |sum: f64| tidy(sum.max(0.0) / RECENT_SECONDS as f64);
-    Some((average(concurrency), average(requests)))
+    let mut concurrency_sum = 0.0;
+    let mut request_sum = 0.0;
+    for seconds_ago in 1..=RECENT_SECONDS {
+        if let Some((concurrency, requests)) = collection.second(now.unix_seconds() - seconds_ago) {
+            concurrency_sum += concurrency;
+            request_sum += requests;
+        }
+    }
+    Some(Traffic { concurrency: average(concurrency_sum), request_rate: average(request_sum) })
+}
+
+fn average(sum: f64) -> f64 {
+    snap_to_zero(sum.max(0.0) / RECENT_SECONDS as f64)
 }

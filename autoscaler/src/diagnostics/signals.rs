@@ -3,12 +3,12 @@
 use super::text;
 pub use crate::scaler::demand::{SignalReport, SignalsReport};
 use policy::signal::{Requests, State, Unit};
-use std::fmt;
+use std::fmt::{self, Write};
 
 const MIB: f64 = 1024.0 * 1024.0;
 
 impl SignalsReport {
-    /// One line for each signal, and one for a running cooldown.
+    /// Returns one line for each signal, and one for a running cooldown.
     pub fn lines(&self) -> Vec<String> {
         let cooldown = self.cooldown_seconds.map(|left| format!("the cooldown ends in {} s", left.ceil()));
         self.sources.iter().map(SignalReport::to_string).chain(cooldown).collect()
@@ -19,8 +19,14 @@ impl SignalsReport {
         self.requests == Requests::Scale.as_str()
     }
 
-    /// What requests contribute, unless the usual calculation of the load applies.
-    pub(super) fn instead_of_load(&self) -> Option<&'static str> {
+    /// Whether the revision is a worker, which receives no requests.
+    pub(super) fn is_worker(&self) -> bool {
+        self.requests == Requests::Never.as_str()
+    }
+
+    /// Returns the phrase to show in place of the calculation of the request load, or `None` if that calculation
+    /// applies.
+    pub(super) fn note_instead_of_load(&self) -> Option<&'static str> {
         match (Requests::parse(&self.requests), self.request_pods) {
             (Some(Requests::Never), _) => Some("a worker receives no requests"),
             (_, None) => Some("the request load is not known"),
@@ -29,58 +35,82 @@ impl SignalsReport {
             _ => None,
         }
     }
+}
 
-    /// The inputs of a decision in one sentence. `load` is the calculation of the request load.
-    pub(super) fn sentence(signals: Option<&SignalsReport>, load: String) -> String {
-        let Some(signals) = signals else { return load };
-        let mut parts = Vec::new();
-        if signals.requests != Requests::Never.as_str() || signals.sources.is_empty() {
-            parts.push(signals.instead_of_load().map_or(load, str::to_owned));
-        }
-        parts.extend(signals.sources.iter().map(SignalReport::to_string));
-        parts.join("; ")
+/// Describes a decision's inputs in one sentence: the calculation of the request load, and then each signal.
+pub(super) fn describe_inputs(load_calculation: String, signals: Option<&SignalsReport>) -> String {
+    let Some(signals) = signals else { return load_calculation };
+    let mut parts = Vec::new();
+    // A worker's sentence mentions requests only if it would otherwise be empty.
+    if !signals.is_worker() || signals.sources.is_empty() {
+        parts.push(signals.note_instead_of_load().map_or(load_calculation, str::to_owned));
     }
+    parts.extend(signals.sources.iter().map(SignalReport::to_string));
+    parts.join("; ")
 }
 
 impl SignalReport {
-    pub(super) fn is(&self, state: State) -> bool {
+    pub(super) fn has_state(&self, state: State) -> bool {
         self.state == state.as_str()
     }
 
-    fn measurement(&self, value: f64, target: f64) -> String {
-        let round = |number: f64| (number * 1000.0).round() / 1000.0;
-        let is = |unit: Unit| self.unit == unit.as_str();
-        if is(Unit::Percent) {
-            format!("{value}% of the request / target {target}%")
-        } else if is(Unit::Cores) {
-            format!("{value} cores per pod / target {target}")
-        } else if is(Unit::Bytes) {
-            format!("{:.1} MiB per pod / target {}", value / MIB, round(target / MIB))
+    fn has_unit(&self, unit: Unit) -> bool {
+        self.unit == unit.as_str()
+    }
+
+    /// Describes the state and the latest reading, such as `active, 42 / target 5 per pod`.
+    fn describe_state(&self) -> String {
+        if let Some(value) = self.value
+            && let Some(target) = self.target
+        {
+            let reading = self.describe_reading(value, target);
+            return if self.has_state(State::Measured) { reading } else { format!("{}, {reading}", self.state) };
+        }
+        if self.has_state(State::Unread) {
+            "not read yet".to_owned()
+        } else if self.has_state(State::Idle) {
+            "not used while idle".to_owned()
         } else {
-            format!("{} / target {}{}", round(value), round(target), if is(Unit::PerPod) { " per pod" } else { "" })
+            self.state.clone()
+        }
+    }
+
+    fn describe_reading(&self, value: f64, target: f64) -> String {
+        if self.has_unit(Unit::Percent) {
+            format!("{value}% of the request / target {target}%")
+        } else if self.has_unit(Unit::Cores) {
+            format!("{value} cores per pod / target {target}")
+        } else if self.has_unit(Unit::Bytes) {
+            format!("{:.1} MiB per pod / target {}", value / MIB, three_decimals(target / MIB))
+        } else {
+            let per_pod = if self.has_unit(Unit::PerPod) { " per pod" } else { "" };
+            format!("{} / target {}{per_pod}", three_decimals(value), three_decimals(target))
         }
     }
 }
 
 impl fmt::Display for SignalReport {
-    /// One line, such as `jobs (redis) active, 42 / target 5 per pod = 9 pods`.
+    /// Writes one line, such as `jobs (redis) active, 42 / target 5 per pod = 9 pods`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut line = self.name.clone();
         if !self.name.starts_with(&self.kind) {
-            line += &format!(" ({})", self.kind);
+            write!(line, " ({})", self.kind)?;
         }
-        let measured = self.value.zip(self.target).map(|(value, target)| self.measurement(value, target));
-        line += &match measured {
-            Some(measured) if self.is(State::Measured) => format!(" {measured}"),
-            Some(measured) => format!(" {}, {measured}", self.state),
-            None if self.is(State::Unread) => " not read yet".to_owned(),
-            None if self.is(State::Idle) => " not used while idle".to_owned(),
-            None => format!(" {}", self.state),
-        };
-        line.extend(self.pods.map(|pods| format!(" = {}", text::pods(pods.into()))));
-        line.extend((self.failures > 1).then(|| format!(", {} failures in a row", self.failures)));
-        line.extend(self.error.as_ref().map(|error| format!(" [{error}]")));
+        write!(line, " {}", self.describe_state())?;
+        if let Some(pods) = self.pods {
+            write!(line, " = {}", text::pods(pods.into()))?;
+        }
+        if self.failures > 1 {
+            write!(line, ", {} failures in a row", self.failures)?;
+        }
+        if let Some(error) = &self.error {
+            write!(line, " [{error}]")?;
+        }
         // Names and errors come from users and servers, and must not control the terminal.
         f.write_str(&line.replace(char::is_control, " "))
     }
+}
+
+fn three_decimals(number: f64) -> f64 {
+    (number * 1000.0).round() / 1000.0
 }

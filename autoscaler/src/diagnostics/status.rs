@@ -1,19 +1,20 @@
 //! The `/status` view of a revision: its pods and recent decisions.
 
-use super::signals::SignalsReport;
+use super::signals::describe_inputs;
 use super::text::{self, Calculation};
 use crate::scaler::decider::{Decider, path_name, ready};
 pub use crate::scaler::demand::LimitStatus;
-use crate::scaler::history::{Record, limit_name};
+use crate::scaler::history::{Record, Summary, limit_name};
 use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
-use model::service::ServiceSpec;
+use model::service::{Pod, ServiceSpec};
 use model::settings::DOZE;
 use policy::scaling::doze;
 use policy::scaling::limit::{LimitKind, Step};
 use serde::{Deserialize, Deserializer, Serialize};
+use std::sync::Arc;
 
-/// Decisions in a status; `why` has more.
+/// The most decisions that a status lists. `why` reaches further back.
 pub(crate) const DECISIONS_SHOWN: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -46,7 +47,7 @@ pub struct RevisionStatus {
     pub panic: f64,
     /// Length of the panic window, in seconds.
     pub panic_window_seconds: f64,
-    /// Spare load before the activator must be in the path; negative = it must.
+    /// The spare load beyond the burst capacity. If it is negative, requests must pass through the activator.
     pub excess_burst_capacity: i32,
     /// Wanted pods that `--max-pods` keeps from starting.
     pub no_room: u32,
@@ -66,9 +67,9 @@ pub struct PodStatus {
     pub phase: String,
     /// The address of the pod's sidecar.
     pub address: String,
-    /// How long it has been in that phase, in seconds.
+    /// How long the pod has been in that phase, in seconds.
     pub for_seconds: f64,
-    /// How long its app took to become ready, in seconds.
+    /// How long the app took to become ready, in seconds.
     pub start_took_seconds: Option<f64>,
 }
 
@@ -76,9 +77,9 @@ pub struct PodStatus {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "typescript", derive(ts_rs::TS))]
 pub struct DecisionStatus {
-    /// How long ago it was first made, in seconds.
+    /// How long ago the decision was first made, in seconds.
     pub since_seconds: f64,
-    /// How long ago it was last made, in seconds.
+    /// How long ago the decision was last made, in seconds.
     pub last_seconds: f64,
     /// The number of merged decisions.
     pub times: u32,
@@ -100,57 +101,55 @@ pub struct DecisionStatus {
     pub why: String,
 }
 
-/// JSON has `null` for a number that is not finite.
+/// Reads `null` as NaN, because JSON has `null` in place of a number that is not finite.
 fn number_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or(f64::NAN))
 }
 
-pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, shown: usize) -> RevisionStatus {
-    let view = &decider.view;
-    let spec = &view.spec;
-    let newest = decider.history.newest_first().next().and_then(|record| record.summary.as_ref().ok());
-    RevisionStatus {
-        revision: id.to_string(),
-        service: spec.service.to_string(),
-        wanted: decider.wanted(),
-        ready: ready(view),
-        pods: view.pods.iter().map(|pod| pod_status(pod, now)).collect(),
-        mode: if newest.is_some_and(|summary| summary.in_panic) { "panic" } else { "stable" }.to_owned(),
-        path: path_name(decider.path).to_owned(),
-        metric: metric(spec.scale.metric).to_owned(),
-        target: spec.scale.target,
-        stable: newest.map_or(0.0, |summary| tidy(summary.stable)),
-        stable_window_seconds: spec.windows.stable.as_secs_f64(),
-        panic: newest.map_or(0.0, |summary| tidy(summary.panic)),
-        panic_window_seconds: spec.windows.panic.as_secs_f64(),
-        excess_burst_capacity: decider.status.excess_burst_capacity,
-        no_room: view.over_limit,
-        trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
-        dropped_stats: decider.dropped_stats,
-        decisions: decider
-            .history
-            .newest_first()
-            .take(shown)
-            .map(|record| decision_status(record, spec, now))
-            .collect(),
+impl RevisionStatus {
+    pub(crate) fn of(id: &RevisionId, decider: &Decider, now: Moment, decisions_max: usize) -> RevisionStatus {
+        let view = &decider.view;
+        let spec = &view.spec;
+        let newest = decider.history.newest_first().next().and_then(|record| record.summary.as_ref().ok());
+        let mode = if newest.is_some_and(|summary| summary.in_panic) { "panic" } else { "stable" };
+        let records = decider.history.newest_first().take(decisions_max);
+        RevisionStatus {
+            revision: id.to_string(),
+            service: spec.service.to_string(),
+            wanted: decider.wanted(),
+            ready: ready(view),
+            pods: view.pods.iter().map(|pod| pod_status(pod, now)).collect(),
+            mode: mode.to_owned(),
+            path: path_name(decider.path).to_owned(),
+            metric: metric_name(spec.scale.metric).to_owned(),
+            target: spec.scale.target,
+            stable: newest.map_or(0.0, |summary| snap_to_zero(summary.stable)),
+            stable_window_seconds: spec.windows.stable.as_secs_f64(),
+            panic: newest.map_or(0.0, |summary| snap_to_zero(summary.panic)),
+            panic_window_seconds: spec.windows.panic.as_secs_f64(),
+            excess_burst_capacity: decider.status.excess_burst_capacity,
+            no_room: view.over_limit,
+            trouble: view.trouble.as_ref().map(|trouble| trouble.text.to_string()),
+            dropped_stats: decider.dropped_stats,
+            decisions: records.map(|record| decision_status(record, spec, now)).collect(),
+        }
     }
 }
 
-fn pod_status(pod: &model::service::Pod, now: Moment) -> PodStatus {
-    let phase = pod.state.as_str();
+fn pod_status(pod: &Pod, now: Moment) -> PodStatus {
     PodStatus {
         name: pod.name.to_string(),
-        phase: phase.to_owned(),
+        phase: pod.state.as_str().to_owned(),
         address: pod.address.to_string(),
         for_seconds: now.since(pod.since).as_secs_f64(),
-        start_took_seconds: pod.start_took.map(|span| span.as_secs_f64()),
+        start_took_seconds: pod.start_took.map(|duration| duration.as_secs_f64()),
     }
 }
 
-pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> DecisionStatus {
+fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> DecisionStatus {
     let summary = record.summary.as_ref().ok();
-    let mut limits = limits(record, spec);
-    let mut why = sentence(record, spec.scale.metric, &limits);
+    let mut limits = applied_limits(record, spec);
+    let mut why = describe_decision(record, spec.scale.metric, &limits);
     if let Some(kept) = record.kept() {
         limits.push(kept.limit());
         why = format!("{why}, {}", kept.phrase());
@@ -162,8 +161,8 @@ pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) 
         wanted: record.ordered,
         desired: summary.map(|summary| summary.desired),
         ready: summary.map(|summary| summary.ready),
-        stable: summary.map(|summary| tidy(summary.stable)),
-        panic: summary.map(|summary| tidy(summary.panic)),
+        stable: summary.map(|summary| snap_to_zero(summary.stable)),
+        panic: summary.map(|summary| snap_to_zero(summary.panic)),
         panic_mode: summary.is_some_and(|summary| summary.in_panic),
         path: path_name(record.path).to_owned(),
         why,
@@ -171,44 +170,58 @@ pub(crate) fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) 
     }
 }
 
-/// The limits of the revision's own order, as they applied: those of the request load, the signals and the bounds.
-pub(super) fn limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
-    let name = |limit| match limit {
-        // A doze extends the retention, and is the last to end.
-        LimitKind::Retention if doze::is_enabled(spec) => DOZE.name,
-        limit => limit_name(limit, record.is_by_capacity()),
-    };
-    let named = |step: &Step| LimitStatus { limit: name(step.limit).to_owned(), from: step.from, to: step.to };
-    // `LimitKind` lists the limits in the order in which they apply.
-    let bounds = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
-    let (load, bounds) = record.steps().split_at(bounds);
-    let signals = record.signals().into_iter().flat_map(|signals| signals.limits.iter().cloned());
-    load.iter().map(named).chain(signals).chain(bounds.iter().map(named)).collect()
+/// Returns a decision's limits in the order in which they applied: the limits of the request load, of the signals and
+/// of the scale bounds. Another service's need is not among them.
+pub(super) fn applied_limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
+    // `LimitKind` lists the limits in the order in which they apply, and `Override` is the last before the bounds.
+    let first_bound = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
+    let (load_steps, bound_steps) = record.steps().split_at(first_bound);
+
+    let mut limits = Vec::new();
+    limits.extend(load_steps.iter().map(|step| limit_status(step, record, spec)));
+    if let Some(signals) = record.signals() {
+        limits.extend_from_slice(&signals.limits);
+    }
+    limits.extend(bound_steps.iter().map(|step| limit_status(step, record, spec)));
+    limits
 }
 
-/// The decision in one sentence, with its numbers.
-fn sentence(record: &Record, unit: Metric, limits: &[LimitStatus]) -> String {
-    let start = match &record.summary {
-        Ok(summary) => {
-            let (window, load) =
-                if summary.by_panic_window { ("panic", summary.panic) } else { ("stable", summary.stable) };
-            let target = summary.target;
-            let needed = summary.needed_pods(load);
-            let in_panic = summary.in_panic;
-            Calculation { metric: metric(unit), window, load: tidy(load), target, needed, in_panic }.to_string()
-        }
+fn limit_status(step: &Step, record: &Record, spec: &ServiceSpec) -> LimitStatus {
+    // A doze extends the retention period and ends last, so the limit is named after the doze.
+    let is_doze = step.limit == LimitKind::Retention && doze::is_enabled(spec);
+    let name = if is_doze { DOZE.name } else { limit_name(step.limit, record.is_by_capacity()) };
+    LimitStatus { limit: name.to_owned(), from: step.from, to: step.to }
+}
+
+/// Describes a decision's inputs and limits in one sentence.
+fn describe_decision(record: &Record, metric: Metric, limits: &[LimitStatus]) -> String {
+    let load_calculation = match &record.summary {
+        Ok(summary) => calculation(summary, metric).to_string(),
         Err(reason) => text::no_decision(reason.as_str()),
     };
-    let start = SignalsReport::sentence(record.signals().map(|signals| &**signals), start);
-    limits.iter().fold(start, |line, limit| line + ", " + &text::limit(&limit.limit, limit.from, limit.to))
+    let mut parts = vec![describe_inputs(load_calculation, record.signals().map(Arc::as_ref))];
+    parts.extend(limits.iter().map(|limit| text::limit(&limit.limit, limit.from, limit.to)));
+    parts.join(", ")
+}
+
+fn calculation(summary: &Summary, metric: Metric) -> Calculation<'static> {
+    let (window, load) = if summary.by_panic_window { ("panic", summary.panic) } else { ("stable", summary.stable) };
+    Calculation {
+        metric: metric_name(metric),
+        window,
+        load: snap_to_zero(load),
+        target: summary.target,
+        needed_pods: summary.needed_pods(load),
+        in_panic: summary.in_panic,
+    }
 }
 
 /// Rounds tiny averages to zero, so that floating-point error never prints as `-0.00`.
-pub(crate) fn tidy(load: f64) -> f64 {
+pub(crate) fn snap_to_zero(load: f64) -> f64 {
     if load.abs() < 0.005 { 0.0 } else { load }
 }
 
-pub(crate) fn metric(metric: Metric) -> &'static str {
+pub(crate) fn metric_name(metric: Metric) -> &'static str {
     match metric {
         Metric::Concurrency => "concurrency",
         Metric::Rps => "rps",

@@ -25,24 +25,25 @@ impl Rows {
     pub fn add(&mut self, label: &str, value: &str) {
         let mut label = " ".repeat(self.label_column) + label;
         for line in value.lines() {
-            let mut rest = line.trim_start_matches(' ');
-            let column = self.value_column + line.len() - rest.len();
-            while !rest.is_empty() {
-                let (first, after) = split_line(rest, COLUMNS.saturating_sub(column));
-                let _ = writeln!(self.text, "{label:column$}{first}");
+            let mut remaining = line.trim_start_matches(' ');
+            let column = self.value_column + line.len() - remaining.len();
+            while !remaining.is_empty() {
+                let (head, tail) = split_line(remaining, COLUMNS.saturating_sub(column));
+                let _ = writeln!(self.text, "{label:column$}{head}");
                 label.clear();
-                rest = after;
+                remaining = tail;
             }
         }
     }
 
-    /// The rows, each ending in a newline.
+    /// Returns the rows, each ending in a newline.
     pub fn finish(self) -> String {
         self.text
     }
 }
 
-/// Splits within `width` characters: after a comma in the second half, or else at the last space.
+/// Splits off a line of at most `width` characters: after a comma in the line's second half, or else at its last space.
+/// A longer word gets a line of its own.
 fn split_line(text: &str, width: usize) -> (&str, &str) {
     let Some((overflow, character)) = text.char_indices().nth(width) else { return (text, "") };
     let line = &text[..overflow + character.len_utf8()];
@@ -51,29 +52,37 @@ fn split_line(text: &str, width: usize) -> (&str, &str) {
     space.map_or((text, ""), |space| (&text[..space], &text[space + 1..]))
 }
 
-/// `1 pod`, `2 pods`.
+/// Formats a count as `1 pod` or `2 pods`.
 pub fn pods(count: i64) -> String {
     if count == 1 { "1 pod".to_owned() } else { format!("{count} pods") }
 }
 
-/// How requests reach the pods.
+/// Describes how requests reach the pods.
 pub fn path(direct: bool) -> &'static str {
     if direct { "direct" } else { "through the activator" }
 }
 
-/// A limit's effect on the number of pods, such as `max-scale 7 -> 5`. A negative number means none.
+/// Describes a limit's effect on the number of pods, such as `max-scale 7 -> 5`. A negative `from` or `to` means that
+/// the number is not set.
 pub fn limit(name: &str, from: i32, to: i32) -> String {
-    match (from, to) {
-        (_, ..0) => format!("{name} leaves the scale unchanged"),
-        _ if from < 0 || name == LimitKind::StartTimedOut.as_str() => format!("{name} sets {to}"),
-        _ if from == to => format!("{name} delays scaling to {to}"),
-        _ => format!("{name} {from} -> {to}"),
+    if to < 0 {
+        format!("{name} leaves the scale unchanged")
+    } else if from < 0 || name == LimitKind::StartTimedOut.as_str() {
+        format!("{name} sets {to}")
+    } else if from == to {
+        format!("{name} delays scaling to {to}")
+    } else {
+        format!("{name} {from} -> {to}")
     }
 }
 
-/// The result of a decision, such as `2 pods, through the activator`.
+/// Describes the result of a decision, such as `2 pods, through the activator`.
 pub(super) fn outcome(wanted: Option<u32>, direct: bool) -> String {
-    format!("{}, {}", wanted.map_or("scale not set yet".to_owned(), |wanted| pods(wanted.into())), path(direct))
+    let scale = match wanted {
+        Some(wanted) => pods(wanted.into()),
+        None => "scale not set yet".to_owned(),
+    };
+    format!("{scale}, {}", path(direct))
 }
 
 pub(super) fn no_decision(reason: &str) -> String {
@@ -86,7 +95,7 @@ pub(super) struct Calculation<'a> {
     pub(super) window: &'a str,
     pub(super) load: f64,
     pub(super) target: f64,
-    pub(super) needed: f64,
+    pub(super) needed_pods: f64,
     pub(super) in_panic: bool,
 }
 
@@ -95,17 +104,21 @@ impl std::fmt::Display for Calculation<'_> {
         let Calculation { metric, window, load, .. } = self;
         // Rounding hides binary noise such as 2.0999999999999996.
         let target = (self.target * 1e6).round() / 1e6;
-        let needed = pods(self.needed as i64);
+        let needed = pods(self.needed_pods as i64);
         let mode = if self.in_panic { ", panic mode" } else { "" };
         write!(f, "{metric} {load:.2} over the {window} window / target {target} = {needed}{mode}")
     }
 }
 
-/// The name under which `why` shows a setting: Knative's, where it has one.
+/// Returns the name under which `why` shows a setting. That is Knative's key in `config-autoscaler`, or else the last
+/// part of the annotation, or else Zeroscale's name.
 pub(crate) fn knative_name(setting: &Setting) -> &'static str {
-    let of_annotation = setting.annotation.rsplit('/').next().unwrap_or_default();
-    let of_config = if *setting == UTILIZATION { "" } else { setting.config };
-    [of_config, of_annotation].into_iter().find(|name| !name.is_empty()).unwrap_or(setting.name)
+    // The utilization's key in `config-autoscaler` speaks only of concurrency, so its annotation is the better name.
+    if !setting.config.is_empty() && *setting != UTILIZATION {
+        return setting.config;
+    }
+    let annotation_key = setting.annotation.rsplit('/').next().unwrap_or_default();
+    if annotation_key.is_empty() { setting.name } else { annotation_key }
 }
 
 /// Formats with at most two decimals and no trailing zeros.

@@ -3,24 +3,26 @@
 use super::signals::{self, SignalChanges};
 use crate::diagnostics::text::knative_name;
 use model::compat::Compat;
-use model::duration;
 use model::service::{ServiceSpec, ServiceView};
-use model::settings::{self, Given, TARGET, UTILIZATION, Value};
-use std::ops::RangeInclusive;
+use model::settings::{self, Given, Setting, TARGET, UTILIZATION, Value};
 use std::sync::Arc;
-use std::time::Duration;
 
-/// The overrides; none by default.
+/// The settings that a replay overrides. The default overrides none.
+///
+/// Two keys differ from a service's settings. The key `total` is a pod's capacity, which a service calls `target`. The
+/// key `target` is the load to aim for: the capacity multiplied by the target utilization.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
-    /// The mode; `None` = as recorded.
+    /// The mode to replay in, or `None` for the recorded mode.
     pub compat: Option<Compat>,
+    /// The overrides of the service's settings, including `total`.
     given: Given,
+    /// The value of the key `target`.
     target: Option<Value>,
     pub(super) signals: SignalChanges,
 }
 
-/// The names that release 0.1 accepted. All still are.
+/// Some of the keys that [`Changes::set`] accepts. The list is part of the released API, so it does not grow.
 pub const KEYS: [&str; 19] = [
     "target",
     "total",
@@ -43,8 +45,6 @@ pub const KEYS: [&str; 19] = [
     "progress-deadline",
 ];
 
-pub(super) const HOUR: Duration = Duration::from_secs(3600);
-
 impl Changes {
     /// Adds a `KEY=VALUE` override. Names and ranges are Knative's.
     ///
@@ -52,67 +52,68 @@ impl Changes {
     /// If the key is unknown or the value is invalid. The message names the key.
     pub fn set(&mut self, text: &str) -> Result<(), String> {
         let (key, value) = text.split_once('=').ok_or_else(|| format!("`{text}` is not KEY=VALUE"))?;
-        if self.signals.set(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))? {
-            return Ok(());
-        }
-        self.set_service(key.trim(), value.trim()).map_err(|why| format!("{key}: {why}"))
+        self.set_key(key.trim(), value.trim()).map_err(|error| format!("{key}: {error}"))
     }
 
-    fn set_service(&mut self, key: &str, text: &str) -> Result<(), String> {
-        let name = if key == "total" { TARGET.name } else { key };
-        let settings = || settings::ALL.iter().copied().filter(|setting| setting.decides);
-        let Some(setting) = settings().find(|setting| setting.name == name || knative_name(setting) == name) else {
-            let names = Vec::from_iter(settings().map(knative_name));
-            return Err(format!("unknown setting; expected one of total, {}, {}", names.join(", "), signals::KEYS));
-        };
-        let mut one = Given::default();
-        one.read(setting, text);
-        if let Some(problem) = one.check().iter().find(|problem| !problem.is_tolerated) {
-            return Err(problem.message(|bound| bound.name.to_owned()));
+    fn set_key(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let is_signal_setting = self.signals.set(key, value)?;
+        if is_signal_setting {
+            return Ok(());
         }
-        match key {
-            "target" => self.target = one.get(setting).cloned(),
-            _ => self.given.extend(&one),
+        let setting = find_setting(key)?;
+        let mut parsed = Given::default();
+        parsed.read(setting, value);
+        if let Some(problem) = parsed.check().iter().find(|problem| !problem.is_tolerated) {
+            return Err(problem.message(|setting| setting.name.to_owned()));
+        }
+        if key == "target" {
+            self.target = parsed.get(setting).cloned();
+        } else {
+            self.given.extend(&parsed);
         }
         Ok(())
     }
 
-    /// True when the settings are those of the recording.
+    /// Whether no setting is overridden. The mode may still be.
     pub fn is_none(&self) -> bool {
         self.target.is_none() && self.given == Given::default() && self.signals == SignalChanges::default()
     }
 
-    pub(super) fn view(&self, seen: &ServiceView) -> Arc<ServiceView> {
-        let spec = if self.is_none() { seen.spec.clone() } else { self.spec(&seen.spec).into() };
-        Arc::new(ServiceView { spec, ..seen.clone() })
+    /// Returns a recorded view with the overrides applied to its settings.
+    pub(super) fn apply_to_view(&self, recorded: &ServiceView) -> Arc<ServiceView> {
+        let spec = if self.is_none() { recorded.spec.clone() } else { Arc::new(self.spec(&recorded.spec)) };
+        Arc::new(ServiceView { spec, ..recorded.clone() })
     }
 
-    /// The settings with which `explain` replays a service that was recorded with `recorded`.
+    /// Returns the recorded settings with the overrides applied.
     #[doc(hidden)]
     pub fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
         let mut spec = settings::change(recorded, &self.given);
-        // Here `total` is the capacity alone, and `target` the load to aim for after the utilization.
-        if self.given.get(&TARGET).is_some() && self.given.get(&UTILIZATION).is_none() {
+        // `settings::change` derives a new target from a new capacity, but `total` must change only the capacity.
+        let has_total = self.given.get(&TARGET).is_some();
+        let has_utilization = self.given.get(&UTILIZATION).is_some();
+        if has_total && !has_utilization {
             spec.scale.target = recorded.scale.target;
         }
-        spec.scale.target = self.target.as_ref().map_or(spec.scale.target, Value::number);
+        if let Some(target) = &self.target {
+            spec.scale.target = target.number();
+        }
         spec
     }
 }
 
-pub(super) fn number<N>(text: &str, bounds: RangeInclusive<N>) -> Result<N, String>
-where
-    N: std::str::FromStr + PartialOrd + std::fmt::Display,
-{
-    let fault = || format!("`{text}` is not a number from {} to {}", bounds.start(), bounds.end());
-    text.parse().ok().filter(|number| bounds.contains(number)).ok_or_else(fault)
+/// Finds a setting by Zeroscale's or Knative's name. The error lists the valid keys.
+fn find_setting(key: &str) -> Result<&'static Setting, String> {
+    let name = if key == "total" { TARGET.name } else { key };
+    scaling_settings().find(|setting| setting.name == name || knative_name(setting) == name).ok_or_else(|| {
+        let names: Vec<_> = scaling_settings().map(knative_name).collect();
+        format!("unknown setting; expected one of total, {}, {}", names.join(", "), signals::KEYS)
+    })
 }
 
-pub(super) fn span(text: &str, bounds: RangeInclusive<Duration>) -> Result<Duration, String> {
-    let span = duration::parse(text)?;
-    let least = duration::text(*bounds.start());
-    let most = duration::text(*bounds.end());
-    bounds.contains(&span).then_some(span).ok_or_else(|| format!("`{text}` is not between {least} and {most}"))
+/// Returns the settings that scaling decisions depend on.
+fn scaling_settings() -> impl Iterator<Item = &'static Setting> {
+    settings::ALL.iter().copied().filter(|setting| setting.decides)
 }
 
 #[cfg(test)]

@@ -8,12 +8,13 @@ pub mod changes;
 mod signals;
 mod words;
 
+use super::why::time::rfc3339;
 use crate::Config;
 use crate::scaler::decider::{Decider, Input};
 pub use crate::scaler::recording::decided::{Decided, Difference, Outcome};
 use crate::scaler::recording::line::{FORMAT, Head, InputLine, Line, RecordedInput, RevisionLine};
-use crate::scaler::recording::signal::RecordedSpec;
 use changes::Changes;
+use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::{Metric, RevisionId};
 use model::service::ServiceView;
@@ -26,22 +27,23 @@ use std::time::Duration;
 /// Maximum length of a line, in bytes.
 pub const LINE_MAX: usize = 64 << 20;
 /// The latest valid timestamp (in 2096), in Unix nanoseconds. Later ones could overflow.
-const NOW_MAX: i64 = 4_000_000_000_000_000_000;
+const TIMESTAMP_MAX: i64 = 4_000_000_000_000_000_000;
 
 /// Replays a recording line by line.
 pub struct Replay {
     changes: Changes,
-    /// `None` before the first head.
+    /// The configuration from the latest `head` line; `None` before the first.
     config: Option<Config>,
+    /// The revisions, by the number with which the recording refers to them.
     revisions: HashMap<u32, ReplayedRevision>,
-    /// The names of all signals so far.
-    signals: BTreeSet<String>,
+    /// The names of all signals that have occurred in the recording so far.
+    signal_names: BTreeSet<String>,
 }
 
 struct ReplayedRevision {
     decider: Decider,
-    /// The recorded view, without overrides.
-    seen: ServiceView,
+    /// The latest view without the overrides. A recording stores each view as its changes to the previous one.
+    recorded_view: ServiceView,
 }
 
 /// The result of replaying one line.
@@ -59,7 +61,7 @@ pub enum Told {
     },
     /// An input that led to a decision in the recording, the replay or both.
     Decision(Box<Step>),
-    /// The reader was too slow, and inputs are missing.
+    /// Inputs are missing, because the client read the recording too slowly.
     Gap {
         /// The time at which recording resumed, in UTC.
         at: String,
@@ -107,15 +109,27 @@ impl From<String> for Fault {
     }
 }
 
+impl Fault {
+    fn invalid_json(error: serde_json::Error) -> Fault {
+        // The parser sees one line at a time, so the line number at the end of its message would mislead.
+        let message = error.to_string();
+        let what = match message.rsplit_once(" at line ") {
+            Some((what, _position)) => what.to_owned(),
+            None => message,
+        };
+        Fault { column: Some(error.column()), what }
+    }
+}
+
 impl Replay {
     /// Starts a replay with the given overrides.
     pub fn new(changes: Changes) -> Replay {
-        Replay { changes, config: None, revisions: HashMap::new(), signals: BTreeSet::new() }
+        Replay { changes, config: None, revisions: HashMap::new(), signal_names: BTreeSet::new() }
     }
 
-    /// The names in `target.SIGNAL` overrides that no revision so far has had.
+    /// Returns the names in `target.SIGNAL` overrides that have not occurred in the recording so far.
     pub fn unknown_signals(&self) -> Vec<&str> {
-        self.changes.signals.names().filter(|name| !self.signals.contains(*name)).collect()
+        self.changes.signals.names().filter(|name| !self.signal_names.contains(*name)).collect()
     }
 
     /// Replays the next line.
@@ -123,54 +137,55 @@ impl Replay {
     /// # Errors
     /// If the line is invalid. The replay cannot continue after that.
     pub fn line(&mut self, line: &[u8]) -> Result<Told, Fault> {
-        let line = serde_json::from_slice(line).map_err(|error| {
-            let what = error.to_string();
-            let what = what.rsplit_once(" at line ").map_or(&*what, |(what, _)| what).to_owned();
-            Fault { column: Some(error.column()), what }
-        })?;
-        if let Line::Head(head) = line {
-            return self.head(&head);
-        }
-        let config = self.config.as_ref().ok_or_else(|| "a recording must start with a `head` line".to_owned())?;
-        Ok(match line {
-            Line::Head(_) => Told::Nothing,
-            Line::Revision(begun) => {
-                let (n, known) = self.changes.begin(*begun, config)?;
-                self.signals.extend(known.decider.signals.iter().flat_map(|signals| names(&signals.spec)));
-                self.revisions.insert(n, known);
-                Told::Nothing
+        let line = serde_json::from_slice(line).map_err(Fault::invalid_json)?;
+        match (line, &self.config) {
+            (Line::Head(head), _) => self.restart(&head),
+            (_, None) => Err("a recording must start with a `head` line".to_owned().into()),
+            (Line::Revision(line), Some(config)) => {
+                let number = line.n;
+                let revision = ReplayedRevision::new(*line, &self.changes, config)?;
+                if let Some(signals) = &revision.decider.signals {
+                    self.signal_names.extend(signal_names(&signals.spec));
+                }
+                self.revisions.insert(number, revision);
+                Ok(Told::Nothing)
             }
-            Line::Input(input) => self.input(*input)?,
-            Line::Gone(gone) => {
+            (Line::Input(input), _) => self.replay_input(*input),
+            (Line::Gone(gone), _) => {
                 self.revisions.remove(&gone.n);
-                Told::Nothing
+                Ok(Told::Nothing)
             }
-            Line::Gap(gap) => Told::Gap { at: words::time(moment("now", gap.now)?), lost: gap.lost },
-        })
+            (Line::Gap(gap), _) => {
+                let resumed_at = checked_time("now", gap.now)?;
+                Ok(Told::Gap { at: rfc3339(resumed_at), lost: gap.lost })
+            }
+        }
     }
 
-    fn head(&mut self, head: &Head) -> Result<Told, Fault> {
+    /// Takes the configuration from a `head` line, and forgets all revisions.
+    fn restart(&mut self, head: &Head) -> Result<Told, Fault> {
         if head.format != FORMAT {
             return Err(format!("`format`: unsupported version {}; expected {FORMAT}", head.format).into());
         }
-        let mut config = head.config().map_err(|why| format!("`schedules`: {why}"))?;
+        let mut config = head.config().map_err(|error| format!("`schedules`: {error}"))?;
         config.compat = self.changes.compat.unwrap_or(config.compat);
         self.config = Some(config);
         self.revisions.clear();
-        let mode = words::mode(head.mode.into());
-        Ok(Told::Head { version: head.version.clone(), mode, at: words::time(moment("at", head.at)?) })
+        let started_at = checked_time("at", head.at)?;
+        Ok(Told::Head { version: head.version.clone(), mode: mode_name(head.mode.into()), at: rfc3339(started_at) })
     }
 
-    fn input(&mut self, input: InputLine) -> Result<Told, Fault> {
-        let InputLine { n, now, got, decided: recorded } = input;
-        let Some(ReplayedRevision { decider, seen }) = self.revisions.get_mut(&n) else {
-            return Err(format!("`n`: unknown revision {n}").into());
+    /// Gives a recorded input to its revision's decider, and compares the result with the recorded decision.
+    fn replay_input(&mut self, line: InputLine) -> Result<Told, Fault> {
+        let InputLine { n: number, now, got: input, decided: recorded } = line;
+        let Some(ReplayedRevision { decider, recorded_view }) = self.revisions.get_mut(&number) else {
+            return Err(format!("`n`: unknown revision {number}").into());
         };
-        let now = moment("now", now)?;
-        let effect = match got {
+        let now = checked_time("now", now)?;
+        let effect = match input {
             RecordedInput::View(view) => {
-                *seen = view.after(seen);
-                decider.apply(&Input::View(&self.changes.view(seen)), now)
+                *recorded_view = view.after(recorded_view);
+                decider.apply(&Input::View(&self.changes.apply_to_view(recorded_view)), now)
             }
             RecordedInput::Stat(pushed) => {
                 let at = Moment::from_unix_nanos(pushed.at);
@@ -182,77 +197,90 @@ impl Replay {
             RecordedInput::Scraped(round) => {
                 decider.apply(&Input::Scraped { outcome: &round.outcome(), took: Duration::ZERO }, now)
             }
-            RecordedInput::Signals(spec) => {
-                let spec = spec.map(RecordedSpec::spec).transpose()?;
-                self.signals.extend(spec.iter().flat_map(names));
-                decider.apply(&Input::Signals(spec.map(|spec| self.changes.signals.spec(spec).into()).as_ref()), now)
+            RecordedInput::Signals(None) => decider.apply(&Input::Signals(None), now),
+            RecordedInput::Signals(Some(recorded_spec)) => {
+                let spec = recorded_spec.spec()?;
+                self.signal_names.extend(signal_names(&spec));
+                let spec = Arc::new(self.changes.signals.apply_to_spec(spec));
+                decider.apply(&Input::Signals(Some(&spec)), now)
             }
-            RecordedInput::Reading(reading) => {
-                decider.apply(&Input::Reading(&self.changes.signals.reading(reading.reading())), now)
+            RecordedInput::Reading(recorded_reading) => {
+                let reading = self.changes.signals.apply_to_reading(recorded_reading.reading());
+                decider.apply(&Input::Reading(&reading), now)
             }
             RecordedInput::Need(need) => decider.apply(&Input::Need(&need.need()?), now),
             RecordedInput::Due => decider.apply(&Input::Due, now),
         };
-        let made = effect.decided().map(Decided::of);
-        if recorded.is_none() && made.is_none() {
+        let replayed = effect.decided().map(Decided::of);
+        if recorded.is_none() && replayed.is_none() {
             return Ok(Told::Nothing);
         }
         Ok(Told::Decision(Box::new(Step {
-            at: words::time(now),
+            at: rfc3339(now),
             revision: decider.id.to_string(),
             service: decider.view.spec.service.clone(),
-            differs: difference(recorded.as_ref(), made.as_ref()),
+            differs: difference(recorded.as_ref(), replayed.as_ref()),
             recorded,
-            now: made,
+            now: replayed,
             moment: now,
             metric: decider.view.spec.scale.metric,
         })))
     }
 }
 
-fn names(spec: &SignalSpec) -> impl Iterator<Item = String> {
-    spec.resources.iter().map(ResourceSpec::name).chain(spec.triggers.iter().map(|of| of.name.to_string()))
-}
-
-fn difference(recorded: Option<&Decided>, now: Option<&Decided>) -> Option<Difference> {
-    let words = |decided: Option<&Decided>| if decided.is_some() { "yes" } else { "no" }.to_owned();
-    match (recorded, now) {
-        (Some(recorded), Some(now)) => recorded.difference(now),
-        (None, None) => None,
-        _ => Some(Difference { what: "decided", recorded: words(recorded), now: words(now) }),
-    }
-}
-
-fn moment(name: &str, nanos: i64) -> Result<Moment, Fault> {
-    match nanos {
-        0..=NOW_MAX => Ok(Moment::from_unix_nanos(nanos)),
-        _ => Err(format!("`{name}`: {nanos} is not a valid timestamp").into()),
-    }
-}
-
-impl Changes {
-    fn begin(&self, begun: RevisionLine, config: &Config) -> Result<(u32, ReplayedRevision), Fault> {
-        let RevisionLine { n, now, id, view, state } = begun;
-        let now = moment("now", now)?;
+impl ReplayedRevision {
+    /// Creates a revision's decider, with the overrides and with the state that the recording starts from.
+    fn new(line: RevisionLine, changes: &Changes, config: &Config) -> Result<ReplayedRevision, Fault> {
+        let RevisionLine { now, id, view, state, .. } = line;
+        let now = checked_time("now", now)?;
         let (namespace, name) = id.split_once('/').ok_or_else(|| format!("`id`: `{id}` is not namespace/name"))?;
         let id = RevisionId::new(namespace, name);
-        let seen = view.view()?;
-        let changed = self.view(&seen);
-        let decider = match state {
-            None => Decider::new(id, changed, config, now),
-            // Restore with the recorded window lengths before applying the overrides.
-            Some(checkpoint) => {
-                let mut decider = Decider::new(id, Arc::new(seen.clone()), config, now);
-                decider.restore_checkpoint(checkpoint).map_err(|why| format!("`state`: {why}"))?;
-                if !self.is_none() {
-                    decider.apply(&Input::View(&changed), now);
-                }
-                if let Some(signals) = &mut decider.signals {
-                    self.signals.checkpoint(signals);
-                }
-                decider
-            }
+        let recorded_view = view.view()?;
+        let changed_view = changes.apply_to_view(&recorded_view);
+        let Some(checkpoint) = state else {
+            return Ok(ReplayedRevision { decider: Decider::new(id, changed_view, config, now), recorded_view });
         };
-        Ok((n, ReplayedRevision { decider, seen }))
+
+        // The checkpoint's windows have the recorded lengths, so the overrides apply only after it is restored.
+        let mut decider = Decider::new(id, Arc::new(recorded_view.clone()), config, now);
+        decider.restore_checkpoint(checkpoint).map_err(|error| format!("`state`: {error}"))?;
+        if !changes.is_none() {
+            decider.apply(&Input::View(&changed_view), now);
+        }
+        if let Some(signals) = &mut decider.signals {
+            changes.signals.apply_to_checkpoint(signals);
+        }
+        Ok(ReplayedRevision { decider, recorded_view })
+    }
+}
+
+fn signal_names(spec: &SignalSpec) -> impl Iterator<Item = String> {
+    let resources = spec.resources.iter().map(ResourceSpec::name);
+    let triggers = spec.triggers.iter().map(|trigger| trigger.name.to_string());
+    resources.chain(triggers)
+}
+
+/// Returns the first difference between two decisions. If only one of them was made, that is the difference.
+fn difference(recorded: Option<&Decided>, replayed: Option<&Decided>) -> Option<Difference> {
+    match (recorded, replayed) {
+        (Some(recorded), Some(replayed)) => recorded.difference(replayed),
+        (Some(_), None) => Some(Difference { what: "decided", recorded: "yes".to_owned(), now: "no".to_owned() }),
+        (None, Some(_)) => Some(Difference { what: "decided", recorded: "no".to_owned(), now: "yes".to_owned() }),
+        (None, None) => None,
+    }
+}
+
+/// Converts a recorded timestamp in Unix nanoseconds. The error names the `field` that held it.
+fn checked_time(field: &str, nanos: i64) -> Result<Moment, Fault> {
+    match nanos {
+        0..=TIMESTAMP_MAX => Ok(Moment::from_unix_nanos(nanos)),
+        _ => Err(format!("`{field}`: {nanos} is not a valid timestamp").into()),
+    }
+}
+
+fn mode_name(compat: Compat) -> &'static str {
+    match compat {
+        Compat::Better => "default",
+        Compat::Strict => "strict",
     }
 }

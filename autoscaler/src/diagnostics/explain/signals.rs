@@ -1,53 +1,59 @@
 //! Overrides of the signals' settings for a replay.
 
-use super::changes::{HOUR, number, span};
+use model::duration;
 use policy::hpa::{Resource, ResourceTarget};
 use policy::signal::{Reading, Requests, ResourceSpec, SignalSpec, Signals, TriggerValue};
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 /// The names of these settings, for messages.
 pub(super) const KEYS: &str =
     "target.SIGNAL, cooldown-period, scale-up-stabilization, scale-down-stabilization, tolerance, fallback-replicas";
 
+const HOUR: Duration = Duration::from_secs(3600);
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// The overrides; none by default.
+/// The signals' settings that a replay overrides. The default overrides none.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct SignalChanges {
-    /// By signal name, the last one winning.
+    /// The signal's name and the value of each `target.SIGNAL`. If a name repeats, its last value applies.
     targets: Vec<(String, f64)>,
-    /// The plain `target`, which is the resource's for a service that scales on one alone.
-    target: Option<f64>,
+    /// The value of the plain key `target`. It applies to the resource of a service that scales on only one resource.
+    plain_target: Option<f64>,
     cooldown: Option<Duration>,
-    up_window: Option<Duration>,
-    down_window: Option<Duration>,
+    scale_up_window: Option<Duration>,
+    scale_down_window: Option<Duration>,
     tolerance: Option<f64>,
-    fallback: Option<i32>,
+    fallback_replicas: Option<i32>,
 }
 
 impl SignalChanges {
-    /// Returns false for a key that is not only about signals.
+    /// Stores an override, and returns whether the key belongs to the signals alone. If not, the caller must also look
+    /// for the key among the service's settings.
     pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, String> {
-        let target = || number(value.trim_end_matches('%'), 0.001..=1e15);
+        if let Some(signal) = key.strip_prefix("target.") {
+            self.targets.push((signal.to_owned(), parse_target(value)?));
+            return Ok(true);
+        }
         match key {
+            // A service has a `target` too, so the caller reports an invalid value.
             "target" => {
-                self.target = target().ok();
+                self.plain_target = parse_target(value).ok();
                 return Ok(false);
             }
-            "cooldown-period" => self.cooldown = Some(span(value, Duration::ZERO..=24 * HOUR)?),
-            "scale-up-stabilization" => self.up_window = Some(span(value, Duration::ZERO..=HOUR)?),
-            "scale-down-stabilization" => self.down_window = Some(span(value, Duration::ZERO..=HOUR)?),
-            "tolerance" => self.tolerance = Some(number(value, 0.0..=10.0)?),
-            "fallback-replicas" => self.fallback = Some(number(value, 0..=i32::MAX)?),
-            _ => match key.strip_prefix("target.") {
-                Some(name) => self.targets.push((name.to_owned(), target()?)),
-                None => return Ok(false),
-            },
+            "cooldown-period" => self.cooldown = Some(parse_duration(value, 24 * HOUR)?),
+            "scale-up-stabilization" => self.scale_up_window = Some(parse_duration(value, HOUR)?),
+            "scale-down-stabilization" => self.scale_down_window = Some(parse_duration(value, HOUR)?),
+            "tolerance" => self.tolerance = Some(parse_number(value, 0.0..=10.0)?),
+            "fallback-replicas" => self.fallback_replicas = Some(parse_number(value, 0..=i32::MAX)?),
+            _ => return Ok(false),
         }
         Ok(true)
     }
 
-    /// The signals that a target is set for.
+    /// Returns the names of the signals whose target is overridden.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.targets.iter().map(|(name, _)| name.as_str())
     }
@@ -56,54 +62,78 @@ impl SignalChanges {
         self.targets.iter().rfind(|(name, _)| name == signal).map(|(_, target)| *target)
     }
 
-    pub(super) fn spec(&self, mut spec: SignalSpec) -> SignalSpec {
-        let has_one_metric = spec.requests == Requests::Wake && spec.resources.len() == 1;
-        let plain = if has_one_metric { self.target } else { None };
+    /// Applies the overrides to the signals' recorded settings.
+    pub(super) fn apply_to_spec(&self, mut spec: SignalSpec) -> SignalSpec {
+        let scales_on_one_resource = spec.requests == Requests::Wake && spec.resources.len() == 1;
+        let plain_target = if scales_on_one_resource { self.plain_target } else { None };
         for resource in &mut spec.resources {
-            if let Some(target) = self.target_of(&resource.name()).or(plain) {
-                resource.target = retargeted(resource, target);
+            if let Some(target) = self.target_of(&resource.name()).or(plain_target) {
+                resource.target = resource_target(resource, target);
             }
         }
         spec.cooldown = self.cooldown.unwrap_or(spec.cooldown);
-        let behavior = &mut spec.behavior;
-        for (rules, window) in [(&mut behavior.scale_up, self.up_window), (&mut behavior.scale_down, self.down_window)]
-        {
-            rules.stabilization_window = window.or(rules.stabilization_window);
-            rules.tolerance = self.tolerance.or(rules.tolerance);
-        }
+
+        let scale_up = &mut spec.behavior.scale_up;
+        scale_up.stabilization_window = self.scale_up_window.or(scale_up.stabilization_window);
+        scale_up.tolerance = self.tolerance.or(scale_up.tolerance);
+        let scale_down = &mut spec.behavior.scale_down;
+        scale_down.stabilization_window = self.scale_down_window.or(scale_down.stabilization_window);
+        scale_down.tolerance = self.tolerance.or(scale_down.tolerance);
+
         if let Some(fallback) = &mut spec.fallback {
-            fallback.replicas = self.fallback.unwrap_or(fallback.replicas);
+            fallback.replicas = self.fallback_replicas.unwrap_or(fallback.replicas);
         }
         spec
     }
 
     /// Applies the overrides to the state that a recording starts with.
-    pub(super) fn checkpoint(&self, signals: &mut Signals) {
-        signals.spec = self.spec(SignalSpec::clone(&signals.spec)).into();
+    pub(super) fn apply_to_checkpoint(&self, signals: &mut Signals) {
+        signals.spec = self.apply_to_spec(SignalSpec::clone(&signals.spec)).into();
         for (trigger, state) in signals.spec.triggers.iter().zip(&mut signals.triggers) {
             if let Some(Ok(value)) = &mut state.value {
-                self.value(&trigger.name, value);
+                self.apply_to_trigger_value(&trigger.name, value);
             }
         }
     }
 
-    fn value(&self, trigger: &str, value: &mut TriggerValue) {
-        value.target = self.target_of(trigger).unwrap_or(value.target);
-    }
-
-    pub(super) fn reading(&self, mut reading: Reading) -> Reading {
+    /// Applies the overrides to a recorded reading, because each reading of a trigger carries the trigger's target.
+    pub(super) fn apply_to_reading(&self, mut reading: Reading) -> Reading {
         if let Reading::Trigger { name, value: Ok(value) } = &mut reading {
-            self.value(name, value);
+            self.apply_to_trigger_value(name, value);
         }
         reading
     }
+
+    fn apply_to_trigger_value(&self, trigger: &str, value: &mut TriggerValue) {
+        value.target = self.target_of(trigger).unwrap_or(value.target);
+    }
 }
 
-/// A target of the recorded kind, from a number in percent, cores or MiB.
-fn retargeted(spec: &ResourceSpec, target: f64) -> ResourceTarget {
-    match (spec.target, spec.resource) {
+/// Converts a number in percent, cores or MiB to a target of the kind that `recorded` has. An average value is stored
+/// in thousandths of a core or of a byte.
+fn resource_target(recorded: &ResourceSpec, target: f64) -> ResourceTarget {
+    match (recorded.target, recorded.resource) {
         (ResourceTarget::Utilization(_), _) => ResourceTarget::Utilization((target.round() as i32).max(1)),
         (_, Resource::Cpu) => ResourceTarget::AverageValue((target * 1000.0).round() as i64),
         (_, Resource::Memory) => ResourceTarget::AverageValue((target * MIB * 1000.0).round() as i64),
     }
+}
+
+fn parse_target(text: &str) -> Result<f64, String> {
+    parse_number(text.trim_end_matches('%'), 0.001..=1e15)
+}
+
+fn parse_number<N: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<N>) -> Result<N, String> {
+    match text.parse() {
+        Ok(number) if range.contains(&number) => Ok(number),
+        _ => Err(format!("`{text}` is not a number from {} to {}", range.start(), range.end())),
+    }
+}
+
+fn parse_duration(text: &str, max: Duration) -> Result<Duration, String> {
+    let parsed = duration::parse(text)?;
+    if parsed > max {
+        return Err(format!("`{text}` is not between {} and {}", duration::text(Duration::ZERO), duration::text(max)));
+    }
+    Ok(parsed)
 }

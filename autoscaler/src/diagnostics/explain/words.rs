@@ -1,79 +1,70 @@
 //! Formats replayed decisions as text.
 
 use super::Step;
-use crate::diagnostics::signals::SignalsReport;
-use crate::diagnostics::status;
+use crate::diagnostics::signals::describe_inputs;
+use crate::diagnostics::status::{metric_name, snap_to_zero};
 use crate::diagnostics::text::{self, Calculation};
-use crate::scaler::kept::KeptReport;
-use crate::scaler::recording::decided::{Decided, Limit, LoadDecision};
-use model::compat::Compat;
-use model::moment::Moment;
+use crate::scaler::recording::decided::{Decided, LoadDecision};
 use model::revision::Metric;
 
-/// In UTC, to the millisecond.
-pub(super) fn time(moment: Moment) -> String {
-    match jiff::Timestamp::from_millisecond(moment.unix_millis()) {
-        Ok(time) => format!("{time:.3}"),
-        Err(_) => moment.unix_millis().to_string(),
-    }
-}
-
-pub(super) fn mode(compat: Compat) -> &'static str {
-    match compat {
-        Compat::Better => "default",
-        Compat::Strict => "strict",
-    }
-}
-
 impl Step {
-    /// The recorded and the replayed decision, each as `OUTCOME: REASON`.
+    /// Describes the recorded and the replayed decision, each as `OUTCOME: REASON`.
     pub fn in_words(&self) -> (String, String) {
-        let words = |decided: Option<&Decided>| match decided {
-            Some(decided) => decided.in_words(self.metric),
-            None => "no decision".to_owned(),
-        };
-        (words(self.recorded.as_ref()), words(self.now.as_ref()))
+        let recorded = describe_decision(self.recorded.as_ref(), self.metric);
+        let replayed = describe_decision(self.now.as_ref(), self.metric);
+        (recorded, replayed)
     }
 }
 
-impl Decided {
-    fn in_words(&self, metric: Metric) -> String {
-        let reason = match &self.wish {
-            Some(wish) => wish.calculation(metric).to_string(),
-            None => text::no_decision(self.undecided.as_deref().unwrap_or("unknown")),
-        };
-        let reason = SignalsReport::sentence(self.signals.as_deref(), reason);
-        let start = format!("{}: {reason}", text::outcome(self.ordered, self.direct));
-        let words = |(name, from, to): &Limit| text::limit(name, *from, *to);
-        let load = self.wish.iter().flat_map(|wish| &wish.limits).map(words);
-        let signals = self.signals.iter().flat_map(|of| &of.limits).map(|of| text::limit(&of.limit, of.from, of.to));
-        let needs = self.needs.iter().map(KeptReport::phrase);
-        load.chain(signals)
-            .chain(self.bounds.iter().map(words))
-            .chain(needs)
-            .fold(start, |line, limit| line + ", " + &limit)
-    }
+/// Describes a decision in one line: its outcome, its inputs, and then its limits.
+fn describe_decision(decision: Option<&Decided>, metric: Metric) -> String {
+    let Some(decision) = decision else { return "no decision".to_owned() };
+    let load_calculation = match &decision.wish {
+        Some(load) => calculation(load, metric).to_string(),
+        None => text::no_decision(decision.undecided.as_deref().unwrap_or("unknown")),
+    };
+    let mut reasons = vec![describe_inputs(load_calculation, decision.signals.as_deref())];
+    reasons.extend(describe_limits(decision));
+
+    let outcome = text::outcome(decision.ordered, decision.direct);
+    format!("{outcome}: {}", reasons.join(", "))
 }
 
-impl LoadDecision {
-    fn calculation(&self, metric: Metric) -> Calculation<'static> {
-        let (window, load, needed) = match self.by_panic_window {
-            true => ("panic", self.panic.0, self.wish_panic.0),
-            false => ("stable", self.stable.0, self.wish_stable.0),
-        };
-        let metric = status::metric(metric);
-        let load = status::tidy(load);
-        Calculation { metric, window, load, target: self.target.0, needed, in_panic: self.in_panic }
+/// Describes each limit of a decision, in the order in which the limits applied.
+fn describe_limits(decision: &Decided) -> Vec<String> {
+    let mut phrases = Vec::new();
+    if let Some(load) = &decision.wish {
+        for (name, from, to) in &load.limits {
+            phrases.push(text::limit(name, *from, *to));
+        }
     }
+    if let Some(signals) = &decision.signals {
+        for limit in &signals.limits {
+            phrases.push(text::limit(&limit.limit, limit.from, limit.to));
+        }
+    }
+    for (name, from, to) in &decision.bounds {
+        phrases.push(text::limit(name, *from, *to));
+    }
+    if let Some(need) = &decision.needs {
+        phrases.push(need.phrase());
+    }
+    phrases
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_utc_to_the_millisecond() {
-        assert_eq!(time(Moment::from_unix_millis(1_767_225_600_100)), "2026-01-01T00:00:00.100Z");
-        assert_eq!(time(Moment::from_unix_millis(i64::MAX)), "2262-04-11T23:47:16.854Z");
+/// Returns the arithmetic of the window that the decision followed.
+fn calculation(decision: &LoadDecision, metric: Metric) -> Calculation<'static> {
+    let (window, load, needed_pods) = if decision.by_panic_window {
+        ("panic", decision.panic, decision.wish_panic)
+    } else {
+        ("stable", decision.stable, decision.wish_stable)
+    };
+    Calculation {
+        metric: metric_name(metric),
+        window,
+        load: snap_to_zero(load.0),
+        target: decision.target.0,
+        needed_pods: needed_pods.0,
+        in_panic: decision.in_panic,
     }
 }

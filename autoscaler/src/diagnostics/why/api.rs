@@ -6,6 +6,7 @@ use crate::Autoscaler;
 use model::moment::Moment;
 use runtime::clock;
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 
 /// The endpoint's path prefix.
 pub const PREFIX: &str = "/why/";
@@ -31,7 +32,7 @@ pub struct Answers {
     pub revisions: Vec<Why>,
 }
 
-/// [`Answers`] with the signals, which the endpoint adds where a revision has any.
+/// The body of a successful response in full. [`Answers`] reads the same JSON, without the signals and other details.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explanations {
@@ -46,60 +47,67 @@ pub struct Fault {
     pub kind: String,
     /// A one-sentence message.
     pub error: String,
-    /// Similar names.
+    /// The names that resemble an unknown name.
     pub near: Vec<String>,
     /// When the history begins, in seconds since 1970.
     pub since: Option<f64>,
 }
 
-/// Returns `None` unless `path` starts with [`PREFIX`]. Blocks for up to a few milliseconds.
-pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
-    let name = decoded(path.strip_prefix(PREFIX)?);
-    let pairs: Vec<(String, String)> = query.unwrap_or_default().split('&').map(pair).collect();
-    let value = |key: &str| pairs.iter().rev().find(|(name, _)| name == key).map(|(_, value)| value.as_str());
-    let zone = time::zone();
-    let at = match value("at").map(|at| time::parse(at, clock::to_wall(now), &zone)).transpose() {
-        Ok(at) => at,
-        Err(error) => return Some(failure(400, "bad_time", error, Vec::new(), None)),
-    };
-    let asked = if name.len() <= NAME_MAX {
-        autoscaler.explanations(&name, at.map(clock::from_wall), now)
-    } else {
-        Err(Refused::Unknown(Vec::new()))
-    };
-    Some(match asked {
-        Ok(all) if value("format") == Some("text") => {
-            Answer { code: 200, json: false, body: words::explain(&all, &zone) }
-        }
-        Ok(all) => json(200, &Explanations { revisions: all }),
-        Err(refused) => refuse(&name, at, refused),
-    })
-}
-
-fn refuse(name: &str, at: Option<Moment>, refused: Refused) -> Answer {
-    match refused {
-        Refused::Unknown(near) => {
-            let hint = match near.as_slice() {
-                [] => String::new(),
-                near => format!("; did you mean {}?", near.join(" or ")),
-            };
-            failure(404, "unknown", format!("no service or revision is named `{name}`{hint}"), near, None)
-        }
-        Refused::TooEarly { revision, since: Some(since) } => {
-            let since = clock::to_wall(since);
-            let asked = at.map(|at| format!(", after the requested time {}", time::rfc3339(at))).unwrap_or_default();
-            let error = format!("the history of {revision} begins at {}{asked}", time::rfc3339(since));
-            failure(404, "too_early", error, Vec::new(), Some(since.unix_millis() as f64 / 1000.0))
-        }
-        Refused::TooEarly { revision, since: None } => {
-            failure(404, "too_early", format!("{revision} has no decision yet"), Vec::new(), None)
-        }
-        Refused::Future => failure(400, "future", "the requested time is in the future".to_owned(), Vec::new(), None),
+impl Fault {
+    fn new(kind: &str, error: String) -> Fault {
+        Fault { kind: kind.to_owned(), error, near: Vec::new(), since: None }
     }
 }
 
-fn failure(code: u16, kind: &str, error: String, near: Vec<String>, since: Option<f64>) -> Answer {
-    json(code, &Fault { kind: kind.to_owned(), error, near, since })
+/// Responds to a request, or returns `None` unless `path` starts with [`PREFIX`]. Blocks for up to a few milliseconds.
+pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Moment) -> Option<Answer> {
+    let name = percent_decode(path.strip_prefix(PREFIX)?);
+    // If a parameter repeats, its last value applies.
+    let parameters: HashMap<String, String> = query.unwrap_or_default().split('&').map(parse_parameter).collect();
+    let zone = time::zone();
+    let at = match parameters.get("at").map(|text| time::parse(text, clock::to_wall(now), &zone)) {
+        None => None,
+        Some(Ok(at)) => Some(at),
+        Some(Err(error)) => return Some(json(400, &Fault::new("bad_time", error))),
+    };
+    if name.len() > NAME_MAX {
+        return Some(refuse(&name, at, Refused::Unknown(Vec::new())));
+    }
+    let revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
+        Ok(revisions) => revisions,
+        Err(refused) => return Some(refuse(&name, at, refused)),
+    };
+    if parameters.get("format").is_some_and(|format| format == "text") {
+        Some(Answer { code: 200, json: false, body: words::explain(&revisions, &zone) })
+    } else {
+        Some(json(200, &Explanations { revisions }))
+    }
+}
+
+/// Returns the error response to a query for `name`. `at` is the requested time on the system clock.
+fn refuse(name: &str, at: Option<Moment>, refused: Refused) -> Answer {
+    match refused {
+        Refused::Unknown(near) => {
+            let mut error = format!("no service or revision is named `{name}`");
+            if !near.is_empty() {
+                error += &format!("; did you mean {}?", near.join(" or "));
+            }
+            json(404, &Fault { near, ..Fault::new("unknown", error) })
+        }
+        Refused::TooEarly { revision, since: Some(since) } => {
+            let since = clock::to_wall(since);
+            let mut error = format!("the history of {revision} begins at {}", time::rfc3339(since));
+            if let Some(at) = at {
+                error += &format!(", after the requested time {}", time::rfc3339(at));
+            }
+            let since_seconds = since.unix_millis() as f64 / 1000.0;
+            json(404, &Fault { since: Some(since_seconds), ..Fault::new("too_early", error) })
+        }
+        Refused::TooEarly { revision, since: None } => {
+            json(404, &Fault::new("too_early", format!("{revision} has no decision yet")))
+        }
+        Refused::Future => json(400, &Fault::new("future", "the requested time is in the future".to_owned())),
+    }
 }
 
 fn json(code: u16, value: &impl Serialize) -> Answer {
@@ -109,32 +117,39 @@ fn json(code: u16, value: &impl Serialize) -> Answer {
     }
 }
 
-fn pair(text: &str) -> (String, String) {
+/// Splits `name=value`, and decodes both.
+fn parse_parameter(text: &str) -> (String, String) {
     let (name, value) = text.split_once('=').unwrap_or((text, ""));
-    (decoded(name), decoded(value))
+    (percent_decode(name), percent_decode(value))
 }
 
-/// Percent-decodes. `+` is kept, because it occurs in time zone offsets.
-fn decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        let hex = |at: usize| after.get(at).and_then(|byte| char::from(*byte).to_digit(16));
-        match (first, hex(0), hex(1)) {
-            (b'%', Some(high), Some(low)) => {
-                bytes.push((high * 16 + low) as u8);
-                rest = &after[2..];
-            }
-            _ => {
-                bytes.push(first);
-                rest = after;
-            }
+/// Decodes each `%XX`. A `+` does not become a space, because it occurs in time zone offsets.
+fn percent_decode(text: &str) -> String {
+    let mut decoded = Vec::with_capacity(text.len());
+    let mut remaining = text.as_bytes();
+    while let Some((&first, tail)) = remaining.split_first() {
+        if first == b'%'
+            && let Some(byte) = parse_hex_byte(tail)
+        {
+            decoded.push(byte);
+            remaining = &tail[2..];
+        } else {
+            decoded.push(first);
+            remaining = tail;
         }
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy(&decoded).into_owned()
 }
 
-/// The request path for a client.
+/// Parses the two hexadecimal digits at the start of `text`.
+fn parse_hex_byte(text: &[u8]) -> Option<u8> {
+    let &[high, low] = text.first_chunk()?;
+    let high = char::from(high).to_digit(16)?;
+    let low = char::from(low).to_digit(16)?;
+    Some((high * 16 + low) as u8)
+}
+
+/// Returns the path and query with which a client asks about `name`, now or `at` an earlier time.
 pub fn path(name: &str, at: Option<Moment>) -> String {
     let mut path = PREFIX.to_owned();
     for byte in name.bytes() {
@@ -157,9 +172,9 @@ mod tests {
     fn paths_and_queries_are_percent_encoded() {
         let at = time::parse("2026-05-04T07:30:00Z", Moment::default(), &jiff::tz::TimeZone::UTC).unwrap();
         assert_eq!(path("a b/ü", Some(at)), "/why/a%20b/%C3%BC?at=2026-05-04T07:30:00.000Z");
-        assert_eq!(decoded("a%20b/%C3%BC"), "a b/ü");
-        assert_eq!(decoded("%zz%2"), "%zz%2");
-        assert_eq!(pair("at=1%3A2+3"), ("at".to_owned(), "1:2+3".to_owned()));
+        assert_eq!(percent_decode("a%20b/%C3%BC"), "a b/ü");
+        assert_eq!(percent_decode("%zz%2"), "%zz%2");
+        assert_eq!(parse_parameter("at=1%3A2+3"), ("at".to_owned(), "1:2+3".to_owned()));
     }
 
     #[test]

@@ -1,36 +1,42 @@
-//! Shows how a revision was sized for its backlog.
+//! Shows how a revision was sized for its backlog. [`policy::scaling::backlog`] explains the sum and the cases.
 
 use crate::diagnostics::text::{number, pods};
 use policy::scaling::backlog::{Case, Sizing};
 use serde::{Deserialize, Serialize};
 
-/// The last decision's sizing.
+/// How the last decision sized the revision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct BacklogReport {
     /// The name of the case, such as `work`.
     case: String,
     /// The case in words.
     what: String,
-    /// `None` once the queue has drained, or if the requests' duration is unknown.
+    /// The calculation. `None` once the queue has drained, or if the requests' duration is unknown.
     sum: Option<SumReport>,
     /// The pods that the case needs.
     pods: i32,
-    /// Those, or the pods that are kept if they are more.
+    /// The cap on the decision: `pods`, or more if existing pods should stay.
     most: i32,
 }
 
+/// The terms of the sum: the slots that serve new arrivals, plus the slots that drain the queue.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct SumReport {
     /// Arrivals per second.
     rate: f64,
+    /// How long a request takes.
     request_seconds: f64,
-    /// The requests that wait now, and when the next pod is ready.
+    /// The requests that wait now.
     queue: f64,
+    /// The requests that will be waiting when the next pod is ready.
     queue_at_start: f64,
+    /// The time in which the queue should drain.
     drain_seconds: f64,
-    /// The slots that the arrivals take, and those that drain the queue.
+    /// The slots that new arrivals take.
     arrival_slots: f64,
+    /// The slots that drain the queue.
     drain_slots: f64,
+    /// The resulting pod count, before rounding.
     pods: f64,
 }
 
@@ -62,9 +68,10 @@ impl BacklogReport {
 
 impl SumReport {
     fn lines(&self) -> Vec<String> {
-        let duration = match self.request_seconds < 1.0 {
-            true => format!("{} ms", number(self.request_seconds * 1000.0)),
-            false => format!("{} s", number(self.request_seconds)),
+        let duration = if self.request_seconds < 1.0 {
+            format!("{} ms", number(self.request_seconds * 1000.0))
+        } else {
+            format!("{} s", number(self.request_seconds))
         };
         vec![
             format!("rate {}/s x duration {duration} = {} slots", number(self.rate), number(self.arrival_slots)),
@@ -75,6 +82,7 @@ impl SumReport {
     }
 }
 
+/// Returns the case's name and its description.
 fn describe(case: Case) -> (&'static str, &'static str) {
     match case {
         Case::Work => ("work", "sized for the work"),

@@ -3,7 +3,8 @@
 //! | job | module |
 //! | --- | --- |
 //! | building the explanation, for now or a past time | `inquiry` |
-//! | the sum behind the pods for a backlog | `backlog` |
+//! | the loads that would change the pod count | `forecast` |
+//! | the calculation of the pods for a backlog | `backlog` |
 //! | the setting behind each limit | `settings` |
 //! | suggestions for a mistyped name | `near` |
 //! | parsing and formatting times | [`time`] |
@@ -15,6 +16,7 @@
 
 pub mod api;
 mod backlog;
+mod forecast;
 pub(crate) mod inquiry;
 mod lead;
 mod near;
@@ -32,48 +34,48 @@ use super::signals::SignalsReport;
 use super::sleep::WakeReport;
 use backlog::BacklogReport;
 use model::moment::Moment;
-pub(crate) use near::near;
+pub(crate) use near::similar_names;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Maximum revisions explained for one service.
 pub const REVISIONS_MAX: usize = 16;
 
-/// A [`Why`] with the signals' part of each of its decisions.
+/// A [`Why`], with the signals of its decisions and further details of the revision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explanation {
     /// The decisions and the request load.
     #[serde(flatten)]
     pub why: Why,
-    /// For [`Why::decision`].
+    /// The signals' part of [`Why::decision`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals: Option<Arc<SignalsReport>>,
-    /// For [`Why::before`].
+    /// The signals' part of [`Why::before`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals_before: Option<Arc<SignalsReport>>,
-    /// For [`Why::after`].
+    /// The signals' part of [`Why::after`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signals_after: Option<Arc<SignalsReport>>,
-    /// The learned request duration and start time, as `request=100ms,start=2s`.
+    /// The learned request duration and start time, as `request=100ms,start=2s`; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) profile: Option<String>,
-    /// Set while the windows hold a backlog; `None` for a past time.
+    /// The sizing for a backlog, while the windows hold one; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backlog: Option<BacklogReport>,
-    /// Set if it needs a limit or a target, and has neither; `None` for a past time.
+    /// Advice if the revision needs a concurrency limit or a target, and has neither; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) capacity: Option<CapacityReport>,
-    /// Set while a pod dozes; `None` for a past time.
+    /// The state of a dozing pod; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) doze: Option<DozeReport>,
-    /// Set if it needs another service, or another needs it now; `None` for a past time.
+    /// The revision's dependencies, and the service that needs it now; `None` for a past time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<NeedsReport>,
     /// The last wake-up, if that was before the requested time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) woken: Option<WakeReport>,
-    /// All of its present load is from requests that arrived earlier; false for a past time.
+    /// Whether requests are in flight although none has arrived recently; false for a past time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_only_open_requests: bool,
 }
@@ -101,7 +103,7 @@ impl From<Why> for Explanation {
 pub struct Why {
     /// `namespace/name`.
     pub revision: String,
-    /// The service it belongs to.
+    /// The revision's service.
     pub service: String,
     /// The requested time.
     pub at: f64,
@@ -113,12 +115,12 @@ pub struct Why {
     pub metric: String,
     /// The current inputs; `None` for a past time.
     pub inputs: Option<Inputs>,
-    /// The decision in effect at that time; `None` before the first.
+    /// The decision in effect at the requested time; `None` before the first.
     pub decision: Option<Decision>,
-    /// True if the autoscaler was not running at that time; `decision` is then its last earlier one.
+    /// True if the autoscaler was not running at the requested time. `decision` is then the last one before that time.
     pub undecided: bool,
-    /// The forecast; `None` for a past time, for a revision with signals or one that another needs now, and while
-    /// requests wait below `max-scale`.
+    /// The forecast. `None` for a past time, and while the pod count depends on more than the request load: on
+    /// signals, on another service's need, on a learned capacity, or on a queue below `max-scale`.
     pub changes: Option<Changes>,
     /// The decision before `decision`.
     pub before: Option<Decision>,
@@ -168,16 +170,16 @@ pub struct Window {
     pub seconds: u64,
     /// The current average.
     pub average: f64,
-    /// The load in each second, oldest first; `null` = no data.
+    /// The load in each second, oldest first; `None` for a second without data.
     pub samples: Vec<Option<f64>>,
 }
 
 /// One decision, or several equal ones in a row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Decision {
-    /// When it was first made.
+    /// When the decision was first made.
     pub from: f64,
-    /// When it was last made.
+    /// When the decision was last made.
     pub to: f64,
     /// The number of merged decisions.
     pub times: u32,
@@ -193,7 +195,7 @@ pub struct Decision {
     pub wanted: Option<u32>,
     /// `activator` or `direct`.
     pub path: String,
-    /// Spare load; negative = through the activator.
+    /// The spare load beyond the burst capacity. If it is negative, requests must pass through the activator.
     pub excess_burst_capacity: Option<i32>,
 }
 
@@ -248,7 +250,7 @@ pub struct Setting {
     pub name: String,
     /// The current value, formatted for display.
     pub value: String,
-    /// Annotation, key of a config map, flag, or key of a file.
+    /// The places that can set the value: an annotation, a key of a config map, a flag, or a key of a file.
     pub places: Vec<String>,
 }
 
@@ -272,11 +274,11 @@ pub struct Changes {
 /// A load that, sustained for some time, changes the scale.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Change {
-    /// `above`, `below`, `nothing` (no requests), `request` (the first one) or `any`.
+    /// The kind of load: `above`, `below`, `nothing` (no requests), `request` (the first one) or `any`.
     pub when: String,
     /// For `above` and `below`, a load that causes the change.
     pub does: Option<f64>,
-    /// The closest load that does not cause it.
+    /// For `above` and `below`, the closest load that does not cause the change.
     pub does_not: Option<f64>,
     /// How long the load must last.
     pub seconds: u32,
@@ -289,7 +291,7 @@ pub struct Change {
 /// Why a decision cannot be explained.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Refused {
-    /// The name is unknown. Holds similar names.
+    /// The name is unknown. The list holds similar names.
     Unknown(Vec<String>),
     /// The history starts after the requested time.
     TooEarly {

@@ -4,23 +4,29 @@ const SUGGESTIONS_MAX: usize = 5;
 /// Longer names are not compared.
 const LENGTH_MAX: usize = 128;
 
-/// The names similar to `input`, closest first.
-pub(crate) fn near<'a>(input: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+/// Returns the names that resemble `input`, closest first.
+pub(crate) fn similar_names<'a>(input: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
     if input.len() > LENGTH_MAX {
         return Vec::new();
     }
     let input = input.to_lowercase();
     let distance_max = (input.chars().count() / 3).max(2);
-    let distance = |name: &str| match input.len() > 2 && (name.contains(&input) || input.contains(name)) {
-        true => 1,
-        false => strsim::levenshtein(&input, name),
-    };
-    let mut found: Vec<(usize, &str)> =
-        names.filter(|name| name.len() <= LENGTH_MAX).map(|name| (distance(name), name)).collect();
-    found.retain(|(distance, name)| *distance <= distance_max && !name.is_empty());
-    found.sort_unstable();
-    found.dedup();
-    found.into_iter().take(SUGGESTIONS_MAX).map(|(_, name)| name.to_owned()).collect()
+    let mut candidates = Vec::new();
+    for name in names.filter(|name| !name.is_empty() && name.len() <= LENGTH_MAX) {
+        let distance = distance(&input, name);
+        if distance <= distance_max {
+            candidates.push((distance, name));
+        }
+    }
+    candidates.sort_unstable();
+    candidates.dedup();
+    candidates.into_iter().take(SUGGESTIONS_MAX).map(|(_, name)| name.to_owned()).collect()
+}
+
+/// Returns the edit distance. If one text contains the other, the distance is 1, unless the input is very short.
+fn distance(input: &str, name: &str) -> usize {
+    let is_substring = name.contains(input) || input.contains(name);
+    if input.len() > 2 && is_substring { 1 } else { strsim::levenshtein(input, name) }
 }
 
 #[cfg(test)]
@@ -30,7 +36,7 @@ mod tests {
     #[test]
     fn typos_and_substrings_get_suggestions() {
         let names = ["shop", "shop-00001", "blog", "checkout", "shop"];
-        let of = |input: &str| near(input, names.into_iter());
+        let of = |input: &str| similar_names(input, names.into_iter());
         assert_eq!(of("shpo"), ["shop"]);
         assert_eq!(of("Shop-0001"), ["shop", "shop-00001"]);
         assert_eq!(of("check"), ["checkout"]);

@@ -1,16 +1,39 @@
 //! Describes each limit and names the setting behind it.
+//!
+//! A limit on the request load or a scale bound is a [`LimitKind`]. A limit that comes from the signals is a [`Rule`].
+//! The doze and the learned capacity are neither, and are known only by their names.
 
-use super::Setting;
-use crate::diagnostics::text::knative_name;
+use super::{Limit, Setting};
+use crate::diagnostics::status::LimitStatus;
+use crate::diagnostics::text::{self, knative_name};
 use model::service::ServiceSpec;
 use model::settings as table;
 use policy::hpa::{Policy, PolicyKind, Select, Settings};
+use policy::scaling::capacity;
 use policy::scaling::limit::LimitKind;
 use policy::signal::{Rule, SignalSpec};
-use std::time::Duration;
 
-pub(super) fn what(limit: LimitKind) -> &'static str {
-    match limit {
+/// Adds a description and the responsible setting to a limit that applied.
+pub(super) fn describe_limit(applied: LimitStatus, spec: &ServiceSpec, signals: Option<&SignalSpec>) -> Limit {
+    let LimitStatus { limit: name, from, to } = applied;
+    let (purpose, setting) = if let Some(kind) = LimitKind::parse(&name) {
+        (purpose_of_kind(kind), setting_of_kind(kind, spec))
+    } else if let Some(rule) = Rule::parse(&name) {
+        let raised_count = to > from;
+        (purpose_of_rule(rule), signals.and_then(|signals| setting_of_rule(rule, raised_count, signals)))
+    } else if name == table::DOZE.name {
+        ("the last pod dozes before it is removed", Some(setting_from_table(&table::DOZE, spec)))
+    } else if name == capacity::RULE {
+        let purpose = "the pods that serve the arrivals, at the rate at which they fell behind";
+        (purpose, Some(setting_from_table(&table::LEARN_CAPACITY, spec)))
+    } else {
+        ("unknown to this version", None)
+    };
+    Limit { limit: name, from, to, what: purpose.to_owned(), setting }
+}
+
+fn purpose_of_kind(kind: LimitKind) -> &'static str {
+    match kind {
         LimitKind::RateUp => "limits how fast pods are added",
         LimitKind::RateDown => "limits how fast pods are removed",
         LimitKind::ActivationScale => "the minimum while there is any load",
@@ -34,13 +57,8 @@ pub(super) fn what(limit: LimitKind) -> &'static str {
     }
 }
 
-fn fixed(name: &str, value: &str, place: &str) -> Setting {
-    Setting { name: name.to_owned(), value: value.to_owned(), places: vec![place.to_owned()] }
-}
-
-/// The setting behind a limit, with its spelling on each platform.
-pub(super) fn of(limit: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
-    let setting = match limit {
+fn setting_of_kind(kind: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
+    let row = match kind {
         LimitKind::RateUp => &table::SCALE_UP_RATE,
         LimitKind::RateDown => &table::SCALE_DOWN_RATE,
         LimitKind::ActivationScale => &table::ACTIVATION_SCALE,
@@ -56,77 +74,79 @@ pub(super) fn of(limit: LimitKind, spec: &ServiceSpec) -> Option<Setting> {
         LimitKind::Grace => &table::GRACE,
         // Knative does not have these limits.
         LimitKind::StartingPods | LimitKind::AfterPanic | LimitKind::Steady => {
-            return Some(fixed("compat", "better", "--compat (strict turns it off)"));
+            return Some(setting_at("compat", "better", "--compat (strict turns it off)"));
         }
-        LimitKind::Override => return Some(fixed("schedules", "active", "--schedules")),
+        LimitKind::Override => return Some(setting_at("schedules", "active", "--schedules")),
         LimitKind::ActivatorMissing => return None,
     };
-    // `run` and a ScaledService start with their minimum.
-    let ours = if limit == LimitKind::InitialScale { &table::MIN_SCALE } else { setting };
-    Some(spelled(setting, ours, spec))
+    Some(setting_from_table(row, spec))
 }
 
-/// `ours` is the setting that `run` and a ScaledService have for it.
-pub(super) fn spelled(setting: &table::Setting, ours: &table::Setting, spec: &ServiceSpec) -> Setting {
-    let places = [
-        ("annotation ", setting.annotation),
-        ("config-autoscaler ", setting.config),
-        ("--", if ours.heading.is_empty() { "" } else { ours.name }),
-        ("", setting.file),
-        ("ScaledService spec.", ours.resource),
-    ];
-    let places = places.iter().filter(|(_, place)| !place.is_empty()).map(|(kind, place)| format!("{kind}{place}"));
-    let name = knative_name(setting).to_owned();
-    let value = setting.text(&setting.of(spec));
-    Setting { name, value, places: places.collect() }
-}
-
-pub(super) fn what_rule(rule: Rule) -> &'static str {
+fn purpose_of_rule(rule: Rule) -> &'static str {
     match rule {
         Rule::Signal => "the signal that asks for the most pods wins",
         Rule::Stabilization => "the signals have not asked for this change for long enough",
-        Rule::ScaleUpPolicy => what(LimitKind::RateUp),
-        Rule::ScaleDownPolicy => what(LimitKind::RateDown),
+        Rule::ScaleUpPolicy => purpose_of_kind(LimitKind::RateUp),
+        Rule::ScaleDownPolicy => purpose_of_kind(LimitKind::RateDown),
         Rule::UnknownSignal => "no scale-down while a signal has no current value",
         Rule::TriggerActive => "an active trigger keeps one pod",
         Rule::Cooldown => "the last pod stays until the cooldown ends",
         Rule::NoWakeUp => "a worker without triggers keeps one pod",
-        Rule::ActivationScale => what(LimitKind::ActivationScale),
-        Rule::Schedule => what(LimitKind::Override),
+        Rule::ActivationScale => purpose_of_kind(LimitKind::ActivationScale),
+        Rule::Schedule => purpose_of_kind(LimitKind::Override),
     }
 }
 
-/// The setting behind a rule of the signals; `raised` tells whether the rule raised the count.
-pub(super) fn of_rule(rule: Rule, raised: bool, spec: &SignalSpec) -> Option<Setting> {
+fn setting_of_rule(rule: Rule, raised_count: bool, spec: &SignalSpec) -> Option<Setting> {
     let behavior = &spec.behavior;
     let (name, value) = match rule {
-        Rule::Stabilization if raised => {
+        // A stabilization window that raised the count has held back a scale-down.
+        Rule::Stabilization if raised_count => {
             let window = behavior.scale_down.stabilization_window.unwrap_or(Settings::KUBERNETES.downscale_window);
-            ("behavior.scaleDown.stabilizationWindowSeconds", span(window))
+            ("behavior.scaleDown.stabilizationWindowSeconds", format!("{window:?}"))
         }
-        Rule::Stabilization => ("behavior.scaleUp.stabilizationWindowSeconds", span(behavior.up_window())),
+        Rule::Stabilization => ("behavior.scaleUp.stabilizationWindowSeconds", format!("{:?}", behavior.up_window())),
         Rule::ScaleUpPolicy => {
-            ("behavior.scaleUp.policies", policies(behavior.up_policies(), behavior.scale_up.select))
+            ("behavior.scaleUp.policies", describe_policies(behavior.up_policies(), behavior.scale_up.select))
         }
         Rule::ScaleDownPolicy => {
-            ("behavior.scaleDown.policies", policies(behavior.down_policies(), behavior.scale_down.select))
+            ("behavior.scaleDown.policies", describe_policies(behavior.down_policies(), behavior.scale_down.select))
         }
-        Rule::Cooldown => ("cooldownPeriod", span(spec.cooldown)),
+        Rule::Cooldown => ("cooldownPeriod", format!("{:?}", spec.cooldown)),
         _ => return None,
     };
-    Some(fixed(name, &value, "the ScaledService or the --triggers file"))
+    Some(setting_at(name, &value, "the ScaledService or the --triggers file"))
 }
 
-fn policies(policies: &[Policy], select: Select) -> String {
-    let words = |policy: &Policy| match policy.kind {
-        PolicyKind::Pods => {
-            format!("{} in {}", crate::diagnostics::text::pods(policy.value.into()), span(policy.period))
-        }
-        PolicyKind::Percent => format!("{}% in {}", policy.value, span(policy.period)),
-    };
-    format!("{} (selectPolicy {})", policies.iter().map(words).collect::<Vec<_>>().join(", "), select.as_str())
+fn describe_policies(policies: &[Policy], select: Select) -> String {
+    let phrases: Vec<_> = policies.iter().map(describe_policy).collect();
+    format!("{} (selectPolicy {})", phrases.join(", "), select.as_str())
 }
 
-fn span(span: Duration) -> String {
-    format!("{span:?}")
+fn describe_policy(policy: &Policy) -> String {
+    match policy.kind {
+        PolicyKind::Pods => format!("{} in {:?}", text::pods(policy.value.into()), policy.period),
+        PolicyKind::Percent => format!("{}% in {:?}", policy.value, policy.period),
+    }
+}
+
+/// Describes a row of the settings table: its value in `spec`, and its spelling on each platform.
+fn setting_from_table(row: &table::Setting, spec: &ServiceSpec) -> Setting {
+    // `run` and a ScaledService have no initial scale, and start with their minimum scale instead.
+    let native_row = if *row == table::INITIAL_SCALE { &table::MIN_SCALE } else { row };
+    let has_flag = !native_row.heading.is_empty();
+    let spellings = [
+        ("annotation ", row.annotation),
+        ("config-autoscaler ", row.config),
+        ("--", if has_flag { native_row.name } else { "" }),
+        ("", row.file),
+        ("ScaledService spec.", native_row.resource),
+    ];
+    let places = spellings.iter().filter(|(_, key)| !key.is_empty()).map(|(prefix, key)| format!("{prefix}{key}"));
+    Setting { name: knative_name(row).to_owned(), value: row.text(&row.of(spec)), places: places.collect() }
+}
+
+/// Describes a setting that is not in the table, and that is set in only one `place`.
+fn setting_at(name: &str, value: &str, place: &str) -> Setting {
+    Setting { name: name.to_owned(), value: value.to_owned(), places: vec![place.to_owned()] }
 }

@@ -1,134 +1,181 @@
-//! Formats explanations as text, one block per revision.
+//! Formats explanations as text, one block per revision. A block is a heading and labelled rows, as the first test
+//! below shows.
 
 use super::lead;
-use super::time::clock;
+use super::time::format_local;
 use super::{Change, Changes, Decision, Explanation, Inputs, Limit, Load, Setting, Why, Window};
-use crate::diagnostics::needs::NeedsReport;
-use crate::diagnostics::signals::SignalsReport;
+use crate::diagnostics::signals::{SignalsReport, describe_inputs};
 use crate::diagnostics::text::{self, Calculation, Rows, number, pods};
 use jiff::tz::TimeZone;
 use model::profile::Profile;
 use policy::scaling::needs;
 use std::fmt::Write;
 
-/// Seconds that the sparkline shows, one per column.
+const LABEL_COLUMN: usize = 2;
+const VALUE_COLUMN: usize = 11;
+
+/// The most seconds that the sparkline shows, one per column.
 const SAMPLES_MAX: usize = 60;
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const NO_DATA: char = '·';
 
-/// The text that `zeroscale why` prints, with times in `zone`.
-pub fn explain(all: &[Explanation], zone: &TimeZone) -> String {
-    all.iter().map(|whole| Block::new(whole, zone, false).write()).collect::<Vec<_>>().join("\n")
+/// Returns the text that `zeroscale why` prints, with times in `zone`.
+pub fn explain(explanations: &[Explanation], zone: &TimeZone) -> String {
+    let mut blocks = Vec::new();
+    for explanation in explanations {
+        blocks.push(Block::new(explanation, zone).render());
+    }
+    blocks.join("\n")
 }
 
-/// [`explain`] for an instance on one machine.
+/// Like [`explain`], for an instance on one machine. Each block is preceded by a plain sentence.
 #[doc(hidden)]
-pub fn explain_local(all: &[Explanation], zone: &TimeZone) -> String {
-    let block = |whole| format!("{}\n\n{}", lead::sentence(whole), Block::new(whole, zone, true).write());
-    all.iter().map(block).collect::<Vec<_>>().join("\n")
+pub fn explain_local(explanations: &[Explanation], zone: &TimeZone) -> String {
+    let mut blocks = Vec::new();
+    for explanation in explanations {
+        let block = Block { is_local: true, ..Block::new(explanation, zone) };
+        blocks.push(format!("{}\n\n{}", lead::sentence(explanation), block.render()));
+    }
+    blocks.join("\n")
 }
 
 /// Like [`explain`], for revisions without signals.
-pub fn text(all: &[Why], zone: &TimeZone) -> String {
-    explain(&all.iter().cloned().map(Explanation::from).collect::<Vec<_>>(), zone)
+pub fn text(revisions: &[Why], zone: &TimeZone) -> String {
+    let explanations: Vec<_> = revisions.iter().cloned().map(Explanation::from).collect();
+    explain(&explanations, zone)
 }
 
+/// Collects the rows of one revision.
 struct Block<'a> {
-    whole: &'a Explanation,
+    explanation: &'a Explanation,
     why: &'a Why,
     zone: &'a TimeZone,
     rows: Rows,
-    /// On one machine every request passes the activator, so the path matters only once it is `direct`.
+    /// Whether the instance runs on one machine.
     is_local: bool,
 }
 
 impl<'a> Block<'a> {
-    fn new(whole: &'a Explanation, zone: &'a TimeZone, is_local: bool) -> Block<'a> {
-        Block { whole, why: &whole.why, zone, rows: Rows::new(2, 11), is_local }
+    fn new(explanation: &'a Explanation, zone: &'a TimeZone) -> Block<'a> {
+        let rows = Rows::new(LABEL_COLUMN, VALUE_COLUMN);
+        Block { explanation, why: &explanation.why, zone, rows, is_local: false }
     }
 
-    fn shows_path(&self, decision: &Decision) -> bool {
-        !self.is_local || decision.path == "direct"
-    }
-
-    fn outcome(&self, decision: &Decision) -> String {
-        match decision.wanted {
-            Some(wanted) if !self.shows_path(decision) => pods(wanted.into()),
-            wanted => text::outcome(wanted, decision.path == "direct"),
-        }
-    }
-
-    fn write(mut self) -> String {
+    fn render(mut self) -> String {
+        let explanation = self.explanation;
         let why = self.why;
         if let Some(decision) = &why.decision {
-            self.decision(decision);
+            self.add_decision_time(decision);
+            self.add_inputs(decision);
+            self.add_details();
+            self.add_result(decision);
         }
         if let Some(changes) = &why.changes {
-            self.rows.add("what if", &forecast(changes, &why.metric));
+            self.rows.add("what if", &describe_forecast(changes, &why.metric));
         }
-        let Explanation { signals_before, signals_after, .. } = self.whole;
-        for (label, other, signals) in [("before", &why.before, signals_before), ("after", &why.after, signals_after)] {
-            if let Some(other) = other {
-                let reason = reason(other, signals.as_deref(), &why.metric);
-                self.rows.add(label, &format!("{}: {}\n{reason}", self.period(other), self.outcome(other)));
-            }
+        if let Some(before) = &why.before {
+            self.add_adjacent_decision("before", before, explanation.signals_before.as_deref());
         }
-        if let Some(woken) = &self.whole.woken {
-            self.rows.add("woken", &format!("at {} by {}", self.clock(why.now - woken.since_seconds), woken.by));
+        if let Some(after) = &why.after {
+            self.add_adjacent_decision("after", after, explanation.signals_after.as_deref());
+        }
+        if let Some(woken) = &explanation.woken {
+            self.rows.add("woken", &format!("at {} by {}", self.time(why.now - woken.since_seconds), woken.by));
         }
         if let Some(since) = why.history_since {
-            self.rows.add("history", &format!("since {}", self.clock(since)));
+            self.rows.add("history", &format!("since {}", self.time(since)));
         }
-        let outcome = why.decision.as_ref().map_or("no decision yet".to_owned(), |decision| self.outcome(decision));
-        format!("{} ({}) at {}: {outcome}\n{}", why.service, why.revision, self.clock(why.at), self.rows.finish())
+        let outcome = match &why.decision {
+            Some(decision) => self.outcome(decision),
+            None => "no decision yet".to_owned(),
+        };
+        format!("{} ({}) at {}: {outcome}\n{}", why.service, why.revision, self.time(why.at), self.rows.finish())
     }
 
-    fn decision(&mut self, decision: &Decision) {
-        let inputs = self.why.inputs.as_ref();
-        let repeated = match (decision.times, inputs) {
-            (0 | 1, _) => String::new(),
-            (times, Some(_)) => format!(", {times} times"),
-            (times, None) => format!(", {times} times (showing the last)"),
-        };
-        self.rows.add("decided", &(self.period(decision) + &repeated));
+    /// Adds when and how often the decision was made.
+    fn add_decision_time(&mut self, decision: &Decision) {
+        let is_past = self.why.inputs.is_none();
+        let mut line = self.period(decision);
+        if decision.times > 1 {
+            let _ = write!(line, ", {} times", decision.times);
+            if is_past {
+                line.push_str(" (showing the last)");
+            }
+        }
+        self.rows.add("decided", &line);
         if self.why.undecided {
             self.rows.add("", "the autoscaler was not running at the requested time");
         }
-        let signals = self.whole.signals.as_deref();
-        match (&decision.load, signals.and_then(SignalsReport::instead_of_load), &decision.no_decision) {
-            (Some(load), None, _) => self.load(load),
-            (Some(load), Some(requests), _) => {
-                self.rows.add("requests", requests);
-                self.rows.add("pods", &pod_counts(load, inputs));
+    }
+
+    /// Adds what the decision was based on: the request load and the signals.
+    fn add_inputs(&mut self, decision: &Decision) {
+        let signals = self.explanation.signals.as_deref();
+        if let Some(load) = &decision.load {
+            if let Some(note) = signals.and_then(SignalsReport::note_instead_of_load) {
+                self.rows.add("requests", note);
+                self.rows.add("pods", &describe_pod_counts(load, self.why.inputs.as_ref()));
+            } else {
+                self.add_load(load);
             }
-            (None, _, Some(reason)) => self.rows.add("load", &text::no_decision(reason)),
-            (None, _, None) => {}
+        } else if let Some(reason) = &decision.no_decision {
+            self.rows.add("load", &text::no_decision(reason));
         }
         if let Some(signals) = signals {
             self.rows.add("signals", &signals.lines().join("\n"));
         }
-        if let Some(error) = inputs.and_then(|inputs| inputs.trouble.as_ref()) {
+    }
+
+    /// Adds the calculation that leads from the request load to a number of pods.
+    fn add_load(&mut self, load: &Load) {
+        let inputs = self.why.inputs.as_ref();
+        let target = format!("{} {} per pod", self.why.metric, number(load.target));
+        if let Some(inputs) = inputs {
+            let utilization = inputs.target / inputs.total * 100.0;
+            self.rows.add("target", &format!("{target} ({utilization:.0}% of {})", number(inputs.total)));
+            self.rows.add("load", &sparkline(&inputs.stable));
+        } else {
+            self.rows.add("target", &target);
+        }
+        let stable_seconds = inputs.map(|inputs| inputs.stable.seconds);
+        let panic_seconds = inputs.map(|inputs| inputs.panic.seconds);
+        self.rows.add("stable", &WindowLoad::stable(load).describe(stable_seconds, load.target));
+        self.rows.add("panic", &WindowLoad::panic(load).describe(panic_seconds, load.target));
+        self.rows.add("mode", &self.describe_mode(load));
+        self.rows.add("pods", &describe_pod_counts(load, inputs));
+        let needed = pods(WindowLoad::followed(load).needed_pods as i64);
+        self.rows.add("needed", &format!("{needed}, from the {} window", load.window));
+    }
+
+    /// Adds the rows that only some revisions have.
+    fn add_details(&mut self) {
+        let explanation = self.explanation;
+        if let Some(error) = self.why.inputs.as_ref().and_then(|inputs| inputs.trouble.as_ref()) {
             self.rows.add("error", error);
         }
-        for (label, text) in self.whole.needs.iter().flat_map(NeedsReport::rows) {
-            self.rows.add(label, &text);
+        if let Some(needs) = &explanation.needs {
+            for (label, text) in needs.rows() {
+                self.rows.add(label, &text);
+            }
         }
-        if let Some(doze) = &self.whole.doze {
-            self.rows
-                .add("dozing", &format!("since {}: {}", self.clock(self.why.now - doze.for_seconds), doze.summary));
+        if let Some(doze) = &explanation.doze {
+            let since = self.time(self.why.now - doze.for_seconds);
+            self.rows.add("dozing", &format!("since {since}: {}", doze.summary));
         }
-        if let Some(Profile { request, start, longest }) = self.whole.profile.as_deref().map(Profile::parse) {
-            let times = [("a request takes", request), ("at times", longest), ("a pod starts in", start)];
-            let known = times.into_iter().filter_map(|(what, time)| Some(format!("{what} {:?}", time?)));
-            self.rows.add("learned", &Vec::from_iter(known).join(", "));
+        if let Some(profile) = &explanation.profile {
+            self.rows.add("learned", &describe_profile(Profile::parse(profile)));
         }
-        if let Some(backlog) = &self.whole.backlog {
+        if let Some(backlog) = &explanation.backlog {
             self.rows.add("backlog", &backlog.lines().join("\n"));
         }
-        if let Some(capacity) = &self.whole.capacity {
+        if let Some(capacity) = &explanation.capacity {
             self.rows.add("capacity", &capacity.text());
         }
-        let limits: String = decision.limits.iter().map(limit).collect();
+    }
+
+    /// Adds the limits that applied, and the resulting pod count.
+    fn add_result(&mut self, decision: &Decision) {
+        let limits: String = decision.limits.iter().map(limit_lines).collect();
         self.rows.add("limits", if limits.is_empty() { "none applied" } else { &limits });
         let mut wanted = self.outcome(decision);
         if let Some(excess) = decision.excess_burst_capacity
@@ -139,33 +186,14 @@ impl<'a> Block<'a> {
         self.rows.add("wanted", &wanted);
     }
 
-    fn load(&mut self, load: &Load) {
-        let inputs = self.why.inputs.as_ref();
-        let target = number(load.target);
-        let share = inputs.map(|now| format!(" ({:.0}% of {})", now.target / now.total * 100.0, number(now.total)));
-        self.rows.add("target", &format!("{} {target} per pod{}", self.why.metric, share.unwrap_or_default()));
-        if let Some(inputs) = inputs {
-            self.rows.add("load", &sparkline(&inputs.stable));
-        }
-        for (label, average, window, needed, (low, high)) in [
-            ("stable", load.stable, inputs.map(|now| &now.stable), load.wish_stable, load.stable_range),
-            ("panic", load.panic, inputs.map(|now| &now.panic), load.wish_panic, load.panic_range),
-        ] {
-            let length = window.map(|window| format!(" over {} s", window.seconds)).unwrap_or_default();
-            let range = if high - low < 0.01 {
-                String::new()
-            } else {
-                format!(" (range {:.2} to {high:.2})", low.max(0.0).abs())
-            };
-            self.rows.add(label, &format!("average {average:.2}{length} / {target} = {}{range}", pods(needed as i64)));
-        }
-        self.rows.add("mode", &self.mode(load));
-        self.rows.add("pods", &pod_counts(load, inputs));
-        let needed = if load.window == "panic" { load.wish_panic } else { load.wish_stable };
-        self.rows.add("needed", &format!("{}, from the {} window", pods(needed as i64), load.window));
+    /// Adds a summary of the decision before or after the explained one.
+    fn add_adjacent_decision(&mut self, label: &str, decision: &Decision, signals: Option<&SignalsReport>) {
+        let reason = describe_reason(decision, signals, &self.why.metric);
+        self.rows.add(label, &format!("{}: {}\n{reason}", self.period(decision), self.outcome(decision)));
     }
 
-    fn mode(&self, load: &Load) -> String {
+    /// Says whether the revision is in panic mode, and how far its load is from the panic threshold.
+    fn describe_mode(&self, load: &Load) -> String {
         let demand = format!("the panic window needs {:.0}% of the ready pods", load.ratio.abs() * 100.0);
         let Some(inputs) = &self.why.inputs else {
             return format!("{}; {demand}", if load.in_panic { "panic" } else { "stable" });
@@ -173,7 +201,7 @@ impl<'a> Block<'a> {
         let threshold = number(inputs.panic_threshold * 100.0);
         match inputs.panic_until.zip(inputs.panic_pods) {
             Some((until, minimum)) => {
-                let until = if until > self.why.now { self.clock(until) } else { "the next decision".to_owned() };
+                let until = if until > self.why.now { self.time(until) } else { "the next decision".to_owned() };
                 let minimum = pods(minimum.into());
                 format!("panic until {until}, keeping at least {minimum}\n{demand}; {threshold}% extends panic")
             }
@@ -181,97 +209,190 @@ impl<'a> Block<'a> {
         }
     }
 
-    fn clock(&self, seconds: f64) -> String {
-        clock(seconds, self.why.now, self.zone)
+    /// Describes the pod count, and the request path where that is of interest.
+    fn outcome(&self, decision: &Decision) -> String {
+        match decision.wanted {
+            Some(wanted) if !self.shows_path(decision) => pods(wanted.into()),
+            wanted => text::outcome(wanted, decision.path == "direct"),
+        }
     }
 
+    fn shows_path(&self, decision: &Decision) -> bool {
+        // On one machine every request passes the activator, so the path matters only once it is `direct`.
+        !self.is_local || decision.path == "direct"
+    }
+
+    /// Formats the time from when a decision was first made until it was last made.
     fn period(&self, decision: &Decision) -> String {
-        match (self.clock(decision.from), self.clock(decision.to)) {
-            (from, to) if from == to => from,
-            (from, to) => format!("{from} to {to}"),
-        }
+        let from = self.time(decision.from);
+        let to = self.time(decision.to);
+        if from == to { from } else { format!("{from} to {to}") }
+    }
+
+    fn time(&self, unix_seconds: f64) -> String {
+        format_local(unix_seconds, self.why.now, self.zone)
     }
 }
 
-/// One bar per second, newest last, and a legend. Only zero load gets the lowest bar.
+/// The part of a [`Load`] that belongs to one of its two windows.
+struct WindowLoad {
+    average: f64,
+    /// The lowest and the highest average among the merged decisions.
+    range: (f32, f32),
+    needed_pods: f64,
+}
+
+impl WindowLoad {
+    fn stable(load: &Load) -> WindowLoad {
+        WindowLoad { average: load.stable, range: load.stable_range, needed_pods: load.wish_stable }
+    }
+
+    fn panic(load: &Load) -> WindowLoad {
+        WindowLoad { average: load.panic, range: load.panic_range, needed_pods: load.wish_panic }
+    }
+
+    /// Returns the window that the decision followed.
+    fn followed(load: &Load) -> WindowLoad {
+        if load.window == "panic" { WindowLoad::panic(load) } else { WindowLoad::stable(load) }
+    }
+
+    /// Returns a line such as `average 3.84 over 60 s / 7 = 1 pod (range 3.10 to 4.00)`. The window's length is unknown
+    /// for a past decision.
+    fn describe(&self, length_seconds: Option<u64>, target: f64) -> String {
+        let length = length_seconds.map(|seconds| format!(" over {seconds} s")).unwrap_or_default();
+        let needed = pods(self.needed_pods as i64);
+        let line = format!("average {:.2}{length} / {} = {needed}", self.average, number(target));
+        let (low, high) = self.range;
+        if high - low < 0.01 {
+            return line;
+        }
+        // Rounding errors must not print as `-0.00`.
+        format!("{line} (range {:.2} to {high:.2})", low.max(0.0).abs())
+    }
+}
+
+/// Draws one bar per second, newest last, above a line with the peak and the latest load.
 fn sparkline(window: &Window) -> String {
-    let samples = &window.samples[window.samples.len().saturating_sub(SAMPLES_MAX)..];
+    let first_shown = window.samples.len().saturating_sub(SAMPLES_MAX);
+    let samples = &window.samples[first_shown..];
     let Some(latest) = samples.iter().flatten().next_back() else {
         return format!("none reported in the last {} s", samples.len());
     };
     let peak = samples.iter().flatten().copied().fold(0.0, f64::max);
-    let bar = |sample: &Option<f64>| match *sample {
-        None => NO_DATA,
-        // Samples are sums and differences, which leave rounding errors around zero.
-        Some(load) if load < 1e-6 => BARS[0],
-        Some(load) => BARS[((load / peak * 7.0).round() as usize).clamp(1, 7)],
-    };
-    let bars: String = samples.iter().map(bar).collect();
+    let bars: String = samples.iter().map(|&sample| bar(sample, peak)).collect();
     let legend = if samples.contains(&None) { format!(" ({NO_DATA} = no data)") } else { String::new() };
     format!("{bars}\nlast {} s: peak {}, latest {}{legend}", samples.len(), number(peak), number(*latest))
 }
 
-fn pod_counts(load: &Load, now: Option<&Inputs>) -> String {
-    let mut line = format!("{} ready, {} starting", load.ready, load.starting);
-    let Some(now) = now else { return line };
-    if (now.ready, now.starting) != (load.ready, load.starting) {
-        let _ = write!(line, "; now {} ready, {} starting", now.ready, now.starting);
+/// Returns the bar for one second. Only zero load gets the lowest bar.
+fn bar(sample: Option<f64>, peak: f64) -> char {
+    let Some(load) = sample else { return NO_DATA };
+    // Samples are sums and differences, which leave rounding errors around zero.
+    if load < 1e-6 {
+        return BARS[0];
     }
-    for (count, state) in [(now.terminating, "terminating"), (now.no_room, "blocked by --max-pods")] {
-        if count > 0 {
-            let _ = write!(line, ", {count} {state}");
-        }
+    let height = (load / peak * 7.0).round() as usize;
+    BARS[height.clamp(1, 7)]
+}
+
+/// Lists the pods at the time of the decision, and the `current` pods where they differ.
+fn describe_pod_counts(load: &Load, current: Option<&Inputs>) -> String {
+    let mut line = format!("{} ready, {} starting", load.ready, load.starting);
+    let Some(current) = current else { return line };
+    if current.ready != load.ready || current.starting != load.starting {
+        let _ = write!(line, "; now {} ready, {} starting", current.ready, current.starting);
+    }
+    if current.terminating > 0 {
+        let _ = write!(line, ", {} terminating", current.terminating);
+    }
+    if current.no_room > 0 {
+        let _ = write!(line, ", {} blocked by --max-pods", current.no_room);
     }
     line
 }
 
-fn forecast(changes: &Changes, metric: &str) -> String {
+fn describe_profile(profile: Profile) -> String {
+    let times =
+        [("a request takes", profile.request), ("at times", profile.longest), ("a pod starts in", profile.start)];
+    let mut phrases = Vec::new();
+    for (prefix, time) in times {
+        if let Some(time) = time {
+            phrases.push(format!("{prefix} {time:?}"));
+        }
+    }
+    phrases.join(", ")
+}
+
+/// Returns one line for the current load, and one for each load that would change the pod count.
+fn describe_forecast(changes: &Changes, metric: &str) -> String {
     let steady = format!("{metric} stays at {}", number(changes.as_now));
-    let mut lines = vec![match changes.then {
+    let at_current_load = match changes.then {
         None => format!("{steady}: no change"),
         Some(Change { seconds: 0, pods: count, .. }) => {
             format!("{steady}: {} at the next decision", pods(count.into()))
         }
         Some(Change { seconds, pods: count, .. }) => format!("{steady} for {seconds} s: {}", pods(count.into())),
-    }];
-    lines.extend(changes.more_held.iter().map(|limit| format!("more load: {limit} prevents scaling up")));
+    };
+    let mut lines = vec![at_current_load];
+    if let Some(limit) = &changes.more_held {
+        lines.push(format!("more load: {limit} prevents scaling up"));
+    }
     lines.extend(changes.list.iter().map(|change| change.words.clone()));
-    lines.extend(changes.fewer_held.iter().map(|limit| format!("no load: {limit} prevents scaling down further")));
+    if let Some(limit) = &changes.fewer_held {
+        lines.push(format!("no load: {limit} prevents scaling down further"));
+    }
     if changes.cut_short {
         lines.push("(incomplete: the forecast would take too long)".to_owned());
     }
     lines.join("\n")
 }
 
-/// A decision's calculation and limits in one sentence.
-fn reason(decision: &Decision, signals: Option<&SignalsReport>, metric: &str) -> String {
-    let start = match &decision.load {
-        Some(seen @ Load { window, target, in_panic, .. }) => {
-            let (load, needed) =
-                if window == "panic" { (seen.panic, seen.wish_panic) } else { (seen.stable, seen.wish_stable) };
-            Calculation { metric, window, load, target: *target, needed, in_panic: *in_panic }.to_string()
-        }
+/// Describes a decision's inputs and limits in one sentence.
+fn describe_reason(decision: &Decision, signals: Option<&SignalsReport>, metric: &str) -> String {
+    let load_calculation = match &decision.load {
+        Some(load) => calculation(load, metric).to_string(),
         None => text::no_decision(decision.no_decision.as_deref().unwrap_or("unknown")),
     };
-    let start = SignalsReport::sentence(signals, start);
-    let phrase = |limit: &Limit| match &*limit.limit {
-        needs::RULE => limit.what.clone(),
-        name => text::limit(name, limit.from, limit.to),
-    };
-    decision.limits.iter().fold(start, |line, limit| line + ", " + &phrase(limit))
+    let mut parts = vec![describe_inputs(load_calculation, signals)];
+    for limit in &decision.limits {
+        if limit.limit == needs::RULE {
+            // The description of a need names the dependant, which says more than the pod counts.
+            parts.push(limit.what.clone());
+        } else {
+            parts.push(text::limit(&limit.limit, limit.from, limit.to));
+        }
+    }
+    parts.join(", ")
 }
 
-fn limit(limit: &Limit) -> String {
+fn calculation<'a>(load: &'a Load, metric: &'a str) -> Calculation<'a> {
+    let followed = WindowLoad::followed(load);
+    Calculation {
+        metric,
+        window: &load.window,
+        load: followed.average,
+        target: load.target,
+        needed_pods: followed.needed_pods,
+        in_panic: load.in_panic,
+    }
+}
+
+/// Describes a limit in one line, followed by two lines for its setting if it has one.
+fn limit_lines(limit: &Limit) -> String {
     let mut lines = format!("{}: {}\n", text::limit(&limit.limit, limit.from, limit.to), limit.what);
     if let Some(Setting { name, value, places }) = &limit.setting {
-        // Omit a key that only repeats the setting's name.
-        let places = places.iter().map(|place| match place.split_once(' ') {
-            Some((kind, key)) if key.rsplit('/').next() == Some(name) => kind,
-            _ => place,
-        });
-        let _ = writeln!(lines, "  {name} = {value}\n  set by: {}", places.collect::<Vec<_>>().join(", "));
+        let places: Vec<_> = places.iter().map(|place| shorten_place(place, name)).collect();
+        let _ = writeln!(lines, "  {name} = {value}\n  set by: {}", places.join(", "));
     }
     lines
+}
+
+/// Omits a place's key if it only repeats the setting's name, so that `config-autoscaler max-scale` becomes
+/// `config-autoscaler`.
+fn shorten_place<'a>(place: &'a str, setting_name: &str) -> &'a str {
+    let Some((kind, key)) = place.split_once(' ') else { return place };
+    let repeats_name = key.rsplit('/').next() == Some(setting_name);
+    if repeats_name { kind } else { place }
 }
 
 #[cfg(test)]
