@@ -7,10 +7,10 @@ use policy::load::collect::Dropped;
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_stat_drops_total";
 /// Rejected stats messages and connections. The label `bound` names the limit or check, such as `connections` or
 /// `rate`.
-pub(crate) const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
+const REFUSED: &str = "zeroscale_autoscaler_stat_refusals_total";
 
-/// Exports the counters of rejected stats at zero. Prometheus sees no increase
-/// in a series that first appears at one.
+/// Exports the counters of rejected stats at zero, because Prometheus sees no increase in a series that first
+/// appears with the value 1.
 pub(crate) fn register() {
     for why in Dropped::ALL {
         counter!(DROPPED, "why" => why.as_str()).increment(0);
@@ -20,6 +20,12 @@ pub(crate) fn register() {
     }
 }
 
+/// Counts a rejected message or connection. `bound` names the limit or the check that rejected it.
+pub(crate) fn count_refusal(bound: &'static str) {
+    counter!(REFUSED, "bound" => bound).increment(1);
+}
+
+/// Counts a stat that was dropped because of an invalid number.
 pub(crate) fn dropped(why: Dropped) {
     counter!(DROPPED, "why" => why.as_str()).increment(1);
 }

@@ -1,6 +1,6 @@
 //! The transports that bring load reports to the scaler.
 //!
-//! | module | stats |
+//! | module | stats that it handles |
 //! | --- | --- |
 //! | [`grpc`] | streamed by our activators and sidecars |
 //! | [`websocket`] | sent over Knative's stat link |

@@ -5,18 +5,20 @@ use policy::sharding::own;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The replica that owns a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// This replica.
     Here,
-    /// Another replica. Its addresses (`HOST:PORT`) are tried in order: the pod's, then the bucket's, for meshes.
+    /// Another replica, with the addresses (`HOST:PORT`) to try in order. The pod's address comes first. The bucket's
+    /// address follows, because a mesh may block the pod's.
     At(Vec<String>),
 }
 
-/// All buckets, each with its owner; `None` while it has none. Without buckets
-/// this replica owns every revision.
+/// The owners of all buckets. If there are no buckets, this replica owns every revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Owners {
+    /// The owner by bucket name, or `None` while the bucket has no owner.
     buckets: BTreeMap<Arc<str>, Option<Owner>>,
 }
 
@@ -26,7 +28,7 @@ impl Owners {
         Owners { buckets: buckets.into_iter().collect() }
     }
 
-    /// The bucket that a revision falls into.
+    /// Returns the name of a revision's bucket, or `None` if there are no buckets.
     pub fn bucket_of(&self, revision: &RevisionId) -> Option<&Arc<str>> {
         if self.buckets.len() < 2 {
             return self.buckets.keys().next();
@@ -35,19 +37,26 @@ impl Owners {
         self.buckets.get_key_value(bucket).map(|(bucket, _)| bucket)
     }
 
+    /// Returns the owner of a bucket, or `None` if the bucket is unknown or has no owner.
     pub fn of(&self, bucket: &str) -> Option<&Owner> {
         self.buckets.get(bucket)?.as_ref()
     }
 
-    /// Whether a revision is this replica's.
+    /// Returns whether this replica owns a revision.
     pub fn are_here(&self, revision: &RevisionId) -> bool {
-        self.bucket_of(revision).is_none_or(|bucket| self.of(bucket) == Some(&Owner::Here))
+        self.bucket_of(revision).is_none_or(|bucket| self.is_owned_here(bucket))
     }
 
-    /// Whether the first label of `host` names a bucket that this replica does not own.
-    pub(crate) fn is_for_another(&self, host: &str) -> bool {
-        !self.buckets.is_empty()
-            && own::bucket_in_host(host).is_some_and(|bucket| self.of(bucket) != Some(&Owner::Here))
+    pub(super) fn is_owned_here(&self, bucket: &str) -> bool {
+        self.of(bucket) == Some(&Owner::Here)
+    }
+
+    /// Returns whether the first label of `host` names a bucket that this replica does not own.
+    pub(crate) fn is_remote_bucket_host(&self, host: &str) -> bool {
+        if self.buckets.is_empty() {
+            return false;
+        }
+        own::bucket_in_host(host).is_some_and(|bucket| !self.is_owned_here(bucket))
     }
 }
 
@@ -84,8 +93,8 @@ mod tests {
             ("autoscaler.ns", false),
             ("", false),
         ] {
-            assert_eq!(owners.is_for_another(host), another, "{host}");
-            assert!(!Owners::default().is_for_another(host));
+            assert_eq!(owners.is_remote_bucket_host(host), another, "{host}");
+            assert!(!Owners::default().is_remote_bucket_host(host));
         }
     }
 }

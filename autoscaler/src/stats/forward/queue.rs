@@ -1,7 +1,7 @@
 //! Queues one bucket's stats and delivers them to its owner, with retries.
 
 use super::link::{self, Link};
-use super::{Owner, Owners, Stats};
+use super::{BucketBatch, Owner, Owners};
 use metrics::counter;
 use model::moment::Moment;
 use model::revision::RevisionId;
@@ -15,8 +15,9 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Duration, sleep};
 
-/// Maximum stats queued for one owner: a minute's worth for 1,000 revisions.
-const WAITING_MAX: usize = 65_536;
+/// The most stats queued for one owner. 1,000 revisions produce this many in about a minute.
+const QUEUED_STATS_MAX: usize = 65_536;
+/// The most stats in one WebSocket message.
 const MESSAGE_STATS_MAX: usize = 4096;
 
 /// Stats forwarded to another replica.
@@ -26,62 +27,58 @@ pub(crate) const FORWARDED: &str = "zeroscale_autoscaler_forwarded_stats_total";
 pub(crate) const DROPPED: &str = "zeroscale_autoscaler_forward_drops_total";
 
 /// A stat with its revision and the time of its measurement.
-pub(super) struct Item {
+pub(super) struct TimedStat {
     pub(super) revision: RevisionId,
     pub(super) stat: Stat,
     pub(super) at: Moment,
 }
 
+/// The task that forwards the stats of one bucket.
 pub(super) struct BucketQueue {
     pub(super) bucket: Arc<str>,
     pub(super) owners: watch::Receiver<Arc<Owners>>,
+    /// The channel to this replica's scaler, which gets the queued stats if this replica becomes the owner.
     pub(super) local: StatSink,
 }
 
-pub(super) fn count_drops(why: &'static str, stats: usize) {
-    counter!(DROPPED, "why" => why).increment(stats as u64);
-}
-
 impl BucketQueue {
-    /// Runs until the channel closes or `shutdown` drains.
-    pub(super) async fn run(mut self, mut stats: mpsc::Receiver<Stats>, shutdown: Shutdown) {
-        let mut outbox = Outbox::new(WAITING_MAX);
+    /// Forwards stats until `batches` closes or `shutdown` drains.
+    pub(super) async fn run(mut self, mut batches: mpsc::Receiver<BucketBatch>, shutdown: Shutdown) {
+        let mut outbox = Outbox::new(QUEUED_STATS_MAX);
+        let mut owner = self.current_owner();
+        // The connection to `owner` is opened by the first delivery that needs it.
         let mut link: Option<Link> = None;
-        // The owner that `link` connects to.
-        let mut owner = self.owner();
         loop {
             let due = take_due(&mut outbox, clock::now());
             if !due.is_empty() {
                 if let Err(why) = self.deliver(&due, owner.as_ref(), &mut link).await {
                     tracing::debug!(bucket = %self.bucket, why, stats = due.len(), "stats could not be forwarded");
                     link = None;
-                    due.into_iter().for_each(|parcel| note(outbox.failed(parcel, clock::now())));
+                    schedule_retries(&mut outbox, due);
                 }
                 if !shutdown.is_draining() {
                     continue;
                 }
             }
-            let pause = outbox.due().map(|due| due.since(clock::now()));
+            let until_due = outbox.due().map(|due| due.since(clock::now()));
             tokio::select! {
-                // Take queued stats before reacting to a shutdown.
+                // Stats that are already in the channel are received before a shutdown ends the loop.
                 biased;
-                received = stats.recv() => match received {
-                    Some(Stats { items, at_once }) => for item in items {
-                        let now = clock::now();
-                        note(if at_once { outbox.put(item, now) } else { outbox.put_later(item, now) });
-                    },
+                batch = batches.recv() => match batch {
+                    Some(batch) => enqueue(&mut outbox, batch),
                     None => break,
                 },
-                () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+                () = sleep(until_due.unwrap_or_default()), if until_due.is_some() => {}
                 why = link::keep_alive(&mut link) => {
                     tracing::info!(bucket = %self.bucket, why, "lost the connection to the bucket's owner");
                     link = None;
                 }
                 Ok(()) = self.owners.changed() => {
-                    let now = self.owner();
-                    if now != owner {
-                        tracing::info!(bucket = %self.bucket, owner = ?now, "bucket owner changed");
-                        (owner, link) = (now, None);
+                    let new_owner = self.current_owner();
+                    if new_owner != owner {
+                        tracing::info!(bucket = %self.bucket, owner = ?new_owner, "bucket owner changed");
+                        owner = new_owner;
+                        link = None;
                     }
                 }
                 () = shutdown.draining() => break,
@@ -93,24 +90,21 @@ impl BucketQueue {
         }
     }
 
-    fn owner(&mut self) -> Option<Owner> {
+    fn current_owner(&mut self) -> Option<Owner> {
         self.owners.borrow_and_update().of(&self.bucket).cloned()
     }
 
+    /// Makes one attempt to send `parcels` to `owner`. Opens `link` first if the owner is remote and not connected.
     async fn deliver(
         &self,
-        parcels: &[Parcel<Item>],
+        parcels: &[Parcel<TimedStat>],
         owner: Option<&Owner>,
         link: &mut Option<Link>,
     ) -> Result<(), String> {
         let addresses = match owner {
             None => return Err("the bucket has no owner".to_owned()),
             Some(Owner::Here) => {
-                let own = parcels.iter().map(|parcel| &parcel.load);
-                own.for_each(|Item { revision, stat, at }| {
-                    let stats = vec![(revision.clone(), stat.clone())];
-                    self.local.send(StatBatch { at: *at, stats, poke: false });
-                });
+                self.deliver_locally(parcels);
                 return Ok(());
             }
             Some(Owner::At(addresses)) => addresses,
@@ -119,27 +113,56 @@ impl BucketQueue {
             Some(link) => link,
             None => link.insert(Link::open(addresses).await?),
         };
-        let messages = parcels.iter().map(|parcel| message(&parcel.load)).collect();
+        let messages = parcels.iter().map(|parcel| wire_message(&parcel.load)).collect();
         link.send(proto::encode(&WireStatMessages { messages })).await?;
         counter!(FORWARDED).increment(parcels.len() as u64);
         Ok(())
     }
+
+    fn deliver_locally(&self, parcels: &[Parcel<TimedStat>]) {
+        for parcel in parcels {
+            let TimedStat { revision, stat, at } = &parcel.load;
+            let stats = vec![(revision.clone(), stat.clone())];
+            self.local.send(StatBatch { at: *at, stats, poke: false });
+        }
+    }
 }
 
-fn take_due(outbox: &mut Outbox<Item>, now: Moment) -> Vec<Parcel<Item>> {
+/// Queues new stats. Those that another replica has already forwarded become due only after a delay.
+fn enqueue(outbox: &mut Outbox<TimedStat>, batch: BucketBatch) {
+    for stat in batch.stats {
+        let now = clock::now();
+        let result = if batch.was_forwarded { outbox.put_later(stat, now) } else { outbox.put(stat, now) };
+        count_if_dropped(result);
+    }
+}
+
+/// Removes the stats that are due from `outbox`, up to the size of one message.
+fn take_due(outbox: &mut Outbox<TimedStat>, now: Moment) -> Vec<Parcel<TimedStat>> {
     std::iter::from_fn(|| outbox.next(now)).take(MESSAGE_STATS_MAX).collect()
 }
 
-fn note(outcome: Result<(), GivenUp>) {
-    if let Err(why) = outcome {
+fn schedule_retries(outbox: &mut Outbox<TimedStat>, failed: Vec<Parcel<TimedStat>>) {
+    for parcel in failed {
+        let result = outbox.failed(parcel, clock::now());
+        count_if_dropped(result);
+    }
+}
+
+fn count_if_dropped(result: Result<(), GivenUp>) {
+    if let Err(why) = result {
         count_drops(why.as_str(), 1);
     }
 }
 
-fn message(item: &Item) -> WireStatMessage {
-    let mut stat = proto::stats::Stat::of(&item.stat, Duration::ZERO);
+pub(super) fn count_drops(why: &'static str, stats: usize) {
+    counter!(DROPPED, "why" => why).increment(stats as u64);
+}
+
+fn wire_message(timed: &TimedStat) -> WireStatMessage {
+    let mut stat = proto::stats::Stat::of(&timed.stat, Duration::ZERO);
     // Without a timestamp, the receiver would count the stat in the second of its arrival.
-    stat.timestamp = runtime::clock::to_wall(item.at).unix_seconds();
-    let RevisionId { namespace, name } = &item.revision;
+    stat.timestamp = clock::to_wall(timed.at).unix_seconds();
+    let RevisionId { namespace, name } = &timed.revision;
     WireStatMessage { namespace: namespace.as_bytes().to_vec(), name: name.as_bytes().to_vec(), stat: Some(stat) }
 }

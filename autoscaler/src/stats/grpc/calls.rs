@@ -1,9 +1,12 @@
 //! The server's tower layers, and the `Push` and `Report` handlers.
+//!
+//! Each call passes [`check_reserve`], [`authorize`] and [`dispatch`], in that order.
 
+use super::Slot;
 use super::access::Scope;
-use super::codec::{Decoded, Form, RowCache, StatCodec, Stats};
+use super::codec::{Decoded, MessageType, RowCache, StatCodec, Stats};
 use super::connection::Peer;
-use super::{Slot, refused};
+use crate::metrics::count_refusal;
 use http::Request;
 use model::stat::StatBatch;
 use policy::load::timeline::report_time;
@@ -22,7 +25,7 @@ use tonic::body::Body;
 use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Response, Status, Streaming};
 
-/// Cap on a batch's age; no window is longer.
+/// The cap on the age that a batch claims. No window is longer than this.
 const AGE_MAX: Duration = Duration::from_secs(3600);
 
 /// An authorized caller.
@@ -32,11 +35,11 @@ pub(super) struct Caller {
     scope: Scope,
 }
 
-/// Resets any call other than `Report` on a connection from the activators' reserve.
+/// Rejects any call other than `Report` on a connection from the activators' reserve. tonic resets a rejected call.
 pub(super) fn check_reserve(mut request: Request<Body>) -> Result<(Arc<Peer>, Request<Body>), String> {
     let peer: Arc<Peer> = request.extensions_mut().remove().ok_or("the request has no connection info")?;
-    if peer.streams_only && request.uri().path() != REPORT {
-        refused("connections");
+    if peer.uses_reserve && request.uri().path() != REPORT {
+        count_refusal("connections");
         return Err("the remaining connections are reserved for activators".to_owned());
     }
     Ok((peer, request))
@@ -53,72 +56,92 @@ pub(super) async fn authorize((peer, request): (Arc<Peer>, Request<Body>)) -> Re
 /// Routes a call. A generated server cannot do this, because the codec keeps per-stream state.
 pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Result<http::Response<Body>, Infallible> {
     let shared = &caller.peer.shared;
-    let limit = caller.scope.message_bytes(shared.limits.message_bytes);
+    let limit = caller.scope.message_bytes_max(shared.limits.message_bytes);
     let cache = RowCache::default();
-    Ok(match request.uri().path() {
+    let response = match request.uri().path() {
         PUSH => {
-            let codec = StatCodec::<PushReply>::new(Form::Messages, &shared.names, &cache);
-            Grpc::new(codec).max_decoding_message_size(limit).unary(Push(caller), request).await
+            let codec = StatCodec::<PushReply>::new(MessageType::Messages, &shared.names, &cache);
+            Grpc::new(codec).max_decoding_message_size(limit).unary(Push { caller }, request).await
         }
         REPORT => {
-            let codec = StatCodec::<Receipt>::new(Form::Batch, &shared.names, &cache);
-            Grpc::new(codec).max_decoding_message_size(limit).streaming(Report(caller, cache), request).await
+            let codec = StatCodec::<Receipt>::new(MessageType::Batch, &shared.names, &cache);
+            Grpc::new(codec).max_decoding_message_size(limit).streaming(Report { caller, cache }, request).await
         }
         _ => Status::unimplemented("unknown method; expected zeroscale.v1.Stats/Push or /Report").into_http(),
-    })
+    };
+    Ok(response)
 }
 
 impl Caller {
     /// Checks a message against the rate limit and the caller's scope, and passes it to the scaler.
-    fn take(&self, decoded: Decoded, cache: Option<&RowCache>) -> Result<(), Status> {
-        if self.peer.shared.shutdown.is_draining() {
-            return Err(Status::unavailable("the autoscaler is shutting down"));
+    fn accept(&self, message: Decoded, cache: Option<&RowCache>) -> Result<(), Status> {
+        let shared = &self.peer.shared;
+        if shared.shutdown.is_draining() {
+            return Err(shutting_down());
         }
-        if !self.peer.rate.take() {
-            refused("rate");
-            let limit = self.peer.shared.limits.rate;
+        if !self.peer.rate.try_acquire() {
+            count_refusal("rate");
+            let limit = shared.limits.rate;
             return Err(Status::resource_exhausted(format!("more than {limit} messages a second on one connection")));
         }
-        self.scope.check(&decoded.stats)?;
-        let made = clock::now() - Duration::from_millis(decoded.head.age_millis).min(AGE_MAX);
-        let at = if decoded.head.poke { made } else { report_time(made) };
-        let taken = match decoded.stats {
-            Stats::Each(stats) => {
-                let batch = StatBatch { at, stats, poke: decoded.head.poke };
-                self.peer.shared.intake.take(stats::Report { batch, responses: decoded.responses })
+        self.scope.check(&message.stats)?;
+        if !self.deliver(message, cache) {
+            count_refusal("queue");
+            return Err(Status::unavailable("stats queue is full; retry later"));
+        }
+        Ok(())
+    }
+
+    /// Passes a message to the scaler, and puts its rows back into `cache`. Returns false if the queue is full.
+    fn deliver(&self, message: Decoded, cache: Option<&RowCache>) -> bool {
+        let Decoded { head, stats, responses } = message;
+        let intake = &self.peer.shared.intake;
+        let age = Duration::from_millis(head.age_millis).min(AGE_MAX);
+        let made_at = clock::now() - age;
+        let at = if head.poke { made_at } else { report_time(made_at) };
+        match stats {
+            Stats::List(stats) => {
+                let batch = StatBatch { at, stats, poke: head.poke };
+                intake.deliver(stats::Report { batch, responses })
             }
             Stats::Rows(mut rows) => {
-                let taken = self.peer.shared.intake.take_rows(at, rows.all());
+                let is_delivered = intake.deliver_rows(at, rows.as_mut_slice());
                 if let Some(cache) = cache {
                     *cache.lock() = rows;
                 }
-                taken
+                is_delivered
             }
-        };
-        if taken {
-            return Ok(());
         }
-        refused("queue");
-        Err(Status::unavailable("stats queue is full; retry later"))
     }
 }
 
-struct Push(Caller);
+fn shutting_down() -> Status {
+    Status::unavailable("the autoscaler is shutting down")
+}
+
+/// The handler of `Push`, the unary call in which a sidecar sends one message.
+struct Push {
+    caller: Caller,
+}
 
 impl UnaryService<Decoded> for Push {
     type Response = PushReply;
     type Future = Ready<Result<Response<PushReply>, Status>>;
 
     fn call(&mut self, request: tonic::Request<Decoded>) -> Self::Future {
-        let taken = self.0.take(request.into_inner(), None);
-        if taken.is_ok() {
-            self.0.peer.shared.gauges.pushed.increment(1);
+        if let Err(status) = self.caller.accept(request.into_inner(), None) {
+            return ready(Err(status));
         }
-        ready(taken.map(|()| Response::new(PushReply {})))
+        self.caller.peer.shared.messages.pushed.increment(1);
+        ready(Ok(Response::new(PushReply {})))
     }
 }
 
-struct Report(Caller, RowCache);
+/// The handler of `Report`, the call in which an activator streams batches and gets a receipt for each.
+struct Report {
+    caller: Caller,
+    cache: RowCache,
+}
 
 impl StreamingService<Decoded> for Report {
     type Response = Receipt;
@@ -126,56 +149,66 @@ impl StreamingService<Decoded> for Report {
     type Future = Ready<Result<Response<Receipts>, Status>>;
 
     fn call(&mut self, request: tonic::Request<Streaming<Decoded>>) -> Self::Future {
-        let caller = self.0.clone();
-        let Some(slot) = Slot::stream(&caller.peer.shared) else {
-            refused("streams");
-            let limit = caller.peer.shared.limits.streams;
+        let shared = &self.caller.peer.shared;
+        let Some(slot) = Slot::try_for_stream(shared) else {
+            count_refusal("streams");
+            let limit = shared.limits.streams;
             return ready(Err(Status::resource_exhausted(format!("the limit of {limit} streams is reached"))));
         };
-        let over = caller.peer.shared.shutdown.clone();
-        let draining = Box::pin(async move { over.draining().await });
-        let batches = request.into_inner();
-        let cache = self.1.clone();
-        ready(Ok(Response::new(Receipts { caller, batches, cache, draining, _slot: slot, ended: false })))
+        let shutdown = shared.shutdown.clone();
+        let receipts = Receipts {
+            caller: self.caller.clone(),
+            batches: request.into_inner(),
+            cache: self.cache.clone(),
+            draining: Box::pin(async move { shutdown.draining().await }),
+            _slot: slot,
+            has_failed: false,
+        };
+        ready(Ok(Response::new(receipts)))
     }
 }
 
-/// Reads one batch per receipt polled, so a reporter that stops reading gets backpressure.
+/// The response stream of `Report`. It reads a batch only when it is polled for the next receipt, so an activator
+/// that stops reading receipts gets backpressure.
 struct Receipts {
     caller: Caller,
     batches: Streaming<Decoded>,
     cache: RowCache,
+    /// Resolves when the drain begins.
     draining: Pin<Box<dyn Future<Output = ()> + Send>>,
     _slot: Slot,
-    ended: bool,
+    /// Whether the stream has yielded an error, which ends it.
+    has_failed: bool,
+}
+
+impl Receipts {
+    /// Passes a batch to the scaler and returns its receipt.
+    fn acknowledge(&self, batch: Decoded) -> Result<Receipt, Status> {
+        let number = batch.head.number;
+        self.caller.accept(batch, Some(&self.cache))?;
+        self.caller.peer.shared.messages.reported.increment(1);
+        Ok(Receipt { number })
+    }
 }
 
 impl Stream for Receipts {
     type Item = Result<Receipt, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if self.ended {
+        if self.has_failed {
             return Poll::Ready(None);
         }
         if self.draining.as_mut().poll(cx).is_ready() {
-            self.ended = true;
-            return Poll::Ready(Some(Err(Status::unavailable("the autoscaler is shutting down"))));
+            self.has_failed = true;
+            return Poll::Ready(Some(Err(shutting_down())));
         }
-        let decoded = match Pin::new(&mut self.batches).poll_next(cx) {
-            Poll::Ready(Some(Ok(decoded))) => decoded,
-            Poll::Ready(Some(Err(status))) => {
-                self.ended = true;
-                return Poll::Ready(Some(Err(status)));
-            }
+        let result = match Pin::new(&mut self.batches).poll_next(cx) {
+            Poll::Ready(Some(Ok(batch))) => self.acknowledge(batch),
+            Poll::Ready(Some(Err(status))) => Err(status),
             Poll::Ready(None) => return Poll::Ready(None),
             Poll::Pending => return Poll::Pending,
         };
-        let number = decoded.head.number;
-        let taken = self.caller.take(decoded, Some(&self.cache));
-        match taken {
-            Ok(()) => self.caller.peer.shared.gauges.reported.increment(1),
-            Err(_) => self.ended = true,
-        }
-        Poll::Ready(Some(taken.map(|()| Receipt { number })))
+        self.has_failed = result.is_err();
+        Poll::Ready(Some(result))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::names::Names;
 use super::rows::{BatchReader, Rows};
+use bytes::Buf;
 use model::revision::RevisionId;
 use model::stat::Stat;
 use parking_lot::Mutex;
@@ -13,9 +14,12 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
 
+/// A decoded request message.
 pub(super) struct Decoded {
+    /// The number, the age and the poke flag of a batch. A pushed message has the defaults.
     pub(super) head: Head,
     pub(super) stats: Stats,
+    /// The response counts that our sidecars add to a pushed message.
     pub(super) responses: Option<Responses>,
 }
 
@@ -23,92 +27,94 @@ pub(super) enum Stats {
     /// A regular batch, decoded into the stream's cached rows.
     Rows(Rows),
     /// A poke or a pushed message.
-    Each(Vec<(RevisionId, Stat)>),
+    List(Vec<(RevisionId, Stat)>),
 }
 
-/// A stream's previous batch. The decoder takes the rows, and the handler returns them.
+/// A stream's previous batch. The decoder takes the rows out, and the handler puts them back once it has
+/// delivered them.
 pub(super) type RowCache = Arc<Mutex<Rows>>;
 
 /// The type of the request message.
 #[derive(Clone, Copy)]
-pub(super) enum Form {
-    /// A [`proto::report::Batch`].
+pub(super) enum MessageType {
+    /// A [`proto::report::Batch`], as `Report` receives.
     Batch,
-    /// [`proto::stats::WireStatMessages`] alone.
+    /// A [`proto::stats::WireStatMessages`], as `Push` receives.
     Messages,
 }
 
-/// Decodes stats, and encodes responses of type `A`.
-pub(super) struct StatCodec<A> {
-    reader: Reader,
-    response: PhantomData<A>,
+/// Decodes stats, and encodes responses of type `R`.
+pub(super) struct StatCodec<R> {
+    decoder: StatDecoder,
+    response: PhantomData<R>,
 }
 
-impl<A> StatCodec<A> {
-    pub(super) fn new(form: Form, names: &Names, cache: &RowCache) -> StatCodec<A> {
-        StatCodec { reader: Reader { form, names: names.clone(), cache: cache.clone() }, response: PhantomData }
+impl<R> StatCodec<R> {
+    pub(super) fn new(message_type: MessageType, names: &Names, cache: &RowCache) -> StatCodec<R> {
+        let decoder = StatDecoder { message_type, names: names.clone(), cache: cache.clone() };
+        StatCodec { decoder, response: PhantomData }
     }
 }
 
-impl<A: prost::Message + 'static> Codec for StatCodec<A> {
-    type Encode = A;
+impl<R: prost::Message + 'static> Codec for StatCodec<R> {
+    type Encode = R;
     type Decode = Decoded;
-    type Encoder = ProstEncoder<A>;
-    type Decoder = Reader;
+    type Encoder = ProstEncoder<R>;
+    type Decoder = StatDecoder;
 
-    fn encoder(&mut self) -> ProstEncoder<A> {
+    fn encoder(&mut self) -> ProstEncoder<R> {
         ProstEncoder::default()
     }
 
-    fn decoder(&mut self) -> Reader {
-        self.reader.clone()
+    fn decoder(&mut self) -> StatDecoder {
+        self.decoder.clone()
     }
 }
 
 #[derive(Clone)]
-pub(super) struct Reader {
-    form: Form,
+pub(super) struct StatDecoder {
+    message_type: MessageType,
     names: Names,
     cache: RowCache,
 }
 
-impl Reader {
-    fn read(&self, bytes: &[u8]) -> Result<Decoded, proto::Malformed> {
-        let head = match self.form {
-            Form::Batch => borrowed::head(bytes)?,
-            Form::Messages => Head::default(),
+impl StatDecoder {
+    fn decode_batch(&self, bytes: &[u8]) -> Result<Decoded, proto::Malformed> {
+        let head = borrowed::head(bytes)?;
+        let mut interner = self.names.lock();
+        let stats = if head.poke {
+            let mut stats = Vec::new();
+            borrowed::batch(bytes, |entry| stats.extend(interner.convert(&entry)))?;
+            Stats::List(stats)
+        } else {
+            let previous_rows = std::mem::take(&mut *self.cache.lock());
+            let mut reader = BatchReader::new(previous_rows);
+            borrowed::batch(bytes, |entry| reader.read(&entry, &mut interner))?;
+            Stats::Rows(reader.finish())
         };
-        let stats = self.names.with(|names| match self.form {
-            Form::Batch if !head.poke => {
-                let mut rows = BatchReader::new(std::mem::take(&mut self.cache.lock()));
-                borrowed::batch(bytes, |entry| rows.read(&entry, names))?;
-                Ok::<_, proto::Malformed>(Stats::Rows(rows.finish()))
-            }
-            form => {
-                let mut stats = Vec::new();
-                let take = |entry: borrowed::Entry<'_>| stats.extend(names.observed(&entry));
-                match form {
-                    Form::Batch => _ = borrowed::batch(bytes, take)?,
-                    Form::Messages => borrowed::messages(bytes, take)?,
-                }
-                Ok(Stats::Each(stats))
-            }
-        })?;
-        let responses = match self.form {
-            Form::Batch => None,
-            Form::Messages => proto::responses::find(bytes),
-        };
-        Ok(Decoded { head, stats, responses })
+        Ok(Decoded { head, stats, responses: None })
+    }
+
+    fn decode_messages(&self, bytes: &[u8]) -> Result<Decoded, proto::Malformed> {
+        let mut stats = Vec::new();
+        let mut interner = self.names.lock();
+        borrowed::messages(bytes, |entry| stats.extend(interner.convert(&entry)))?;
+        drop(interner);
+        Ok(Decoded { head: Head::default(), stats: Stats::List(stats), responses: proto::responses::find(bytes) })
     }
 }
 
-impl Decoder for Reader {
+impl Decoder for StatDecoder {
     type Item = Decoded;
     type Error = Status;
 
     fn decode(&mut self, source: &mut DecodeBuf<'_>) -> Result<Option<Decoded>, Status> {
-        // This does not copy, because the message is contiguous.
-        let bytes = bytes::Buf::copy_to_bytes(source, bytes::Buf::remaining(source));
-        self.read(&bytes).map(Some).map_err(|error| Status::internal(error.to_string()))
+        // `copy_to_bytes` does not copy here, because the message is contiguous.
+        let bytes = source.copy_to_bytes(source.remaining());
+        let decoded = match self.message_type {
+            MessageType::Batch => self.decode_batch(&bytes),
+            MessageType::Messages => self.decode_messages(&bytes),
+        };
+        decoded.map(Some).map_err(|error| Status::internal(error.to_string()))
     }
 }

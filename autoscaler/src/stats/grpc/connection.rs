@@ -1,7 +1,12 @@
 //! Connection limits and timeouts, which tonic's server does not provide.
+//!
+//! A reporter whose address the platform knows has a small quota of its own. Other peers share the connection limit.
+//! Beyond that limit lies a reserve of one connection per allowed stream. A connection from the reserve may only
+//! call `Report`, so that activators still get in when sidecars have used up the limit.
 
-use super::{Kind, Shared, Slot, refused};
-use crate::stats::rate::Rate;
+use super::{Kind, Shared, Slot};
+use crate::metrics::count_refusal;
+use crate::stats::rate::RateLimiter;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
 use runtime::quota::{Permit, Quota};
@@ -26,10 +31,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Peer {
     pub(super) shared: Arc<Shared>,
     pub(super) address: IpAddr,
-    pub(super) rate: Rate,
+    pub(super) rate: RateLimiter,
     /// Whether the connection comes from the reserve for activators.
-    pub(super) streams_only: bool,
-    /// Triggered by the first authorized call.
+    pub(super) uses_reserve: bool,
+    /// Cancelled by the first authorized call.
     pub(super) authorized: CancellationToken,
 }
 
@@ -37,42 +42,46 @@ pub(super) struct Peer {
 pub(super) struct Connection {
     stream: TcpStream,
     peer: Arc<Peer>,
+    /// Resolves when the connection must be closed.
     expiry: Fuse<BoxFuture<'static, ()>>,
     _slot: Slot,
-    _known_peer: Option<Permit<IpAddr>>,
+    /// The connection's share of a known reporter's quota.
+    _permit: Option<Permit<IpAddr>>,
 }
 
 impl Connection {
-    /// Returns `None` if the connection exceeds a limit.
+    /// Admits a new connection, or returns `None` if it exceeds a limit.
     pub(super) fn admit(
         stream: TcpStream,
         address: IpAddr,
         shared: &Arc<Shared>,
         known_peers: &Quota<IpAddr>,
     ) -> Option<Connection> {
-        let (slot, open) = Slot::count(shared, Kind::Connection);
-        let (known_peer, excess) = if shared.access.expects(address) {
-            (Some(known_peers.acquire(address)?), None)
-        } else {
-            let excess = open.checked_sub(shared.limits.connections);
-            (None, excess.and_then(|excess| excess.checked_sub(shared.intake.pod_count())))
-        };
-        if excess.is_some_and(|excess| excess >= shared.limits.streams) {
-            return None;
+        let (slot, already_open) = Slot::acquire(shared, Kind::Connection);
+        let mut permit = None;
+        let mut uses_reserve = false;
+        if shared.access.expects(address) {
+            permit = Some(known_peers.acquire(address)?);
+        } else if let Some(in_use) = reserve_in_use(shared, already_open) {
+            if in_use >= shared.limits.streams {
+                return None;
+            }
+            uses_reserve = true;
         }
         let _ = stream.set_nodelay(true);
         let peer = Arc::new(Peer {
             shared: shared.clone(),
             address,
-            rate: Rate::new(shared.limits.rate),
-            streams_only: excess.is_some(),
+            rate: RateLimiter::new(shared.limits.rate),
+            uses_reserve,
             authorized: CancellationToken::new(),
         });
         let expiry = expiry(peer.clone()).boxed().fuse();
-        Some(Connection { stream, peer, expiry, _slot: slot, _known_peer: known_peer })
+        Some(Connection { stream, peer, expiry, _slot: slot, _permit: permit })
     }
 
-    fn stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut TcpStream>> {
+    /// Returns the socket, or an error once the connection has expired.
+    fn live_stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut TcpStream>> {
         if self.expiry.is_terminated() || self.expiry.poll_unpin(cx).is_ready() {
             return Err(io::ErrorKind::TimedOut.into());
         }
@@ -80,11 +89,21 @@ impl Connection {
     }
 }
 
+/// Returns how many of the `open` connections count against the activators' reserve, or `None` if a new connection
+/// does not need the reserve. Each known pod raises the connection limit by one.
+fn reserve_in_use(shared: &Shared, open: usize) -> Option<usize> {
+    let beyond_limit = open.checked_sub(shared.limits.connections)?;
+    beyond_limit.checked_sub(shared.intake.pod_count())
+}
+
+/// Resolves if the peer makes no authorized call in time, or when the drain has run out of time.
 async fn expiry(peer: Arc<Peer>) {
     let shutdown = &peer.shared.shutdown;
     tokio::select! {
-        Err(_) = timeout(FIRST_CALL_TIMEOUT, peer.authorized.cancelled()) => refused("silence"),
-        () = shutdown.draining() => timeout(DRAIN_TIMEOUT, shutdown.stopping()).await.unwrap_or(()),
+        Err(_) = timeout(FIRST_CALL_TIMEOUT, peer.authorized.cancelled()) => count_refusal("silence"),
+        () = shutdown.draining() => {
+            let _ = timeout(DRAIN_TIMEOUT, shutdown.stopping()).await;
+        }
     }
 }
 
@@ -98,13 +117,13 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.stream(cx)?.poll_read(cx, out)
+        self.live_stream(cx)?.poll_read(cx, out)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.stream(cx)?.poll_write(cx, bytes)
+        self.live_stream(cx)?.poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

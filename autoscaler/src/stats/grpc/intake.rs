@@ -18,7 +18,7 @@ pub enum Intake {
 }
 
 impl Intake {
-    /// The number of known pods, each of which may keep a connection.
+    /// Returns the number of known pods, each of which may keep a connection.
     pub(super) fn pod_count(&self) -> usize {
         match self {
             Intake::Link(_) => 0,
@@ -26,26 +26,28 @@ impl Intake {
         }
     }
 
-    /// Returns false if the queue is full.
-    pub(super) fn take(&self, report: Report) -> bool {
+    /// Delivers a report. Returns false if the queue is full.
+    pub(super) fn deliver(&self, report: Report) -> bool {
         match self {
             Intake::Link(sink) => sink.send_report(report),
             Intake::Decisions(autoscaler, orders) => {
-                autoscaler.give(autoscaler.record_report(&report, clock::now()), orders);
+                let urgent_orders = autoscaler.record_report(&report, clock::now());
+                autoscaler.give(urgent_orders, orders);
                 true
             }
         }
     }
 
-    /// Like [`Intake::take`], for a stream's cached rows.
-    pub(super) fn take_rows(&self, at: Moment, rows: &mut [Row]) -> bool {
+    /// Delivers a stream's cached rows, which were measured at `at`. Returns false if the queue is full.
+    pub(super) fn deliver_rows(&self, at: Moment, rows: &mut [Row]) -> bool {
         match self {
             Intake::Link(sink) => {
                 let stats = rows.iter().map(|row| (row.revision.clone(), row.stat.clone())).collect();
                 sink.send(StatBatch { at, stats, poke: false })
             }
             Intake::Decisions(autoscaler, orders) => {
-                autoscaler.give(autoscaler.ingest_rows(at, rows, clock::now()), orders);
+                let urgent_orders = autoscaler.ingest_rows(at, rows, clock::now());
+                autoscaler.give(urgent_orders, orders);
                 true
             }
         }

@@ -1,7 +1,8 @@
 //! The tonic server of `zeroscale.v1.Stats`: `Report` for activators and `Push` for sidecars.
 //!
-//! A stat passes `connection` (limits), `calls` (authorization by [`Access`], rate limit), `codec`
-//! (decoding, cached by `rows` and `names`) and `intake`.
+//! `connection` admits a connection within the [`Limits`]. `calls` authorizes each call by its [`Access`] and
+//! limits the message rate. `codec` decodes a message, with the caches in `rows` and `names`. `intake` delivers the
+//! stats to the scaler.
 
 mod access;
 mod calls;
@@ -14,6 +15,8 @@ pub(crate) mod rows;
 
 pub use crate::released::{Intake, serve, serve_with};
 pub use access::Access;
+
+use crate::metrics::count_refusal;
 use connection::Connection;
 use futures::StreamExt;
 use metrics::{Counter, Gauge, counter, gauge};
@@ -31,16 +34,17 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
 use tower::ServiceBuilder;
 
-/// Calls at a time on one connection.
+/// The most concurrent calls on one connection.
 const CALLS_MAX: u32 = 64;
 const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// Interval and timeout of HTTP/2 pings on an idle connection.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Streams that a connection may have reset for protocol errors; hyper's default.
+/// The most streams of one connection that are reset for protocol errors before the connection is closed. This is
+/// hyper's default.
 const RESETS_MAX: usize = 1024;
-/// The most connections of one reporter that the platform knows. They count towards
-/// [`Limits::connections`] but are never rejected by it, so other peers cannot lock a reporter out.
+/// The most connections from one reporter whose address the platform knows. These connections count towards
+/// [`Limits::connections`], but that limit never rejects them, so other peers cannot lock the reporter out.
 const CONNECTIONS_PER_POD: usize = 4;
 
 /// Accepted stats messages. The label `call` is `push`, `report` or `websocket`.
@@ -50,17 +54,18 @@ pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_stat_connections";
 /// The activators' open `Report` streams.
 pub(crate) const STREAMS: &str = "zeroscale_autoscaler_stat_streams";
 
-/// Bounds of what reporters may do.
+/// Resource limits on the reporters of stats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Open connections, plus one per known pod, beyond which unknown peers are restricted. The next
-    /// `streams` connections may only call `Report`, so that activators still get in; further ones are closed.
+    /// The limit on open connections, which each known pod raises by one. Beyond the limit, unknown peers may open
+    /// `streams` more connections that can only call `Report`, so that activators still get in. Further connections
+    /// are closed.
     pub connections: usize,
-    /// `Report` streams of all connections; further ones are refused.
+    /// The most `Report` streams across all connections. Further streams are refused.
     pub streams: usize,
-    /// Bytes of one message.
+    /// The size limit of one message, in bytes.
     pub message_bytes: usize,
-    /// Messages a second on one connection, and as many at once.
+    /// The most messages per second on one connection, which is also the burst size.
     pub rate: u32,
 }
 
@@ -70,63 +75,51 @@ impl Default for Limits {
     }
 }
 
-/// What all connections share.
+/// The state that all connections share.
 struct Shared {
     intake: intake::Intake,
     access: Access,
     limits: Limits,
-    connections: AtomicUsize,
-    streams: AtomicUsize,
-    gauges: Gauges,
+    messages: MessageCounters,
+    connections: OpenCount,
+    streams: OpenCount,
     names: Names,
     shutdown: Shutdown,
 }
 
-struct Gauges {
+/// The counters of accepted messages, by call.
+struct MessageCounters {
     pushed: Counter,
     reported: Counter,
-    connections: Gauge,
-    streams: Gauge,
 }
 
-/// Counts a refusal.
-pub(crate) fn refused(bound: &'static str) {
-    counter!(crate::metrics::REFUSED, "bound" => bound).increment(1);
-}
-
-/// Serves until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
+/// Serves stats until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
 /// connections, and its second stage drops them.
 pub async fn accept(listener: TcpListener, intake: intake::Intake, limits: Limits, access: Access, shutdown: Shutdown) {
     crate::metrics::register();
     let known_peers = Quota::new(CONNECTIONS_PER_POD);
-    let gauges = Gauges {
-        pushed: counter!(MESSAGES, "call" => "push"),
-        reported: counter!(MESSAGES, "call" => "report"),
-        connections: gauge!(CONNECTIONS),
-        streams: gauge!(STREAMS),
-    };
-    let connections = AtomicUsize::new(0);
-    let streams = AtomicUsize::new(0);
     let shared = Arc::new(Shared {
         intake,
         access,
         limits,
-        connections,
-        streams,
-        gauges,
+        messages: MessageCounters {
+            pushed: counter!(MESSAGES, "call" => "push"),
+            reported: counter!(MESSAGES, "call" => "report"),
+        },
+        connections: OpenCount { count: AtomicUsize::new(0), gauge: gauge!(CONNECTIONS) },
+        streams: OpenCount { count: AtomicUsize::new(0), gauge: gauge!(STREAMS) },
         names: Names::default(),
         shutdown: shutdown.clone(),
     });
     let (admitted, incoming) = mpsc::channel(1);
     shutdown.spawn(run_server(incoming));
     while let Some((stream, peer)) = accept::next(&shutdown, || listener.accept()).await {
-        match Connection::admit(stream, peer.ip(), &shared, &known_peers) {
-            Some(connection) => {
-                if admitted.send(connection).await.is_err() {
-                    return;
-                }
-            }
-            None => refused("connections"),
+        let Some(connection) = Connection::admit(stream, peer.ip(), &shared, &known_peers) else {
+            count_refusal("connections");
+            continue;
+        };
+        if admitted.send(connection).await.is_err() {
+            return;
         }
     }
 }
@@ -148,11 +141,26 @@ async fn run_server(incoming: mpsc::Receiver<Connection>) {
     }
 }
 
-/// What is counted against a bound.
+/// The number of open connections or streams, with the gauge that exports it.
+struct OpenCount {
+    count: AtomicUsize,
+    gauge: Gauge,
+}
+
+/// The resource that a [`Slot`] counts.
 #[derive(Clone, Copy)]
 enum Kind {
     Connection,
     Stream,
+}
+
+impl Shared {
+    fn open_count(&self, kind: Kind) -> &OpenCount {
+        match kind {
+            Kind::Connection => &self.connections,
+            Kind::Stream => &self.streams,
+        }
+    }
 }
 
 /// Counts one connection or stream until dropped.
@@ -162,32 +170,25 @@ struct Slot {
 }
 
 impl Slot {
-    /// Returns a slot and the number already in use.
-    fn count(shared: &Arc<Shared>, kind: Kind) -> (Slot, usize) {
-        let (count, gauge) = kind.of(shared);
-        gauge.increment(1.0);
-        (Slot { shared: shared.clone(), kind }, count.fetch_add(1, Ordering::Relaxed))
+    /// Takes a slot without checking any limit. Also returns how many slots of this kind were already in use.
+    fn acquire(shared: &Arc<Shared>, kind: Kind) -> (Slot, usize) {
+        let open = shared.open_count(kind);
+        open.gauge.increment(1.0);
+        let already_open = open.count.fetch_add(1, Ordering::Relaxed);
+        (Slot { shared: shared.clone(), kind }, already_open)
     }
 
-    fn stream(shared: &Arc<Shared>) -> Option<Slot> {
-        let (slot, before) = Slot::count(shared, Kind::Stream);
-        (before < shared.limits.streams).then_some(slot)
+    /// Takes a slot for a stream, or returns `None` if the stream limit is reached.
+    fn try_for_stream(shared: &Arc<Shared>) -> Option<Slot> {
+        let (slot, already_open) = Slot::acquire(shared, Kind::Stream);
+        if already_open < shared.limits.streams { Some(slot) } else { None }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let (count, gauge) = self.kind.of(&self.shared);
-        count.fetch_sub(1, Ordering::Relaxed);
-        gauge.decrement(1.0);
-    }
-}
-
-impl Kind {
-    fn of(self, shared: &Shared) -> (&AtomicUsize, &Gauge) {
-        match self {
-            Kind::Connection => (&shared.connections, &shared.gauges.connections),
-            Kind::Stream => (&shared.streams, &shared.gauges.streams),
-        }
+        let open = self.shared.open_count(self.kind);
+        open.count.fetch_sub(1, Ordering::Relaxed);
+        open.gauge.decrement(1.0);
     }
 }

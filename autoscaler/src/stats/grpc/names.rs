@@ -2,12 +2,12 @@
 
 use model::revision::RevisionId;
 use model::stat::Stat;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use proto::borrowed::Entry;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Extra names allowed between two evictions.
+/// The number of names that may be added before the next eviction, beyond a doubling of the names in use.
 const UNUSED_MAX: usize = 8192;
 
 /// The interner that all connections share.
@@ -27,15 +27,16 @@ impl Default for Interner {
 }
 
 impl Names {
-    /// Locks the interner once for a whole batch.
-    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Interner) -> T) -> T {
-        work(&mut self.0.lock())
+    /// Locks the interner. Callers hold the lock for a whole batch, instead of taking it for each name.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Interner> {
+        self.0.lock()
     }
 }
 
 impl Interner {
-    /// Converts an entry. Returns `None` if it carries no stat.
-    pub(crate) fn observed(&mut self, entry: &Entry<'_>) -> Option<(RevisionId, Stat)> {
+    /// Converts a borrowed entry into a revision and a stat with interned names. Returns `None` if the entry
+    /// carries no stat.
+    pub(crate) fn convert(&mut self, entry: &Entry<'_>) -> Option<(RevisionId, Stat)> {
         let numbers = entry.stat?;
         let revision = RevisionId { namespace: self.intern(entry.namespace), name: self.intern(entry.name) };
         let stat = Stat {
@@ -54,13 +55,18 @@ impl Interner {
             return known.clone();
         }
         if self.known.len() >= self.evict_at {
-            self.known.retain(|name| Arc::strong_count(name) > 1);
-            self.known.shrink_to(2 * self.known.len());
-            self.evict_at = 2 * self.known.len() + UNUSED_MAX;
+            self.evict_unused();
         }
         let name: Arc<str> = text.into();
         self.known.insert(name.clone());
         name
+    }
+
+    /// Removes the names that only the interner still holds.
+    fn evict_unused(&mut self) {
+        self.known.retain(|name| Arc::strong_count(name) > 1);
+        self.known.shrink_to(2 * self.known.len());
+        self.evict_at = 2 * self.known.len() + UNUSED_MAX;
     }
 }
 

@@ -1,5 +1,9 @@
-//! Caches a stream's previous batch. Batches mostly list the same revisions and reporters in the
-//! same order, so a stat's position replaces a hash lookup.
+//! Caches a stream's previous batch, so that a stat's position in the batch replaces a hash lookup.
+//!
+//! Consecutive batches mostly list the same revisions and reporters in the same order. The cache has one row per
+//! entry, and the reader walks the new entries and the old rows in step. If an entry has the names of the next row,
+//! only the row's numbers are updated. If it matches a row a little further on, the rows in between are removed.
+//! Otherwise the entry gets a new row.
 
 use super::names::Interner;
 use crate::scaler::deciders::CachedIndex;
@@ -7,9 +11,9 @@ use model::revision::RevisionId;
 use model::stat::Stat;
 use proto::borrowed::Entry;
 
-/// Rows searched for an entry that is not at its previous position. Skipped rows are removed.
+/// The number of rows that are searched for an entry, starting at its position.
 const LOOKAHEAD: usize = 8;
-/// Maximum insertions per batch. Further new entries overwrite rows, to avoid quadratic time.
+/// The most rows inserted per batch. Further new entries overwrite rows, because insertions take quadratic time.
 const INSERTIONS_MAX: usize = 32;
 
 /// One entry of a batch.
@@ -18,99 +22,113 @@ pub(crate) struct Row {
     pub(crate) revision: RevisionId,
     /// The latest stat.
     pub(crate) stat: Stat,
+    /// The cached position of the revision's decider.
     pub(crate) found: CachedIndex,
     /// The reporter's cached index in the revision's decider.
     pub(crate) reporter: Option<u32>,
-    /// The row's offset in [`Rows::names`].
-    names: usize,
+    /// The offset of the row's names in [`Rows::names`].
+    names_offset: usize,
 }
 
 /// A stream's last batch.
 #[derive(Debug, Default)]
 pub(crate) struct Rows {
     rows: Vec<Row>,
-    /// The rows' names, concatenated so that comparisons read contiguous memory.
+    /// Each row's namespace, revision name and pod name, concatenated so that comparisons read contiguous memory.
     names: Vec<u8>,
 }
 
 /// Decodes a batch into the previous batch's rows.
 pub(crate) struct BatchReader {
     rows: Rows,
-    read: usize,
-    insertions: usize,
-    changed: bool,
+    /// The index of the row for the next entry.
+    position: usize,
+    /// The number of entries that have matched no row.
+    new_entries: usize,
+    /// Whether any row has been added or removed.
+    has_changed: bool,
 }
 
 impl Rows {
-    pub(crate) fn all(&mut self) -> &mut [Row] {
+    pub(crate) fn as_mut_slice(&mut self) -> &mut [Row] {
         &mut self.rows
     }
 
     /// Frees excess capacity and the names of removed rows.
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         if self.rows.capacity() > 4 * self.rows.len() {
             self.rows.shrink_to(2 * self.rows.len());
         }
-        let used: usize = self.rows.iter().map(Row::names_length).sum();
-        if self.names.len() <= 2 * used {
+        let used_bytes: usize = self.rows.iter().map(Row::names_length).sum();
+        if self.names.len() <= 2 * used_bytes {
             return;
         }
-        self.names = Vec::with_capacity(used);
+        self.names = Vec::with_capacity(used_bytes);
         for row in &mut self.rows {
-            row.names = self.names.len();
-            let RevisionId { namespace, name } = &row.revision;
-            [namespace, name, &row.stat.pod_name]
-                .into_iter()
-                .for_each(|of| self.names.extend_from_slice(of.as_bytes()));
+            row.names_offset = self.names.len();
+            for name in [&row.revision.namespace, &row.revision.name, &row.stat.pod_name] {
+                self.names.extend_from_slice(name.as_bytes());
+            }
         }
     }
 }
 
 impl BatchReader {
     pub(crate) fn new(rows: Rows) -> BatchReader {
-        BatchReader { rows, read: 0, insertions: 0, changed: false }
+        BatchReader { rows, position: 0, new_entries: 0, has_changed: false }
     }
 
-    /// Reads the next entry, and skips one without a stat.
+    /// Copies the batch's next entry into its row. An entry without a stat is skipped.
     pub(crate) fn read(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
         let Some(numbers) = entry.stat else { return };
-        self.find(entry, interner);
-        let stat = &mut self.rows.rows[self.read].stat;
+        self.align(entry, interner);
+        let stat = &mut self.rows.rows[self.position].stat;
         stat.average_concurrency = numbers.average_concurrency;
         stat.average_proxied_concurrency = numbers.average_proxied_concurrency;
         stat.request_count = numbers.request_count;
         stat.proxied_request_count = numbers.proxied_request_count;
-        self.read += 1;
+        self.position += 1;
     }
 
-    /// Drops the rows that this batch did not list.
+    /// Returns the rows of this batch, without the old rows that it did not list.
     pub(crate) fn finish(self) -> Rows {
-        let BatchReader { mut rows, read, changed, .. } = self;
-        if changed || rows.rows.len() > read {
-            rows.rows.truncate(read);
-            rows.tidy();
+        let BatchReader { mut rows, position, has_changed, .. } = self;
+        if has_changed || rows.rows.len() > position {
+            rows.rows.truncate(position);
+            rows.compact();
         }
         rows
     }
 
-    /// Moves or inserts the entry's row at the read position.
-    fn find(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
+    /// Removes or adds rows so that the entry's row is at the current position.
+    fn align(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
         let Rows { rows, names } = &mut self.rows;
-        let ahead = rows[self.read..].iter().take(LOOKAHEAD).position(|row| row.is_of(entry, names));
-        self.changed |= ahead != Some(0);
-        match ahead {
-            Some(0) => {}
-            Some(gone) => _ = rows.drain(self.read..self.read + gone),
-            None => {
-                let Some((revision, stat)) = interner.observed(entry) else { return };
-                let row = Row { revision, stat, found: CachedIndex::default(), reporter: None, names: names.len() };
-                [entry.namespace, entry.name, entry.pod_name].into_iter().for_each(|of| names.extend_from_slice(of));
-                self.insertions += 1;
-                match rows.get_mut(self.read) {
-                    Some(other) if self.insertions > INSERTIONS_MAX => *other = row,
-                    _ => rows.insert(self.read, row),
-                }
+        let distance = rows[self.position..].iter().take(LOOKAHEAD).position(|row| row.matches(entry, names));
+        if distance == Some(0) {
+            return;
+        }
+        self.has_changed = true;
+        match distance {
+            Some(skipped) => {
+                rows.drain(self.position..self.position + skipped);
             }
+            None => self.add_row(entry, interner),
+        }
+    }
+
+    /// Puts a new row for `entry` at the current position.
+    fn add_row(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
+        let Rows { rows, names } = &mut self.rows;
+        let Some((revision, stat)) = interner.convert(entry) else { return };
+        let row = Row { revision, stat, found: CachedIndex::default(), reporter: None, names_offset: names.len() };
+        for name in [entry.namespace, entry.name, entry.pod_name] {
+            names.extend_from_slice(name);
+        }
+        self.new_entries += 1;
+        if self.new_entries > INSERTIONS_MAX && self.position < rows.len() {
+            rows[self.position] = row;
+        } else {
+            rows.insert(self.position, row);
         }
     }
 }
@@ -120,17 +138,19 @@ impl Row {
         self.revision.namespace.len() + self.revision.name.len() + self.stat.pod_name.len()
     }
 
-    fn is_of(&self, entry: &Entry<'_>, names: &[u8]) -> bool {
-        let [namespace, name, pod] = [entry.namespace, entry.name, entry.pod_name];
-        let RevisionId { namespace: its_namespace, name: its_name } = &self.revision;
-        let long = (its_namespace.len(), its_name.len(), self.stat.pod_name.len());
-        if long != (namespace.len(), name.len(), pod.len()) {
+    /// Returns whether `entry` has this row's revision and pod. `all_names` is [`Rows::names`].
+    fn matches(&self, entry: &Entry<'_>, all_names: &[u8]) -> bool {
+        let has_same_lengths = self.revision.namespace.len() == entry.namespace.len()
+            && self.revision.name.len() == entry.name.len()
+            && self.stat.pod_name.len() == entry.pod_name.len();
+        if !has_same_lengths {
             return false;
         }
-        let Some(names) = names.get(self.names..self.names + self.names_length()) else { return false };
-        let (first, rest) = names.split_at(namespace.len());
-        let (second, third) = rest.split_at(name.len());
-        third == pod && second == name && first == namespace
+        let range = self.names_offset..self.names_offset + self.names_length();
+        let Some(names) = all_names.get(range) else { return false };
+        let (namespace, name_and_pod) = names.split_at(entry.namespace.len());
+        let (name, pod_name) = name_and_pod.split_at(entry.name.len());
+        pod_name == entry.pod_name && name == entry.name && namespace == entry.namespace
     }
 }
 

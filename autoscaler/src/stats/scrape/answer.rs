@@ -59,7 +59,7 @@ impl Fault {
         Fault::Late,
     ];
 
-    /// The label in metrics and logs.
+    /// Returns the fault's label in metrics and logs.
     pub const fn as_str(self) -> &'static str {
         match self {
             Fault::Connect => "connect",
@@ -77,12 +77,12 @@ impl Fault {
         }
     }
 
-    /// The failure as the round's policy classifies it.
+    /// Classifies the fault for the scraping policy, which only asks whether a mesh caused it.
     pub fn missed(self) -> Missed {
         if self == Fault::Mesh { Missed::Mesh } else { Missed::Other }
     }
 
-    /// Whether the failure may have occupied a request slot for long, or wasted bandwidth.
+    /// Returns whether the failed request may have occupied its slot for a long time, or wasted bandwidth.
     pub(super) fn is_costly(self) -> bool {
         matches!(self, Fault::Connect | Fault::Timeout | Fault::Broken | Fault::TooLong)
     }
@@ -92,7 +92,7 @@ impl Fault {
 ///
 /// # Errors
 /// [`Fault::Mesh`], [`Fault::Status`] and [`Fault::ContentType`].
-pub fn check_head(status: StatusCode, fields: &HeaderMap) -> Result<(), Fault> {
+pub fn check_head(status: StatusCode, headers: &HeaderMap) -> Result<(), Fault> {
     if matches!(status, StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE) {
         return Err(Fault::Mesh);
     }
@@ -100,8 +100,8 @@ pub fn check_head(status: StatusCode, fields: &HeaderMap) -> Result<(), Fault> {
         return Err(Fault::Status);
     }
     // As in Knative, the match is exact and allows no parameters.
-    match fields.get(http::header::CONTENT_TYPE) {
-        Some(kind) if kind == CONTENT_TYPE => Ok(()),
+    match headers.get(http::header::CONTENT_TYPE) {
+        Some(content_type) if content_type == CONTENT_TYPE => Ok(()),
         _ => Err(Fault::ContentType),
     }
 }
@@ -111,15 +111,14 @@ pub fn check_head(status: StatusCode, fields: &HeaderMap) -> Result<(), Fault> {
 /// # Errors
 /// [`Fault::TooLong`] and [`Fault::Format`].
 pub fn read_body(body: &[u8], compat: Compat) -> Result<Stat, Fault> {
-    let body = match body.get(..BODY_BYTES_MAX) {
-        Some(_) if compat == Compat::Better && body.len() > BODY_BYTES_MAX => return Err(Fault::TooLong),
-        Some(begin) => begin,
-        None => body,
-    };
-    proto::decode(body, BODY_BYTES_MAX).map_err(|_| Fault::Format)
+    if compat == Compat::Better && body.len() > BODY_BYTES_MAX {
+        return Err(Fault::TooLong);
+    }
+    let truncated = &body[..body.len().min(BODY_BYTES_MAX)];
+    proto::decode(truncated, BODY_BYTES_MAX).map_err(|_| Fault::Format)
 }
 
-/// Validates a stat. `pod` is the scraped pod's name, if known.
+/// Validates and converts a scraped stat. `pod` is the scraped pod's name, if known. Strict mode accepts any stat.
 ///
 /// # Errors
 /// [`Fault::Value`] and [`Fault::WrongPod`].

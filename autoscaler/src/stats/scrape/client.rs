@@ -29,22 +29,30 @@ const HEAD_BYTES_MAX: usize = 8 << 10;
 const LOOKUPS_MAX: usize = 32;
 const PATH: &str = "/metrics";
 
-/// Makes a mesh route the request to the addressed pod.
+/// The header that makes a mesh route the request to the addressed pod.
 const PASSTHROUGH: HeaderName = HeaderName::from_static("k-passthrough-lb");
-/// Knative's name for that header when scraping.
+/// The name that Knative's scraper uses instead of [`PASSTHROUGH`].
 const PASSTHROUGH_STRICT: HeaderName = HeaderName::from_static("knative-direct-lb");
 
-/// A stat, and the count of responses that our sidecars add.
-pub(super) type Scraped = (Stat, Option<Responses>);
+/// The decoded response to a scrape.
+pub(super) struct Scraped {
+    pub(super) stat: Stat,
+    /// The response counts that our sidecars add.
+    pub(super) responses: Option<Responses>,
+}
 
 pub(super) enum Destination {
-    /// A pod, over a pooled connection, with the `Host` to use in a mesh.
-    Pod(SocketAddr, Option<String>),
-    /// `HOST:PORT`, over a new connection so that another pod may respond.
+    /// A pod, which is scraped over a pooled connection.
+    Pod {
+        address: SocketAddr,
+        /// The `Host` to send if a mesh must pass the request through to the pod.
+        passthrough_host: Option<String>,
+    },
+    /// A Service's `HOST:PORT`. Each scrape opens a new connection, so that another pod may respond.
     Service(String),
 }
 
-/// Clones share the connection pool and the lookup limit.
+/// The HTTP client for scrapes. Clones share the connection pool and the lookup limit.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) worker: Worker,
@@ -57,53 +65,65 @@ impl Client {
         Client { worker, compat, lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)) }
     }
 
+    /// Scrapes `destination` once, within [`REQUEST_TIMEOUT`].
     pub(super) async fn scrape(self, destination: Destination) -> Result<Scraped, Fault> {
         tokio::select! {
-            result = exchange(&self, destination) => result,
+            result = self.send(destination) => result,
             () = self.worker.wheel().sleep(REQUEST_TIMEOUT) => Err(Fault::Timeout),
         }
     }
 
-    /// Resolves a host. A lookup cannot be cancelled and occupies a thread, so it holds its permit until it ends.
-    async fn look_up(&self, host: String) -> Result<SocketAddr, Fault> {
-        let permit = self.lookups.clone().try_acquire_owned().map_err(|_| Fault::Connect)?;
-        let found = tokio::spawn(async move {
-            let _permit = permit;
-            lookup_host(host).await.ok().and_then(|mut found| found.next())
-        });
-        found.await.ok().flatten().ok_or(Fault::Connect)
-    }
-}
-
-async fn exchange(client: &Client, destination: Destination) -> Result<Scraped, Fault> {
-    let Client { worker, compat, .. } = client;
-    let (address, request) = match destination {
-        Destination::Pod(address, host) => (address, to_pod(address, host, *compat)?),
-        Destination::Service(host) => {
-            let address = client.look_up(host.clone()).await?;
-            let mut request = question(&host)?;
-            request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            (address, request)
+    async fn send(&self, destination: Destination) -> Result<Scraped, Fault> {
+        let (address, request) = match destination {
+            Destination::Pod { address, passthrough_host } => {
+                (address, pod_request(address, passthrough_host, self.compat)?)
+            }
+            Destination::Service(host) => {
+                let address = self.resolve(host.clone()).await?;
+                (address, service_request(&host)?)
+            }
+        };
+        let mut delivery = Delivery { head_bytes_max: Some(HEAD_BYTES_MAX), ..Delivery::new(Repeat::AfterReuse) };
+        let response = self.worker.pool().deliver(address, request, &mut delivery).await.map_err(classify)?;
+        let head_result = check_head(response.status(), response.headers());
+        let mut received = response.into_body();
+        // The body of a rejected response is read too, so that the connection can be reused.
+        let (body, is_complete) = read_limited(&mut received).await?;
+        if is_complete && self.worker.fds().room() == Room::Free {
+            received.put_back();
         }
-    };
-    let mut delivery = Delivery { head_bytes_max: Some(HEAD_BYTES_MAX), ..Delivery::new(Repeat::AfterReuse) };
-    let response = worker.pool().deliver(address, request, &mut delivery).await.map_err(fault)?;
-    let checked = check_head(response.status(), response.headers());
-    let mut received = response.into_body();
-    // Read the body of a rejected response too, so that the connection can be reused.
-    let (body, ended) = read(&mut received).await?;
-    if ended && worker.fds().room() == Room::Free {
-        received.put_back();
+        head_result?;
+        let stat = read_body(&body, self.compat)?;
+        Ok(Scraped { stat, responses: proto::responses::find(&body) })
     }
-    checked?;
-    Ok((read_body(&body, *compat)?, proto::responses::find(&body)))
+
+    /// Resolves `HOST:PORT` to its first address.
+    async fn resolve(&self, host: String) -> Result<SocketAddr, Fault> {
+        let permit = self.lookups.clone().try_acquire_owned().map_err(|_| Fault::Connect)?;
+        // A lookup occupies a thread and cannot be cancelled, so a task of its own holds the permit until it ends.
+        let lookup = tokio::spawn(async move {
+            let _permit = permit;
+            let mut addresses = lookup_host(host).await.ok()?;
+            addresses.next()
+        });
+        match lookup.await {
+            Ok(Some(address)) => Ok(address),
+            Ok(None) | Err(_) => Err(Fault::Connect),
+        }
+    }
 }
 
-fn to_pod(address: SocketAddr, host: Option<String>, compat: Compat) -> Result<Request<Body>, Fault> {
-    let Some(host) = host else { return question(&address.to_string()) };
+fn pod_request(address: SocketAddr, passthrough_host: Option<String>, compat: Compat) -> Result<Request<Body>, Fault> {
+    let Some(host) = passthrough_host else { return question(&address.to_string()) };
     let mut request = question(&host)?;
     let name = if compat == Compat::Strict { PASSTHROUGH_STRICT } else { PASSTHROUGH };
     request.headers_mut().insert(name, HeaderValue::from_static("true"));
+    Ok(request)
+}
+
+fn service_request(host: &str) -> Result<Request<Body>, Fault> {
+    let mut request = question(host)?;
+    request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     Ok(request)
 }
 
@@ -115,14 +135,14 @@ pub fn question(host: &str) -> Result<Request<Body>, Fault> {
     let mut request = Request::new(Body::empty());
     *request.method_mut() = Method::GET;
     *request.uri_mut() = Uri::from_static(PATH);
-    let fields = request.headers_mut();
-    fields.insert(HOST, HeaderValue::try_from(host).map_err(|_| Fault::Connect)?);
-    fields.insert(ACCEPT, HeaderValue::from_static(CONTENT_TYPE));
+    let headers = request.headers_mut();
+    headers.insert(HOST, HeaderValue::try_from(host).map_err(|_| Fault::Connect)?);
+    headers.insert(ACCEPT, HeaderValue::from_static(CONTENT_TYPE));
     Ok(request)
 }
 
-/// Reads a body until it exceeds [`BODY_BYTES_MAX`], and returns whether it ended.
-async fn read(received: &mut Received) -> Result<(Vec<u8>, bool), Fault> {
+/// Reads a body until it ends or exceeds [`BODY_BYTES_MAX`]. Returns the bytes, and whether the body has ended.
+async fn read_limited(received: &mut Received) -> Result<(Vec<u8>, bool), Fault> {
     let mut body = Vec::new();
     while body.len() <= BODY_BYTES_MAX {
         if received.is_end_stream() {
@@ -140,7 +160,7 @@ async fn read(received: &mut Received) -> Result<(Vec<u8>, bool), Fault> {
     Ok((body, false))
 }
 
-fn fault(error: SendError) -> Fault {
+fn classify(error: SendError) -> Fault {
     match error {
         SendError::NotSent { .. } => Fault::Connect,
         SendError::Broken { .. } | SendError::OtherVersion { .. } => Fault::Broken,

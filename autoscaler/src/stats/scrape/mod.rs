@@ -1,32 +1,35 @@
 //! Scrapes the pods' load every second.
 //!
-//! `policy::load::scrape` selects the pods and combines their results. One task with one connection pool serves all
-//! revisions, within the limits of `queues`. In the default mode a round ends before the next begins, and
-//! pods that have not responded are assumed to carry the average load.
+//! Every second, each revision starts a round. `policy::load::scrape` selects the round's pods and combines their
+//! responses into one stat for the scaler. One task with one connection pool serves all revisions, within the
+//! concurrency limits of `queues`.
+//!
+//! In the default mode a round has a deadline, so it ends before the next round begins. Pods that have not responded
+//! by then are assumed to carry the average load. In strict mode a round lasts until all its requests have finished.
 
 pub mod answer;
 mod client;
 mod queues;
 
+pub use client::question;
+
 use crate::Autoscaler;
 use crate::scaler::decider::Target;
 use answer::Fault;
-pub use client::question;
-
 use client::{Client, Destination, Scraped};
 use http_proxy::server::worker::Worker;
 use metrics::{Counter, Gauge, counter, gauge};
 use model::compat::Compat;
 use model::revision::RevisionId;
 use model::service::Pod;
-use model::stat::Stat as Observed;
+use model::stat::Stat;
 use model::world::PodName;
 use policy::discovery::mesh::MeshMode;
 use policy::discovery::names;
 use policy::load::scrape::news::{News, Told};
 use policy::load::scrape::way::Way;
-use policy::load::scrape::{self, Ask, Candidate, Outcome, Scrape, ScrapeError};
-use queues::{Kind, Queues, Waiting};
+use policy::load::scrape::{self, Ask, Candidate, Outcome, PodStat, Scrape, ScrapeError};
+use queues::{Kind, Queues, Request};
 use runtime::clock;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -37,10 +40,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Offset of a round within its second: after the sidecars aggregate, and before the decisions.
+/// The start of a round within its second. It is after the sidecars have aggregated their load, and before the
+/// scaler decides.
 const OFFSET: Duration = Duration::from_millis(20);
-/// The deadline of a round ([`Compat::Better`] only).
-const ROUND_MAX: Duration = Duration::from_millis(900);
+/// The time limit of a round in the default mode.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(900);
+/// The number of rounds after which the queues forget a pod that is not scraped. This is twice as long as the
+/// longest round in strict mode.
+const FORGET_AFTER_ROUNDS: u64 = 10;
 /// The default of [`Settings::under_way`].
 const IN_FLIGHT_DEFAULT: usize = 512;
 
@@ -51,6 +58,7 @@ pub(crate) const FAULTS: &str = "zeroscale_autoscaler_scrape_faults_total";
 /// Scrapes in flight.
 pub(crate) const OPEN: &str = "zeroscale_autoscaler_scrape_questions";
 
+/// The settings of the scraper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The pods' stats port; 9090 by default.
@@ -59,43 +67,73 @@ pub struct Settings {
     pub mesh: MeshMode,
     /// Whether the mesh allows addressing single pods.
     pub passthrough: bool,
-    /// Maximum concurrent requests.
+    /// The most scrape requests in flight.
     pub under_way: usize,
     /// Whether to reproduce Knative's known flaws.
     pub compat: Compat,
 }
 
 impl Settings {
-    /// Knative's defaults.
+    /// Returns Knative's defaults.
     pub fn new(compat: Compat) -> Settings {
         Settings { port: 9090, mesh: MeshMode::Auto, passthrough: false, under_way: IN_FLIGHT_DEFAULT, compat }
     }
 }
 
-impl Target {
-    fn pod(&self, index: usize) -> Option<&Pod> {
-        self.pods.get(index).and_then(|index| self.view.pods.get(*index))
-    }
-}
-
 /// A revision's state between rounds.
 struct RevisionState {
+    /// Whether the pods are scraped directly or through their Service.
     way: Way,
-    news: News,
-    /// Each pod's latest stat, and when it arrived.
-    last: HashMap<PodName, (Observed, Instant)>,
-    seen: u64,
+    /// The last error that was logged.
+    last_logged: News,
+    last_stats: HashMap<PodName, LastStat>,
+    /// The latest round in which the scaler listed this revision.
+    last_round: u64,
 }
 
+/// A pod's latest valid stat.
+struct LastStat {
+    stat: Stat,
+    received_at: Instant,
+}
+
+/// The running round of one revision.
 struct Round {
     number: u64,
     target: Target,
+    /// The policy's state, which selects the requests and collects their results.
     scrape: Scrape,
-    since: Instant,
+    started_at: Instant,
 }
 
+impl Round {
+    /// Returns the pod that `ask` addresses, or `None` if it addresses the Service.
+    fn pod(&self, ask: Ask) -> Option<&Pod> {
+        match ask {
+            Ask::Pod(index) => self.target.pod(index),
+            Ask::Service(_) => None,
+        }
+    }
+}
+
+impl Target {
+    /// Returns the pod at `index` among the pods to scrape.
+    fn pod(&self, index: usize) -> Option<&Pod> {
+        let index_in_view = *self.pods.get(index)?;
+        self.view.pods.get(index_in_view)
+    }
+
+    /// Returns the pods to scrape, in the form from which the policy selects.
+    fn candidates(&self) -> Vec<Candidate> {
+        let pods = self.pods.iter().filter_map(|index| self.view.pods.get(*index));
+        pods.map(|pod| Candidate { since: pod.since }).collect()
+    }
+}
+
+/// A finished request, which its task sends back to the [`Scraper`].
 struct Completed {
-    waiting: Waiting,
+    request: Request,
+    /// The queue whose slot the request holds.
     kind: Kind,
     result: Result<Scraped, Fault>,
 }
@@ -107,40 +145,40 @@ struct Scraper {
     completed_tx: mpsc::UnboundedSender<Completed>,
     queues: Queues,
     rounds: HashMap<RevisionId, Round>,
-    known: HashMap<RevisionId, RevisionState>,
-    number: u64,
-    counters: Counters,
+    revisions: HashMap<RevisionId, RevisionState>,
+    /// The number of the latest round. It grows by one every second.
+    round_number: u64,
+    metrics: Metrics,
 }
 
-struct Counters {
+struct Metrics {
     faults: Vec<(Fault, Counter)>,
-    good: Counter,
-    partial: Counter,
-    open: Gauge,
+    good_rounds: Counter,
+    partial_rounds: Counter,
+    in_flight: Gauge,
 }
 
-impl Counters {
-    fn new() -> Counters {
-        let fault = |fault: Fault| (fault, counter!(FAULTS, "why" => fault.as_str()));
-        Counters {
-            faults: Fault::ALL.map(fault).into(),
-            good: counter!(ROUNDS, "outcome" => "good"),
-            partial: counter!(ROUNDS, "outcome" => "partial"),
-            open: gauge!(OPEN),
+impl Metrics {
+    fn new() -> Metrics {
+        Metrics {
+            faults: Fault::ALL.map(|fault| (fault, counter!(FAULTS, "why" => fault.as_str()))).into(),
+            good_rounds: counter!(ROUNDS, "outcome" => "good"),
+            partial_rounds: counter!(ROUNDS, "outcome" => "partial"),
+            in_flight: gauge!(OPEN),
         }
     }
 
-    fn fault(&self, fault: Fault, times: usize) {
+    fn count_faults(&self, fault: Fault, count: usize) {
         if let Some((_, counter)) = self.faults.iter().find(|(other, _)| *other == fault) {
-            counter.increment(times as u64);
+            counter.increment(count as u64);
         }
     }
 
-    fn round(&self, outcome: &Outcome) {
+    fn count_round(&self, outcome: &Outcome) {
         match &outcome.stat {
             Ok(None) => {}
-            Ok(Some(_)) if outcome.partial => self.partial.increment(1),
-            Ok(Some(_)) => self.good.increment(1),
+            Ok(Some(_)) if outcome.partial => self.partial_rounds.increment(1),
+            Ok(Some(_)) => self.good_rounds.increment(1),
             Err(error) => counter!(ROUNDS, "outcome" => error.as_str()).increment(1),
         }
     }
@@ -149,7 +187,7 @@ impl Counters {
 /// Scrapes the pods of `autoscaler`'s revisions until `shutdown` drains. Connections count against `fds`.
 pub async fn run(autoscaler: Autoscaler, settings: Settings, fds: Budget, shutdown: Shutdown) {
     let worker = Worker::here(&shutdown, fds);
-    let (completed_tx, mut completions) = mpsc::unbounded_channel();
+    let (completed_tx, mut completed_rx) = mpsc::unbounded_channel();
     let mut scraper = Scraper {
         autoscaler,
         settings,
@@ -157,23 +195,25 @@ pub async fn run(autoscaler: Autoscaler, settings: Settings, fds: Budget, shutdo
         completed_tx,
         queues: Queues::new(settings.under_way),
         rounds: HashMap::new(),
-        known: HashMap::new(),
-        number: 0,
-        counters: Counters::new(),
+        revisions: HashMap::new(),
+        round_number: 0,
+        metrics: Metrics::new(),
     };
     let mut ticks = clock::ticks(INTERVAL, OFFSET);
-    let mut over = None;
+    let mut deadline = None;
     loop {
         tokio::select! {
             () = shutdown.draining() => return,
             _ = ticks.tick() => {
-                scraper.begin();
-                over = (settings.compat == Compat::Better).then(|| Instant::now() + ROUND_MAX);
+                scraper.start_rounds();
+                if settings.compat == Compat::Better {
+                    deadline = Some(Instant::now() + ROUND_TIMEOUT);
+                }
             }
-            Some(completed) = completions.recv() => scraper.complete(completed),
-            () = sleep_until(over.unwrap_or_else(Instant::now)), if over.is_some() => {
-                over = None;
-                scraper.end_all();
+            Some(completed) = completed_rx.recv() => scraper.complete(completed),
+            () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
+                deadline = None;
+                scraper.end_all_rounds();
             }
         }
         scraper.send_queued();
@@ -182,156 +222,179 @@ pub async fn run(autoscaler: Autoscaler, settings: Settings, fds: Budget, shutdo
 
 impl Scraper {
     /// Starts a round for each revision that has none running.
-    fn begin(&mut self) {
-        self.number += 1;
+    fn start_rounds(&mut self) {
+        self.round_number += 1;
         let now = clock::now();
         for target in self.autoscaler.targets(now) {
-            let known = self.known.entry(target.revision.clone()).or_insert_with(|| RevisionState {
+            let state = self.revisions.entry(target.revision.clone()).or_insert_with(|| RevisionState {
                 way: Way::new(self.settings.mesh, self.settings.passthrough),
-                news: News::default(),
-                last: HashMap::new(),
-                seen: 0,
+                last_logged: News::default(),
+                last_stats: HashMap::new(),
+                last_round: 0,
             });
-            known.seen = self.number;
+            state.last_round = self.round_number;
             // In strict mode a round may take longer than a second.
             if self.rounds.contains_key(&target.revision) {
                 continue;
             }
-            let since = |index: &usize| target.view.pods.get(*index).map(|pod| Candidate { since: pod.since });
-            let candidates: Vec<Candidate> = target.pods.iter().filter_map(since).collect();
+            let candidates = target.candidates();
             let window = target.view.spec.windows.stable;
-            let mut draw = |below| fastrand::usize(..below);
-            let scrape = Scrape::new(known.way, &candidates, window, now, self.settings.compat, &mut draw);
+            let scrape = Scrape::new(state.way, &candidates, window, now, self.settings.compat, &mut random_below);
             let revision = target.revision.clone();
-            let round = Round { number: self.number, target, scrape, since: Instant::now() };
+            let round = Round { number: self.round_number, target, scrape, started_at: Instant::now() };
             self.rounds.insert(revision.clone(), round);
-            self.advance(&revision);
+            self.advance_round(&revision);
         }
-        self.known.retain(|_, known| known.seen == self.number);
-        // Ten rounds are twice the longest round in strict mode.
-        self.queues.forget_before(self.number.saturating_sub(10));
+        self.revisions.retain(|_, state| state.last_round == self.round_number);
+        self.queues.forget_before(self.round_number.saturating_sub(FORGET_AFTER_ROUNDS));
     }
 
-    /// Queues a round's next requests, or ends the round.
-    fn advance(&mut self, revision: &RevisionId) {
+    /// Queues a round's next requests, and ends the round if it needs no more responses.
+    fn advance_round(&mut self, revision: &RevisionId) {
         let Some(round) = self.rounds.get_mut(revision) else { return };
         while let Some(ask) = round.scrape.ask() {
-            let pod = match ask {
-                Ask::Pod(index) => {
-                    round.target.pod(index).map(|pod| SocketAddr::new(pod.address.ip(), self.settings.port))
-                }
-                Ask::Service(_) => None,
-            };
-            let waiting = Waiting { revision: revision.clone(), round: round.number, ask, pod };
-            if !self.queues.put(waiting) {
-                self.counters.fault(Fault::Hung, 1);
+            let pod = round.pod(ask).map(|pod| SocketAddr::new(pod.address.ip(), self.settings.port));
+            let request = Request { revision: revision.clone(), round: round.number, ask, pod };
+            if !self.queues.put(request) {
+                self.metrics.count_faults(Fault::Hung, 1);
                 round.scrape.answer(ask, Err(Fault::Hung.missed()));
             }
         }
         if round.scrape.is_over() {
-            self.end(revision);
+            self.end_round(revision);
         }
     }
 
     /// Sends queued requests, up to the concurrency limits.
     fn send_queued(&mut self) {
-        let rounds = &self.rounds;
-        let is_open = |waiting: &Waiting| rounds.get(&waiting.revision).is_some_and(|of| of.number == waiting.round);
         let mut late = 0;
-        while let Some((kind, waiting)) = self.queues.next(is_open, &mut late) {
-            let destination = self.destination(&waiting);
+        while let Some((kind, request)) =
+            self.queues.next(|request| running_round(&self.rounds, request).is_some(), &mut late)
+        {
+            let destination = self.destination(&request);
             let client = self.client.clone();
             let completed_tx = self.completed_tx.clone();
             self.client.worker.spawn(async move {
                 let result = client.scrape(destination).await;
-                let _ = completed_tx.send(Completed { waiting, kind, result });
+                let _ = completed_tx.send(Completed { request, kind, result });
             });
         }
-        self.counters.fault(Fault::Late, late);
-        self.counters.open.set(self.queues.in_flight() as f64);
+        self.metrics.count_faults(Fault::Late, late);
+        self.metrics.in_flight.set(self.queues.in_flight() as f64);
     }
 
-    fn destination(&self, waiting: &Waiting) -> Destination {
-        let RevisionId { namespace, name } = &waiting.revision;
-        match waiting.pod {
-            Some(address) => {
-                let host = self.settings.passthrough.then(|| names::passthrough_host(name, namespace));
-                Destination::Pod(address, host)
-            }
-            None => {
-                Destination::Service(format!("{}.{namespace}:{}", names::private_service(name), self.settings.port))
-            }
-        }
+    fn destination(&self, request: &Request) -> Destination {
+        let RevisionId { namespace, name } = &request.revision;
+        let Some(address) = request.pod else {
+            let service = names::private_service(name);
+            return Destination::Service(format!("{service}.{namespace}:{}", self.settings.port));
+        };
+        let passthrough_host = self.settings.passthrough.then(|| names::passthrough_host(name, namespace));
+        Destination::Pod { address, passthrough_host }
     }
 
+    /// Frees the slot of a finished request, and passes its result to its round if that is still running.
     fn complete(&mut self, completed: Completed) {
-        let Completed { waiting, kind, result } = completed;
-        let round = self.rounds.get_mut(&waiting.revision).filter(|round| round.number == waiting.round);
-        let name = round.as_ref().and_then(|round| match waiting.ask {
-            Ask::Pod(index) => round.target.pod(index).map(|pod| pod.name.clone()),
-            Ask::Service(_) => None,
-        });
-        let responses = result.as_ref().ok().and_then(|(_, responses)| *responses);
-        let report = result.and_then(|(stat, _)| answer::judge(&stat, name.as_deref(), self.settings.compat));
-        if let Some(responses) = responses
-            && report.is_ok()
-        {
-            self.autoscaler.record_responses(&waiting.revision, responses, clock::now());
-        }
-        let fault = report.as_ref().err().copied();
-        self.queues.done(kind, &waiting, fault);
+        let Completed { request, kind, result } = completed;
+        let revision = &request.revision;
+        let pod = running_round(&self.rounds, &request).and_then(|round| round.pod(request.ask));
+        let pod_name = pod.map(|pod| pod.name.clone());
+        let result = match result {
+            Ok(scraped) => self.accept(revision, pod_name, scraped),
+            Err(fault) => Err(fault),
+        };
+        let fault = result.as_ref().err().copied();
+        self.queues.done(kind, &request, fault);
         if let Some(fault) = fault {
-            self.counters.fault(fault, 1);
-            tracing::debug!(revision = %waiting.revision, pod = ?waiting.pod, why = fault.as_str(), "scrape request failed");
+            self.metrics.count_faults(fault, 1);
+            tracing::debug!(%revision, pod = ?request.pod, why = fault.as_str(), "scrape request failed");
         }
-        if let (Ok(report), Some(name), Some(known)) = (&report, name, self.known.get_mut(&waiting.revision)) {
-            known.last.insert(name, (report.stat.clone(), Instant::now()));
-        }
-        if let Some(round) = round {
-            round.scrape.answer(waiting.ask, report.map_err(Fault::missed));
-            self.advance(&waiting.revision);
+        if let Some(round) = self.rounds.get_mut(revision)
+            && round.number == request.round
+        {
+            round.scrape.answer(request.ask, result.map_err(Fault::missed));
+            self.advance_round(revision);
         }
     }
 
-    fn end_all(&mut self) {
-        let open: Vec<RevisionId> = self.rounds.keys().cloned().collect();
-        open.iter().for_each(|revision| self.end(revision));
+    /// Validates a response. If it is valid, passes its response counts to the scaler and keeps it as the pod's latest
+    /// stat. `pod_name` is `None` if the Service was scraped or the round has ended.
+    fn accept(&mut self, revision: &RevisionId, pod_name: Option<PodName>, scraped: Scraped) -> Result<PodStat, Fault> {
+        let valid = answer::judge(&scraped.stat, pod_name.as_deref(), self.settings.compat)?;
+        if let Some(responses) = scraped.responses {
+            self.autoscaler.record_responses(revision, responses, clock::now());
+        }
+        if let Some(pod_name) = pod_name
+            && let Some(state) = self.revisions.get_mut(revision)
+        {
+            state.last_stats.insert(pod_name, LastStat { stat: valid.stat.clone(), received_at: Instant::now() });
+        }
+        Ok(valid)
     }
 
-    /// Passes a round's result to the scaler.
-    fn end(&mut self, revision: &RevisionId) {
+    fn end_all_rounds(&mut self) {
+        let running: Vec<RevisionId> = self.rounds.keys().cloned().collect();
+        for revision in &running {
+            self.end_round(revision);
+        }
+    }
+
+    /// Ends a round, and passes its result to the scaler.
+    fn end_round(&mut self, revision: &RevisionId) {
         let Some(round) = self.rounds.remove(revision) else { return };
-        let Some(known) = self.known.get_mut(revision) else { return };
-        let took = round.since.elapsed();
-        let RevisionState { way, last, .. } = known;
-        let outcome = self.autoscaler.scraped(revision, clock::now(), took, |pushes| {
-            let of = PodInfo { target: &round.target, last, pushes };
-            round.scrape.conclude(way, &of)
+        let Some(state) = self.revisions.get_mut(revision) else { return };
+        let duration = round.started_at.elapsed();
+        let outcome = self.autoscaler.scraped(revision, clock::now(), duration, |pushes| {
+            let pods = PodInfo { target: &round.target, last_stats: &state.last_stats, pushes };
+            round.scrape.conclude(&mut state.way, &pods)
         });
-        let pods = &round.target.view.pods;
-        if last.len() > pods.len() {
-            last.retain(|name, _| pods.iter().any(|pod| pod.name == *name));
-        }
+        state.forget_removed_pods(&round.target.view.pods);
         let Some(outcome) = outcome else { return };
-        self.counters.round(&outcome);
-        let told = outcome.stat.as_ref().err().map(|error| Told {
+        self.metrics.count_round(&outcome);
+        state.log_if_changed(revision, &outcome, self.settings.compat);
+    }
+}
+
+/// Returns the round that made `request`, or `None` if that round has ended.
+fn running_round<'a>(rounds: &'a HashMap<RevisionId, Round>, request: &Request) -> Option<&'a Round> {
+    rounds.get(&request.revision).filter(|round| round.number == request.round)
+}
+
+fn random_below(limit: usize) -> usize {
+    fastrand::usize(..limit)
+}
+
+impl RevisionState {
+    /// Drops the stats of removed pods, once there are more stats than `pods`.
+    fn forget_removed_pods(&mut self, pods: &[Pod]) {
+        if self.last_stats.len() > pods.len() {
+            self.last_stats.retain(|name, _| pods.iter().any(|pod| pod.name == *name));
+        }
+    }
+
+    /// Logs a round's error unless it repeats the previous error, and logs the first success after an error.
+    fn log_if_changed(&mut self, revision: &RevisionId, outcome: &Outcome, compat: Compat) {
+        let failure = outcome.stat.as_ref().err().map(|error| Told {
             error: *error,
-            // Knative wraps this error anew each time, so it never equals the previous one.
+            // Knative wraps this error anew in each round, so strict mode never takes it for a repeat.
             wrapped: *error == ScrapeError::DidNotReceiveStat,
         });
-        if known.news.note(told, self.settings.compat) {
-            match told {
-                Some(told) => tracing::warn!(%revision, why = told.error.as_str(), "scraping failed"),
-                None => tracing::info!(%revision, "scraping recovered"),
-            }
+        let has_changed = self.last_logged.note(failure, compat);
+        if !has_changed {
+            return;
+        }
+        match failure {
+            Some(failure) => tracing::warn!(%revision, why = failure.error.as_str(), "scraping failed"),
+            None => tracing::info!(%revision, "scraping recovered"),
         }
     }
 }
 
-/// Supplies a round with each pod's push status and previous stat.
+/// Tells the policy whether each pod of a round pushes its stats, and what the pod last reported.
 struct PodInfo<'a> {
     target: &'a Target,
-    last: &'a HashMap<PodName, (Observed, Instant)>,
+    last_stats: &'a HashMap<PodName, LastStat>,
+    /// Returns whether the pod with this name pushes its stats.
     pushes: &'a dyn Fn(&str) -> bool,
 }
 
@@ -340,9 +403,11 @@ impl scrape::Known for PodInfo<'_> {
         self.target.pod(index).is_some_and(|pod| (self.pushes)(&pod.name))
     }
 
-    fn last(&self, index: usize) -> Option<Observed> {
-        let (stat, when) = self.last.get(&self.target.pod(index)?.name)?;
-        (when.elapsed() <= self.target.view.spec.windows.stable).then(|| stat.clone())
+    fn last(&self, index: usize) -> Option<Stat> {
+        let pod = self.target.pod(index)?;
+        let last = self.last_stats.get(&pod.name)?;
+        let is_recent = last.received_at.elapsed() <= self.target.view.spec.windows.stable;
+        is_recent.then(|| last.stat.clone())
     }
 }
 

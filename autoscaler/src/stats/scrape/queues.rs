@@ -1,5 +1,7 @@
-//! Limits concurrent scrapes, per pod and in total. Recently slow pods share a small separate
-//! budget, so they cannot delay the others.
+//! Limits concurrent scrapes, per pod and in total.
+//!
+//! A pod whose last scrape failed in a costly way, such as a timeout, counts as slow. Slow pods have a separate queue
+//! with an eighth as many slots, so they cannot delay the healthy pods.
 
 use super::answer::Fault;
 use model::revision::RevisionId;
@@ -7,37 +9,39 @@ use policy::load::scrape::Ask;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 
-/// A queued scrape request.
-pub(super) struct Waiting {
+/// A scrape request that is queued or in flight.
+pub(super) struct Request {
     pub(super) revision: RevisionId,
+    /// The number of the round that made the request.
     pub(super) round: u64,
+    /// The scraping policy's identifier of the request.
     pub(super) ask: Ask,
-    /// `None` for a request to the revision's Service.
+    /// The pod's address, or `None` for a request to the revision's Service.
     pub(super) pod: Option<SocketAddr>,
 }
 
 pub(super) struct Queues {
     healthy: Queue,
     slow: Queue,
-    pods: HashMap<SocketAddr, Pod>,
-    /// A Service is tracked like one pod, but may have several requests in flight.
-    services: HashMap<RevisionId, Pod>,
+    pods: HashMap<SocketAddr, Upstream>,
+    services: HashMap<RevisionId, Upstream>,
 }
 
 struct Queue {
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<Request>,
     in_flight: usize,
-    max: usize,
+    in_flight_max: usize,
 }
 
+/// The state of a scraped pod or Service.
 #[derive(Clone, Copy, Default)]
-struct Pod {
-    /// Whether a request is queued or in flight.
-    busy: bool,
+struct Upstream {
+    /// Whether a request to this pod is queued or in flight. A Service is never busy, because it may have several.
+    is_busy: bool,
     /// Whether the last request failed in a costly way.
-    slow: bool,
-    /// The last round that selected the pod.
-    seen: u64,
+    is_slow: bool,
+    /// The last round that selected this upstream.
+    last_round: u64,
 }
 
 /// The queue that a request counts against.
@@ -47,75 +51,90 @@ pub(super) enum Kind {
     Slow,
 }
 
-impl Queues {
-    pub(super) fn new(max: usize) -> Queues {
-        let queue = |max: usize| Queue { waiting: VecDeque::new(), in_flight: 0, max: max.max(1) };
-        Queues { healthy: queue(max), slow: queue(max / 8), pods: HashMap::new(), services: HashMap::new() }
+impl Queue {
+    fn new(in_flight_max: usize) -> Queue {
+        Queue { waiting: VecDeque::new(), in_flight: 0, in_flight_max: in_flight_max.max(1) }
     }
 
-    /// Queues a request. Returns false if the pod already has one.
-    pub(super) fn put(&mut self, waiting: Waiting) -> bool {
-        let pod = match waiting.pod {
+    /// Removes the oldest request, if a slot is free for it.
+    fn pop_if_slot_is_free(&mut self) -> Option<Request> {
+        if self.in_flight < self.in_flight_max { self.waiting.pop_front() } else { None }
+    }
+}
+
+impl Queues {
+    /// Creates queues that allow `in_flight_max` concurrent requests to healthy pods.
+    pub(super) fn new(in_flight_max: usize) -> Queues {
+        Queues {
+            healthy: Queue::new(in_flight_max),
+            slow: Queue::new(in_flight_max / 8),
+            pods: HashMap::new(),
+            services: HashMap::new(),
+        }
+    }
+
+    /// Queues a request. Returns false, and drops the request, if its pod is still busy with an earlier request.
+    pub(super) fn put(&mut self, request: Request) -> bool {
+        let upstream = match request.pod {
             Some(address) => self.pods.entry(address).or_default(),
-            None => self.services.entry(waiting.revision.clone()).or_default(),
+            None => self.services.entry(request.revision.clone()).or_default(),
         };
-        pod.seen = waiting.round;
-        if pod.busy {
+        upstream.last_round = request.round;
+        if upstream.is_busy {
             return false;
         }
-        pod.busy = waiting.pod.is_some();
-        let queue = if pod.slow { &mut self.slow } else { &mut self.healthy };
-        queue.waiting.push_back(waiting);
+        upstream.is_busy = request.pod.is_some();
+        let queue = if upstream.is_slow { &mut self.slow } else { &mut self.healthy };
+        queue.waiting.push_back(request);
         true
     }
 
-    /// Dequeues the next request that has a free slot. Requests whose round has ended are dropped and counted
-    /// in `late`.
-    pub(super) fn next(&mut self, is_open: impl Fn(&Waiting) -> bool, late: &mut usize) -> Option<(Kind, Waiting)> {
+    /// Dequeues the next request for which a slot is free, and takes that slot. Requests whose round has ended are
+    /// dropped on the way, and counted in `late`.
+    pub(super) fn next(
+        &mut self,
+        is_round_running: impl Fn(&Request) -> bool,
+        late: &mut usize,
+    ) -> Option<(Kind, Request)> {
         for kind in [Kind::Healthy, Kind::Slow] {
-            loop {
-                let queue = self.queue(kind);
-                if queue.in_flight >= queue.max {
-                    break;
-                }
-                let Some(waiting) = queue.waiting.pop_front() else { break };
-                if is_open(&waiting) {
-                    queue.in_flight += 1;
-                    return Some((kind, waiting));
+            while let Some(request) = self.queue(kind).pop_if_slot_is_free() {
+                if is_round_running(&request) {
+                    self.queue(kind).in_flight += 1;
+                    return Some((kind, request));
                 }
                 *late += 1;
-                if let Some(pod) = self.of(&waiting) {
-                    pod.busy = false;
+                if let Some(upstream) = self.upstream(&request) {
+                    upstream.is_busy = false;
                 }
             }
         }
         None
     }
 
-    /// Frees the slot of a finished request.
-    pub(super) fn done(&mut self, kind: Kind, sent: &Waiting, fault: Option<Fault>) {
+    /// Frees the slot of a finished request, and records whether its upstream is slow.
+    pub(super) fn done(&mut self, kind: Kind, request: &Request, fault: Option<Fault>) {
         let queue = self.queue(kind);
         queue.in_flight = queue.in_flight.saturating_sub(1);
-        if let Some(pod) = self.of(sent) {
-            pod.busy = false;
-            pod.slow = fault.is_some_and(Fault::is_costly);
+        if let Some(upstream) = self.upstream(request) {
+            upstream.is_busy = false;
+            upstream.is_slow = fault.is_some_and(Fault::is_costly);
         }
     }
 
-    /// Forgets the pods that no round has selected since `round`.
+    /// Forgets the idle pods and the Services that no round has selected since `round`.
     pub(super) fn forget_before(&mut self, round: u64) {
-        self.pods.retain(|_, pod| pod.busy || pod.seen >= round);
-        self.services.retain(|_, service| service.seen >= round);
+        self.pods.retain(|_, pod| pod.is_busy || pod.last_round >= round);
+        self.services.retain(|_, service| service.last_round >= round);
     }
 
     pub(super) fn in_flight(&self) -> usize {
         self.healthy.in_flight + self.slow.in_flight
     }
 
-    fn of(&mut self, sent: &Waiting) -> Option<&mut Pod> {
-        match sent.pod {
+    fn upstream(&mut self, request: &Request) -> Option<&mut Upstream> {
+        match request.pod {
             Some(address) => self.pods.get_mut(&address),
-            None => self.services.get_mut(&sent.revision),
+            None => self.services.get_mut(&request.revision),
         }
     }
 
@@ -131,9 +150,9 @@ impl Queues {
 mod tests {
     use super::*;
 
-    fn to(pod: u16) -> Waiting {
+    fn to(pod: u16) -> Request {
         let revision = RevisionId::new("ns", "rev");
-        Waiting { revision, round: 1, ask: Ask::Pod(0), pod: Some(([10, 0, 0, 1], pod).into()) }
+        Request { revision, round: 1, ask: Ask::Pod(0), pod: Some(([10, 0, 0, 1], pod).into()) }
     }
 
     fn sent(queues: &mut Queues) -> Vec<(Kind, u16)> {
@@ -176,7 +195,7 @@ mod tests {
     #[test]
     fn a_service_allows_concurrent_requests_and_queues_separately_when_slow() {
         let mut queues = Queues::new(16);
-        let service = |name: &str| Waiting { revision: RevisionId::new("ns", name), pod: None, ..to(0) };
+        let service = |name: &str| Request { revision: RevisionId::new("ns", name), pod: None, ..to(0) };
         for _ in 0..3 {
             assert!(queues.put(service("bad")));
         }

@@ -2,8 +2,8 @@
 
 use super::metered::MeteredReader;
 use super::{Shared, Sinks, Slot};
-use crate::stats::grpc::refused;
-use crate::stats::rate::Rate;
+use crate::metrics::count_refusal;
+use crate::stats::rate::RateLimiter;
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
 use hyper::upgrade::OnUpgrade;
@@ -29,14 +29,16 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 const READ_BUFFER_BYTES: usize = 1 << 10;
-/// Header and mask of a client's control frame.
+/// The size of the header and the mask of a client's control frame.
 const CONTROL_HEADER_BYTES: usize = 6;
+/// The largest payload that the protocol allows in a control frame.
+const CONTROL_PAYLOAD_BYTES_MAX: usize = 125;
 /// Timeout for writing a pong or a close frame.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for the client's reply to our close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while the stats queue is full.
-const FULL_PAUSE: Duration = Duration::from_millis(10);
+const BACKPRESSURE_PAUSE: Duration = Duration::from_millis(10);
 /// Knative's close frame at shutdown.
 const RESTARTING: End = End::Close(CloseCode::Restart, "Restarting");
 
@@ -45,25 +47,27 @@ type Socket<'a> = WebSocketStream<&'a mut Transport>;
 
 struct Connection<'a> {
     shared: &'a Shared,
-    rate: Rate,
+    rate: RateLimiter,
     /// Whether the sender is another of our replicas.
-    forwarded: bool,
+    is_from_replica: bool,
 }
 
+/// How a connection ends.
 enum End {
-    /// There is nothing left to send.
+    /// The client has closed the connection or cannot be reached, so no close frame is sent.
     Disconnected,
-    /// We send this close frame.
+    /// The server sends a close frame with this code and reason.
     Close(CloseCode, &'static str),
 }
 
-pub(super) async fn serve(upgrade: OnUpgrade, forwarded: bool, slot: Arc<Slot>) {
+/// Completes the upgrade, and reads stats until the connection ends or the shutdown stops it.
+pub(super) async fn serve(upgrade: OnUpgrade, is_from_replica: bool, slot: Arc<Slot>) {
     let Ok(upgraded) = upgrade.await else { return };
     let Ok(parts) = upgraded.downcast::<TokioIo<TcpStream>>() else { return };
-    let shared = &slot.0;
+    let shared = &slot.shared;
     let (read, write) = parts.io.into_inner().into_split();
     let transport = tokio::io::join(MeteredReader::new(read, parts.read_buf, shared.clone()), write);
-    let connection = Connection { shared, rate: Rate::new(shared.settings.limits.rate), forwarded };
+    let connection = Connection { shared, rate: RateLimiter::new(shared.settings.limits.rate), is_from_replica };
     tokio::select! {
         () = connection.run(transport) => {}
         () = shared.shutdown.stopping() => {}
@@ -71,9 +75,11 @@ pub(super) async fn serve(upgrade: OnUpgrade, forwarded: bool, slot: Arc<Slot>) 
 }
 
 impl Connection<'_> {
+    /// Handles messages until the connection ends, and then performs the closing handshake if one is needed.
     async fn run(&self, mut transport: Transport) {
         let end = loop {
-            let result = self.receive(self.socket(&mut transport).await).await;
+            let socket = self.new_socket(&mut transport).await;
+            let result = self.receive(socket).await;
             transport.reader_mut().release_all();
             if let Err(end) = result {
                 break end;
@@ -81,21 +87,25 @@ impl Connection<'_> {
         };
         let End::Close(code, reason) = end else { return };
         let frame = CloseFrame { code, reason: reason.into() };
-        let sent = timeout(WRITE_TIMEOUT, self.socket(&mut transport).await.close(Some(frame))).await;
+        let mut socket = self.new_socket(&mut transport).await;
+        let sent = timeout(WRITE_TIMEOUT, socket.close(Some(frame))).await;
+        drop(socket);
         if matches!(sent, Ok(Ok(()))) {
             let _ = timeout(CLOSE_TIMEOUT, transport.reader_mut().discard_until_close()).await;
         }
     }
 
-    /// A codec for one message. tungstenite never shrinks its buffer, so a long-lived one would
-    /// keep the memory of its largest message outside the budget.
-    async fn socket<'t>(&self, transport: &'t mut Transport) -> Socket<'t> {
-        let limit = Some(self.shared.settings.limits.message_bytes);
-        // The frame limit also applies to control frames, which may always have 125 bytes.
+    /// Wraps the transport in a WebSocket that is used for only one message.
+    ///
+    /// tungstenite never shrinks its read buffer. A long-lived socket would therefore keep the memory of its largest
+    /// message, which the byte budget no longer counts.
+    async fn new_socket<'t>(&self, transport: &'t mut Transport) -> Socket<'t> {
+        let limit = self.shared.settings.limits.message_bytes;
+        // The frame limit also applies to control frames, which must be accepted at their full size.
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
-            .max_message_size(limit)
-            .max_frame_size(limit.max(Some(125)));
+            .max_message_size(Some(limit))
+            .max_frame_size(Some(limit.max(CONTROL_PAYLOAD_BYTES_MAX)));
         WebSocketStream::from_raw_socket(transport, Role::Server, Some(config)).await
     }
 
@@ -108,31 +118,37 @@ impl Connection<'_> {
                     socket.get_mut().reader_mut().release(CONTROL_HEADER_BYTES + payload.len());
                     flush_reply(&mut socket).await?;
                 }
-                Ok(Message::Close(_)) => return flush_reply(&mut socket).await.and(Err(End::Disconnected)),
+                Ok(Message::Close(_)) => {
+                    flush_reply(&mut socket).await?;
+                    return Err(End::Disconnected);
+                }
                 Ok(Message::Text(_) | Message::Frame(_)) => break,
                 // Text is ignored even if it is not UTF-8.
                 Err(Error::Utf8(_)) if socket.get_ref().reader().frames.at_boundary() => break,
                 Err(error) => return Err(reject(&error)),
             }
         }
-        refused("text");
+        count_refusal("text");
         tracing::debug!("ignoring a non-binary message");
         Ok(())
     }
 
-    /// Reads until shutdown or the idle timeout, which any received byte restarts.
+    /// Returns the next message, or tungstenite's error. Ends the connection instead on a drain, at the end of the
+    /// stream, or after the idle timeout. Any received byte restarts that timeout.
     async fn read(&self, socket: &mut Socket<'_>) -> Result<Result<Message, Error>, End> {
         loop {
             let last_read = socket.get_ref().reader().last_read;
-            let read = tokio::select! {
-                read = timeout_at(last_read + self.shared.settings.limits.silence, socket.next()) => read,
+            let idle_deadline = last_read + self.shared.settings.limits.silence;
+            let result = tokio::select! {
+                result = timeout_at(idle_deadline, socket.next()) => result,
                 () = self.shared.shutdown.draining() => return Err(RESTARTING),
             };
-            if let Ok(read) = read {
-                return read.ok_or(End::Disconnected);
+            if let Ok(message) = result {
+                return message.ok_or(End::Disconnected);
             }
-            if socket.get_ref().reader().last_read == last_read {
-                refused("silence");
+            let is_idle = socket.get_ref().reader().last_read == last_read;
+            if is_idle {
+                count_refusal("silence");
                 return Err(End::Close(CloseCode::Away, "idle timeout"));
             }
         }
@@ -142,34 +158,35 @@ impl Connection<'_> {
     /// backpressure, because nothing is read meanwhile.
     async fn deliver(&self, message: &Bytes) -> Result<(), End> {
         let shared = self.shared;
-        while !self.rate.take() {
-            refused("rate");
-            self.pause(self.rate.wait().max(Duration::from_millis(1))).await?;
+        while !self.rate.try_acquire() {
+            count_refusal("rate");
+            self.pause(self.rate.time_until_token().max(Duration::from_millis(1))).await?;
         }
         let limits = shared.settings.limits;
         let messages: WireStatMessages = match proto::decode(message, limits.message_bytes) {
             Ok(messages) => messages,
             Err(error) => {
-                refused("malformed");
+                count_refusal("malformed");
                 tracing::debug!(%error, "ignoring a malformed message");
                 return Ok(());
             }
         };
         shared.messages.increment(1);
         let Sinks { direct, forwarded } = &shared.sinks;
-        let sink = if self.forwarded { forwarded } else { direct };
-        for (at, stats) in by_time(messages, clock::now(), shared.settings.compat) {
+        let sink = if self.is_from_replica { forwarded } else { direct };
+        for (at, stats) in group_by_time(messages, clock::now(), shared.settings.compat) {
             while !sink.has_room() {
-                self.pause(FULL_PAUSE).await?;
+                self.pause(BACKPRESSURE_PAUSE).await?;
             }
             sink.send(StatBatch { at, stats, poke: false });
         }
         Ok(())
     }
 
-    async fn pause(&self, span: Duration) -> Result<(), End> {
+    /// Sleeps for `duration`, or ends the connection if the drain begins first.
+    async fn pause(&self, duration: Duration) -> Result<(), End> {
         tokio::select! {
-            () = sleep(span) => Ok(()),
+            () = sleep(duration) => Ok(()),
             () = self.shared.shutdown.draining() => Err(RESTARTING),
         }
     }
@@ -177,7 +194,10 @@ impl Connection<'_> {
 
 /// Writes the pong or close frame that tungstenite has queued.
 async fn flush_reply(socket: &mut Socket<'_>) -> Result<(), End> {
-    timeout(WRITE_TIMEOUT, socket.flush()).await.ok().and_then(Result::ok).ok_or(End::Disconnected)
+    match timeout(WRITE_TIMEOUT, socket.flush()).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(_)) | Err(_) => Err(End::Disconnected),
+    }
 }
 
 /// Counts a read error and chooses its close frame.
@@ -190,27 +210,26 @@ fn reject(error: &Error) -> End {
         Error::Capacity(_) => ("message-bytes", CloseCode::Size, ""),
         _ => ("protocol", CloseCode::Protocol, ""),
     };
-    refused(bound);
+    count_refusal(bound);
     tracing::warn!(%error, bound, "closing a stat connection");
     End::Close(code, reason)
 }
 
-/// Groups stats by timestamp. A missing one means now. So does a future one in the default mode,
-/// because it would make the window ignore all stats until that time.
-fn by_time(
-    messages: WireStatMessages,
-    now: Moment,
-    compat: Compat,
-) -> impl Iterator<Item = (Moment, Vec<(RevisionId, Stat)>)> {
+/// Groups stats by their timestamps. A stat without a timestamp counts for the current second.
+///
+/// In the default mode, a stat from the future also counts for the current second. Otherwise its window would ignore
+/// all other stats until that time.
+fn group_by_time(messages: WireStatMessages, now: Moment, compat: Compat) -> BTreeMap<Moment, Vec<(RevisionId, Stat)>> {
     let mut batches: BTreeMap<Moment, Vec<_>> = BTreeMap::new();
     for message in messages.messages {
         let Some(stat) = &message.stat else { continue };
-        let taken = if stat.timestamp == 0 { stat.at(now) } else { clock::from_wall(stat.at(now)) };
+        // A timestamp is on the system clock, whereas `now` is already on the monotonic clock.
+        let measured_at = if stat.timestamp == 0 { stat.at(now) } else { clock::from_wall(stat.at(now)) };
         let at = match compat {
-            Compat::Strict => taken,
-            Compat::Better => taken.min(now.truncated_to_second()),
+            Compat::Strict => measured_at,
+            Compat::Better => measured_at.min(now.truncated_to_second()),
         };
         batches.entry(at).or_default().push((message.revision(), stat.observed()));
     }
-    batches.into_iter()
+    batches
 }

@@ -1,7 +1,8 @@
 //! Enforces [`super::Limits::bytes`], the budget for incomplete messages across all connections.
 //!
-//! tungstenite does not expose how much it has buffered. This reader never passes it bytes beyond
-//! the current frame, so it holds exactly what was read since the last complete message.
+//! tungstenite does not expose how much it has buffered, so this reader counts the bytes that it passes to
+//! tungstenite. One read never crosses the end of a frame. tungstenite therefore holds exactly the bytes that it has
+//! read since the last complete message. The connection releases those bytes once it has handled the message.
 
 use super::Shared;
 use bytes::{Buf, Bytes, BytesMut};
@@ -19,10 +20,13 @@ const READ_BYTES: usize = 16 << 10;
 
 pub(super) struct MeteredReader {
     socket: OwnedReadHalf,
+    /// The bytes that were read from the socket and not yet passed to tungstenite.
     unread: Bytes,
+    /// The position in the current frame.
     pub(super) frames: Frames,
+    /// The time of the last read from the socket.
     pub(super) last_read: Instant,
-    /// Bytes passed on and not yet released.
+    /// The number of bytes that were passed to tungstenite and not yet released.
     held: usize,
     /// The part of `held` that is charged to the budget.
     charged: usize,
@@ -30,17 +34,17 @@ pub(super) struct MeteredReader {
 }
 
 impl MeteredReader {
-    /// `unread` holds the bytes that arrived together with the handshake.
+    /// Creates a reader. `unread` holds the bytes that arrived together with the handshake.
     pub(super) fn new(socket: OwnedReadHalf, unread: Bytes, shared: Arc<Shared>) -> MeteredReader {
         MeteredReader { socket, unread, frames: Frames::new(), last_read: Instant::now(), held: 0, charged: 0, shared }
     }
 
-    /// Returns `bytes` to the budget.
+    /// Records that tungstenite no longer holds `bytes`, and refunds any charge beyond what it still holds.
     pub(super) fn release(&mut self, bytes: usize) {
         self.held = self.held.saturating_sub(bytes);
         let refund = self.charged.saturating_sub(self.held);
         self.charged -= refund;
-        self.shared.bytes.fetch_sub(refund, Ordering::Relaxed);
+        self.shared.buffered_bytes.fetch_sub(refund, Ordering::Relaxed);
     }
 
     pub(super) fn release_all(&mut self) {
@@ -50,23 +54,30 @@ impl MeteredReader {
     /// Discards input up to the client's close frame or the end of the stream.
     pub(super) async fn discard_until_close(&mut self) {
         loop {
-            self.frames.pass(&std::mem::take(&mut self.unread));
-            if self.frames.is_closing() || !matches!(std::future::poll_fn(|cx| self.poll_fill(cx)).await, Ok(1..)) {
+            self.frames.pass(&self.unread);
+            self.unread = Bytes::new();
+            if self.frames.is_closing() {
+                return;
+            }
+            let result = std::future::poll_fn(|cx| self.poll_fill(cx)).await;
+            if matches!(result, Ok(0) | Err(_)) {
                 return;
             }
         }
     }
 
+    /// Charges the budget for all held bytes. Fails if new bytes leave the budget exceeded.
     fn charge(&mut self) -> io::Result<()> {
-        let added = self.held - std::mem::replace(&mut self.charged, self.held);
-        let total = self.shared.bytes.fetch_add(added, Ordering::Relaxed) + added;
+        let added = self.held - self.charged;
+        self.charged = self.held;
+        let total = self.shared.buffered_bytes.fetch_add(added, Ordering::Relaxed) + added;
         if added > 0 && total > self.shared.settings.limits.bytes {
             return Err(io::ErrorKind::QuotaExceeded.into());
         }
         Ok(())
     }
 
-    /// Reads from the socket. An idle connection holds no buffer here.
+    /// Reads from the socket into `unread`. Each attempt has a new buffer, so that an idle connection holds none.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         self.unread = Bytes::new();
         let mut buffer = BytesMut::with_capacity(READ_BYTES);
@@ -81,12 +92,16 @@ impl AsyncRead for MeteredReader {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.unread.is_empty() {
-            // Charging only here lets a message that arrives in one read pass a full budget.
+            // The budget is charged only when a message needs another read. A message that arrives in one read
+            // therefore gets through even if the budget is used up.
             this.charge()?;
             ready!(this.poll_fill(cx))?;
         }
-        let in_frame = this.frames.before_boundary().map_or(u64::MAX, |bytes| bytes.max(1));
-        let length = in_frame.min(this.unread.len().min(out.remaining()) as u64) as usize;
+        let mut length = this.unread.len().min(out.remaining());
+        if let Some(left_in_frame) = this.frames.before_boundary() {
+            // At a boundary nothing is left, and the read continues with the first byte of the next frame.
+            length = left_in_frame.max(1).min(length as u64) as usize;
+        }
         out.put_slice(&this.unread[..length]);
         this.frames.pass(&this.unread[..length]);
         this.unread.advance(length);

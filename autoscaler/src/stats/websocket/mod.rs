@@ -1,4 +1,4 @@
-//! The server of Knative's stat link: WebSockets on which activators and other replicas send stats.
+//! The server of Knative's WebSocket protocol, over which activators and other replicas send stats.
 //!
 //! `request` handles probes and the upgrade, and `connection` reads the messages. Unlike in
 //! Knative, connections, message size, message rate, buffered bytes and idle time all have
@@ -8,8 +8,8 @@ mod connection;
 mod metered;
 mod request;
 
+use crate::metrics::count_refusal;
 use crate::stats::forward::Owners;
-use crate::stats::grpc::refused;
 use http::{Request, Response, StatusCode};
 use http_proxy::body::Body;
 use hyper::body::Incoming;
@@ -32,8 +32,9 @@ use tokio::sync::watch;
 /// The head of a request must be complete this long after it began, as in Knative.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// Connections accepted beyond the limit for the kubelet's probes, and the timeout of each.
+/// The most connections that are accepted beyond the limit, for the kubelet's probes.
 const PROBES_MAX: usize = 16;
+/// The lifetime of a connection that is accepted beyond the limit.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Open connections on the WebSocket stats port, upgraded or not.
@@ -42,12 +43,12 @@ pub(crate) const CONNECTIONS: &str = "zeroscale_autoscaler_websockets";
 /// Resource limits on the senders of stats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Open connections. Further ones are closed, unless they are the kubelet's probes.
+    /// The most open connections. Further connections are closed, unless they carry the kubelet's probes.
     pub connections: usize,
-    /// Bytes of one message; a longer one ends its connection with code 1009.
-    /// Knative's activator reports all its revisions in one message; the default fits 150,000.
+    /// The size limit of one message, in bytes. A longer message ends its connection with code 1009.
+    /// Knative's activator reports all its revisions in one message, and the default fits 150,000 revisions.
     pub message_bytes: usize,
-    /// Bytes of incomplete messages across all connections. A connection that exceeds
+    /// The budget for incomplete messages across all connections, in bytes. A connection that exceeds
     /// the budget is closed with code 1013.
     pub bytes: usize,
     /// Messages per second on one connection, and the burst size. A faster sender is throttled.
@@ -68,52 +69,58 @@ impl Default for Limits {
     }
 }
 
+/// The settings of the WebSocket server.
 #[derive(Clone)]
 pub struct Settings {
     pub limits: Limits,
-    /// Strict mode keeps a stat's timestamp even if it is in the future.
+    /// The compatibility mode. Strict mode keeps a stat's timestamp even if it is in the future.
     pub compat: Compat,
     /// The owner of each bucket. A request for another replica's bucket is not upgraded.
     pub owners: watch::Receiver<Arc<Owners>>,
 }
 
-/// Where stats go.
+/// The channels that take the received stats.
 #[derive(Clone)]
 pub struct Sinks {
     /// Stats from activators and from Knative's autoscaler replicas.
     pub direct: StatSink,
-    /// Stats forwarded by our other replicas; the same sink as `direct` if there are none.
+    /// Stats forwarded by our other replicas. For a single replica, this is the same sink as `direct`.
     pub forwarded: StatSink,
 }
 
+/// The state that all connections share.
 struct Shared {
     settings: Settings,
     sinks: Sinks,
     shutdown: Shutdown,
-    open: AtomicUsize,
-    /// See [`Limits::bytes`].
-    bytes: AtomicUsize,
-    gauge: Gauge,
+    connections: AtomicUsize,
+    /// The bytes that are charged to the budget [`Limits::bytes`].
+    buffered_bytes: AtomicUsize,
+    connections_gauge: Gauge,
+    /// The counter of accepted messages.
     messages: Counter,
 }
 
 /// Counts one connection until it is dropped.
-struct Slot(Arc<Shared>);
+struct Slot {
+    shared: Arc<Shared>,
+}
 
 impl Slot {
-    fn take(shared: &Arc<Shared>) -> Option<Slot> {
-        let before = shared.open.fetch_add(1, Ordering::Relaxed);
-        shared.gauge.increment(1.0);
-        // Dropping a rejected slot takes the count back.
-        let slot = Slot(shared.clone());
-        (before < shared.settings.limits.connections).then_some(slot)
+    /// Takes a slot, or returns `None` if the connection limit is reached.
+    fn try_acquire(shared: &Arc<Shared>) -> Option<Slot> {
+        let already_open = shared.connections.fetch_add(1, Ordering::Relaxed);
+        shared.connections_gauge.increment(1.0);
+        // A slot beyond the limit is dropped at once, which undoes both increments.
+        let slot = Slot { shared: shared.clone() };
+        if already_open < shared.settings.limits.connections { Some(slot) } else { None }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Ordering::Relaxed);
-        self.0.gauge.decrement(1.0);
+        self.shared.connections.fetch_sub(1, Ordering::Relaxed);
+        self.shared.connections_gauge.decrement(1.0);
     }
 }
 
@@ -125,18 +132,18 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
         settings,
         sinks,
         shutdown: shutdown.clone(),
-        open: AtomicUsize::new(0),
-        bytes: AtomicUsize::new(0),
-        gauge: gauge!(CONNECTIONS),
+        connections: AtomicUsize::new(0),
+        buffered_bytes: AtomicUsize::new(0),
+        connections_gauge: gauge!(CONNECTIONS),
         messages,
     });
     let probes = Quota::new(PROBES_MAX);
     while let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await {
-        if let Some(slot) = Slot::take(&shared) {
+        if let Some(slot) = Slot::try_acquire(&shared) {
             shutdown.spawn(handshake(stream, slot));
             continue;
         }
-        refused("connections");
+        count_refusal("connections");
         if let Some(permit) = probes.acquire(()) {
             shutdown.spawn(probe_only(stream, permit));
         }
@@ -147,7 +154,7 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
 /// restart a replica that is merely full. Any other request closes the connection.
 async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
     let service = service_fn(async |request: Request<Incoming>| {
-        request::is_of_kubelet(request.headers()).then(|| Response::new(Body::empty())).ok_or("not a probe")
+        if request::is_kubelet_probe(request.headers()) { Ok(Response::new(Body::empty())) } else { Err("not a probe") }
     });
     let served = http1::Builder::new()
         .keep_alive(false)
@@ -159,15 +166,15 @@ async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
 /// Serves HTTP until the connection ends or is upgraded.
 async fn handshake(stream: TcpStream, slot: Slot) {
     let _ = stream.set_nodelay(true);
-    let shared = slot.0.clone();
+    let shared = slot.shared.clone();
     let slot = Arc::new(slot);
     let service = service_fn(|mut request: Request<Incoming>| {
         let response = request::respond(&request, &shared.settings.owners.borrow());
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let switched = hyper::upgrade::on(&mut request);
-            // Spawned before the upgrade, so that the drain waits for it.
-            let forwarded = request.uri().path() == crate::stats::forward::PATH;
-            shared.shutdown.spawn(connection::serve(switched, forwarded, slot.clone()));
+            let upgrade = hyper::upgrade::on(&mut request);
+            let is_from_replica = request.uri().path() == crate::stats::forward::PATH;
+            // The task is spawned before the upgrade completes, so that a drain waits for it.
+            shared.shutdown.spawn(connection::serve(upgrade, is_from_replica, slot.clone()));
         }
         async move { Ok::<_, Infallible>(response) }
     });

@@ -3,34 +3,49 @@
 use crate::stats::forward::Owners;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, SEC_WEBSOCKET_VERSION, USER_AGENT};
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::protocol::websocket::accept::accept;
 
-const KUBELET: &str = "kube-probe/";
-const KUBELET_MARK: &str = "k-kubelet-probe";
+/// The start of the `User-Agent` of the kubelet's probes.
+const KUBELET_USER_AGENT: &str = "kube-probe/";
+/// The header with which Knative marks the kubelet's probes.
+const KUBELET_PROBE_HEADER: &str = "k-kubelet-probe";
 
-/// The status is 101 if the connection becomes a WebSocket.
+/// Returns the response to a request. Its status is 101 if the connection becomes a WebSocket.
 pub(super) fn respond<B>(request: &Request<B>, owners: &Owners) -> Response<Body> {
-    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-    let host = host.or(request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default();
-    // As in Knative, a probe passes whatever its host. The client of another replica retries without a 101.
-    if is_of_kubelet(request.headers()) || owners.is_for_another(host) {
+    // As in Knative, a probe succeeds whatever its host is.
+    if is_kubelet_probe(request.headers()) {
         return Response::new(Body::empty());
     }
-    let status = match accept(request) {
-        Ok(switch) => return switch.map(|()| Body::empty()),
-        Err(status) => status,
-    };
+    // A client that wants another replica gets 200 instead of 101, which makes it retry.
+    if owners.is_remote_bucket_host(host(request)) {
+        return Response::new(Body::empty());
+    }
+    match accept(request) {
+        Ok(upgrade) => upgrade.map(|()| Body::empty()),
+        Err(status) => reject_handshake(status),
+    }
+}
+
+pub(super) fn is_kubelet_probe(headers: &HeaderMap) -> bool {
+    let has_kubelet_agent =
+        headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(KUBELET_USER_AGENT.as_bytes()));
+    has_kubelet_agent || headers.get(KUBELET_PROBE_HEADER).is_some_and(|value| !value.is_empty())
+}
+
+/// Returns the `Host` header, or else the authority of the URI, or else an empty string.
+fn host<B>(request: &Request<B>) -> &str {
+    let header = request.headers().get(HOST).and_then(|host| host.to_str().ok());
+    let authority = request.uri().authority().map(|authority| authority.as_str());
+    header.or(authority).unwrap_or_default()
+}
+
+fn reject_handshake(status: StatusCode) -> Response<Body> {
     let reason = status.canonical_reason().unwrap_or_default();
     let mut response = Response::new(Body::full(Bytes::from(format!("{reason}\n"))));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"));
     response
-}
-
-pub(super) fn is_of_kubelet(fields: &HeaderMap) -> bool {
-    let agent = fields.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(KUBELET.as_bytes()));
-    agent || fields.get(KUBELET_MARK).is_some_and(|mark| !mark.is_empty())
 }
