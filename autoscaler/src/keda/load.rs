@@ -1,4 +1,4 @@
-//! A revision's load as KEDA gets it.
+//! Computes the load that is reported to KEDA for a revision.
 
 use crate::scaler::decider::{self, Decider};
 use model::moment::Moment;
@@ -8,28 +8,29 @@ use policy::load::collect;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
-    /// At least the requests in flight: an average would hide a burst that is being held.
+    /// The average concurrency, or the number of requests in flight if that is higher. The average alone would hide
+    /// a burst of held requests.
     pub(super) concurrency: f64,
+    /// The average requests per second.
     pub(super) rps: f64,
     /// Whether a pod is ready or starting.
     pub(super) has_pods: bool,
-    /// Whether pods may have unreported requests.
+    /// Whether ready pods fail to report their load, so that they may have requests that are not counted.
     pub(super) is_unreported: bool,
-    /// Whether another service needs it now.
+    /// Whether another service currently needs this service.
     is_needed: bool,
 }
 
 impl Load {
+    /// Reads the load from a revision's decider. `panic_window` selects the panic window instead of the stable one.
     pub(super) fn of(decider: &mut Decider, panic_window: bool, now: Moment) -> Load {
-        let mut average = |metric| match decider.collection.load(metric, now) {
-            collect::Load::Average { stable, panic } => Some(if panic_window { panic } else { stable }),
-            collect::Load::NoData | collect::Load::NotCollecting => None,
-        };
-        let concurrency = average(Metric::Concurrency);
-        let rps = average(Metric::Rps);
-        // An idle activator is silent, but on the direct path every sidecar reports each second.
-        let is_silent = decider.collection.windows_of(Metric::Concurrency).0.is_empty(now);
-        let reports_are_missing = concurrency.is_none() || (is_silent && decider.view.path == Path::Direct);
+        let concurrency = average(decider, Metric::Concurrency, panic_window, now);
+        let rps = average(decider, Metric::Rps, panic_window, now);
+        // An idle activator sends no stats, so an empty window is normal on its path. On the direct path, every
+        // sidecar should report each second.
+        let (stable_window, _) = decider.collection.windows_of(Metric::Concurrency);
+        let sidecars_are_silent = stable_window.is_empty(now) && decider.view.path == Path::Direct;
+        let reports_are_missing = concurrency.is_none() || sidecars_are_silent;
         let ready = decider::ready(&decider.view);
         Load {
             concurrency: concurrency.unwrap_or(0.0).max(decider.reporters.in_flight()),
@@ -40,9 +41,18 @@ impl Load {
         }
     }
 
-    /// Any request counts, whatever the metric, or KEDA would remove the pod that it waits for.
+    /// Returns whether the revision needs a pod. A request counts whichever metric the trigger uses, because KEDA
+    /// would otherwise remove the pod for which the request is waiting.
     pub(super) fn is_active(&self) -> bool {
         self.concurrency > 0.0 || self.rps > 0.0 || self.is_needed
+    }
+}
+
+/// Returns a metric's average over the panic or the stable window, or `None` if there is no data.
+fn average(decider: &mut Decider, metric: Metric, panic_window: bool, now: Moment) -> Option<f64> {
+    match decider.collection.load(metric, now) {
+        collect::Load::Average { stable, panic } => Some(if panic_window { panic } else { stable }),
+        collect::Load::NoData | collect::Load::NotCollecting => None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Serves KEDA's `ExternalScaler`, so that a ScaledObject can scale on a revision's requests.
 //!
-//! `server` accepts connections, `service` has the methods, `query` reads a trigger's metadata and
-//! `load` the revision's stats.
+//! `server` accepts connections, and `service` implements the gRPC methods. `query` parses a trigger's metadata, and
+//! `load` reads the revision's stats.
 
 mod load;
 mod query;
@@ -13,13 +13,15 @@ mod tls;
 pub use crate::released::serve_keda as serve;
 pub use tls::{Tls, TlsFiles};
 
-/// Open streams by default: two for each service that a cluster can have, and some to spare.
+/// The default of [`Settings::streams_max`]. It allows two streams for each service that a cluster can have, with
+/// some to spare.
 pub const STREAMS_MAX: usize = 30_000;
 
+/// The settings of the KEDA server.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// `None` serves clear text.
+    /// The TLS configuration, or `None` to serve clear text.
     pub tls: Option<Tls>,
-    /// Open streams of all connections; further ones are refused.
+    /// The most open streams across all connections. Further streams are refused.
     pub streams_max: usize,
 }

@@ -5,17 +5,20 @@ use proto::externalscaler::ScaledObjectRef;
 use std::ops::RangeInclusive;
 use tonic::Status;
 
-/// KEDA reads these itself, and passes them on with the rest.
+/// The metadata keys that configure KEDA itself. KEDA sends them too, and they are ignored here.
 const KEDA_KEYS: [&str; 7] =
     ["scalerAddress", "enableTLS", "unsafeSsl", "caCert", "tlsCertFile", "tlsClientCert", "tlsClientKey"];
-/// KEDA rounds a target to thousandths, and creates no HPA for a target of 0.
+/// The valid targets. KEDA rounds a target to thousandths, and creates no HPA for a target of 0.
 const TARGETS: RangeInclusive<f64> = 0.001..=1e9;
 
+/// The load that a trigger asks for.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Query {
-    /// Always in the ScaledObject's namespace, so that one tenant cannot read another's load.
+    /// The revision. It is always in the ScaledObject's namespace, so that one tenant cannot read another's load.
     pub(super) revision: RevisionId,
+    /// The metric, if the trigger overrides the service's.
     metric: Option<Metric>,
+    /// The target per pod, if the trigger overrides the service's.
     target: Option<f64>,
     /// Whether to average over the panic window instead of the stable one.
     pub(super) panic_window: bool,
@@ -27,39 +30,63 @@ impl Query {
         let mut query = Query { revision, metric: None, target: None, panic_window: false };
         for (key, value) in &object.scaler_metadata {
             let value = value.trim();
-            let invalid = |what| Status::invalid_argument(format!("metadata.{key}: `{value:.64}` is not {what}"));
-            match key.as_str() {
-                _ if value.is_empty() || KEDA_KEYS.contains(&key.as_str()) => {}
-                "service" => query.revision.name = value.into(),
-                "metric" => query.metric = Some(metric_named(value).ok_or_else(|| invalid("concurrency or rps"))?),
-                "target" | "targetValue" => {
-                    let target = value.parse().ok().filter(|target| TARGETS.contains(target));
-                    query.target = Some(target.ok_or_else(|| invalid("a number from 0.001 to 1000000000"))?);
-                }
-                "window" if value.eq_ignore_ascii_case("stable") => {}
-                "window" if value.eq_ignore_ascii_case("panic") => query.panic_window = true,
-                "window" => return Err(invalid("stable or panic")),
-                _ => {
-                    let problem = format!("metadata.{key:.64}: unknown key; use service, metric, target or window");
-                    return Err(Status::invalid_argument(problem));
-                }
+            if value.is_empty() || KEDA_KEYS.contains(&key.as_str()) {
+                continue;
             }
+            query.set(key, value)?;
         }
         Ok(query)
     }
 
+    /// Applies one entry of the metadata.
+    fn set(&mut self, key: &str, value: &str) -> Result<(), Status> {
+        match key {
+            "service" => self.revision.name = value.into(),
+            "metric" => {
+                let metric = metric_named(value).ok_or_else(|| invalid_value(key, value, "concurrency or rps"))?;
+                self.metric = Some(metric);
+            }
+            "target" | "targetValue" => match value.parse() {
+                Ok(target) if TARGETS.contains(&target) => self.target = Some(target),
+                _ => return Err(invalid_value(key, value, "a number from 0.001 to 1000000000")),
+            },
+            "window" => {
+                if value.eq_ignore_ascii_case("panic") {
+                    self.panic_window = true;
+                } else if !value.eq_ignore_ascii_case("stable") {
+                    return Err(invalid_value(key, value, "stable or panic"));
+                }
+            }
+            _ => {
+                let problem = format!("metadata.{key:.64}: unknown key; use service, metric, target or window");
+                return Err(Status::invalid_argument(problem));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the trigger's metric, or else the service's.
     pub(super) fn metric(&self, spec: &ScaleSpec) -> Metric {
         self.metric.unwrap_or(spec.metric)
     }
 
-    /// The load that one pod should carry.
+    /// Returns the load that one pod should carry. The service's target is the default only if the trigger uses the
+    /// service's metric.
     pub(super) fn target(&self, spec: &ScaleSpec) -> Result<f64, Status> {
-        let own = (self.metric(spec) == spec.metric).then_some(spec.target.max(*TARGETS.start()));
-        self.target.or(own).ok_or_else(|| {
+        if let Some(target) = self.target {
+            return Ok(target);
+        }
+        if self.metric(spec) != spec.metric {
             let metric = name_of(spec.metric);
-            Status::invalid_argument(format!("metadata.target: required, since the service's target is for {metric}"))
-        })
+            let problem = format!("metadata.target: required, since the service's target is for {metric}");
+            return Err(Status::invalid_argument(problem));
+        }
+        Ok(spec.target.max(*TARGETS.start()))
     }
+}
+
+fn invalid_value(key: &str, value: &str, expected: &str) -> Status {
+    Status::invalid_argument(format!("metadata.{key}: `{value:.64}` is not {expected}"))
 }
 
 pub(super) fn metric_named(name: &str) -> Option<Metric> {

@@ -1,4 +1,7 @@
 //! Implements the methods of KEDA's `ExternalScaler`.
+//!
+//! KEDA scales down on a load of zero, but keeps the replicas on an error. The methods therefore respond with
+//! `UNAVAILABLE` whenever a zero might only mean that stats are missing.
 
 use super::load::Load;
 use super::query::{self, Query};
@@ -20,50 +23,55 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 use triggers::grpc::external_scaler_server::ExternalScaler;
 
-/// How long silence does not yet mean "idle" after a start. Activators reconnect within 2 s and
-/// report every second.
+/// The time after a start during which a lack of stats does not yet mean that a revision is idle. Activators
+/// reconnect within 2 s and report every second.
 const WARM_UP: Duration = Duration::from_secs(5);
-/// How often `true` is repeated while requests have no pod. KEDA drops a push that precedes its HPA,
-/// and writes the ScaledObject's status for each one.
-const REPEAT: Duration = Duration::from_secs(2);
+/// The interval at which `StreamIsActive` repeats `true` while requests have no pod. The message is repeated because
+/// KEDA drops it if the HPA does not exist yet. It is not repeated faster because KEDA writes the ScaledObject's
+/// status for each message.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+
+type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
 #[derive(Clone)]
-pub(super) struct Service(Arc<Shared>);
+pub(super) struct Service {
+    shared: Arc<Shared>,
+}
 
 struct Shared {
     autoscaler: Autoscaler,
     world: watch::Receiver<Arc<Snapshot>>,
     /// Cancelled [`WARM_UP`] after the first snapshot.
-    warm: CancellationToken,
+    warmed_up: CancellationToken,
+    /// One permit for each stream that may be opened.
     streams: Arc<Semaphore>,
     shutdown: Shutdown,
 }
 
 impl Service {
+    /// Creates the service and starts its warm-up.
     pub(super) fn start(
         autoscaler: Autoscaler,
         world: watch::Receiver<Arc<Snapshot>>,
         streams_max: usize,
         shutdown: Shutdown,
     ) -> Service {
-        let warm = CancellationToken::new();
-        let mut first = world.clone();
-        let warmed = warm.clone();
-        tokio::spawn(async move {
-            if first.wait_for(|snapshot| snapshot.version > 0).await.is_ok() {
-                sleep(WARM_UP).await;
-                warmed.cancel();
-            }
-        });
+        let warmed_up = CancellationToken::new();
+        tokio::spawn(warm_up(world.clone(), warmed_up.clone()));
         let streams = Arc::new(Semaphore::new(streams_max.min(Semaphore::MAX_PERMITS)));
-        Service(Arc::new(Shared { autoscaler, world, warm, streams, shutdown }))
+        Service { shared: Arc::new(Shared { autoscaler, world, warmed_up, streams, shutdown }) }
     }
 
-    fn scale(&self, query: &Query) -> Result<ScaleSpec, Status> {
-        let world = self.0.world.borrow();
+    fn is_warming_up(&self) -> bool {
+        !self.shared.warmed_up.is_cancelled()
+    }
+
+    /// Returns the scaling settings of the queried revision, or an error if the revision is unknown.
+    fn scale_spec(&self, query: &Query) -> Result<ScaleSpec, Status> {
+        let world = self.shared.world.borrow();
         match world.revisions.get(&query.revision) {
             Some(view) => Ok(view.spec.scale),
-            None if world.version == 0 => Err(starting()),
+            None if world.version == 0 => Err(still_starting()),
             None => Err(Status::not_found(format!(
                 "there is no service {:.320}; name one of the ScaledObject's namespace in metadata.service",
                 query.revision.to_string()
@@ -72,116 +80,158 @@ impl Service {
     }
 
     fn metric_spec(&self, query: &Query) -> Result<GetMetricSpecResponse, Status> {
-        let scale = self.scale(query)?;
+        let scale = self.scale_spec(query)?;
         let target = query.target(&scale)?;
         let metric_name = query::name_of(query.metric(&scale)).to_owned();
         let spec = MetricSpec { metric_name, target_size: target.ceil() as i64, target_size_float: target };
         Ok(GetMetricSpecResponse { metric_specs: vec![spec] })
     }
 
-    /// Fails unless a zero is known to be true: on an error KEDA keeps the replicas.
+    /// Returns the load of the queried revision. Fails if the revision looks idle but its stats may be missing.
     fn load(&self, query: &Query) -> Result<Load, Status> {
-        self.scale(query)?;
-        let mut deciders = self.0.autoscaler.deciders.lock();
-        let load = Load::of(deciders.get_mut(&query.revision).ok_or_else(starting)?, query.panic_window, clock::now());
+        self.scale_spec(query)?;
+        let mut deciders = self.shared.autoscaler.deciders.lock();
+        let decider = deciders.get_mut(&query.revision).ok_or_else(still_starting)?;
+        let load = Load::of(decider, query.panic_window, clock::now());
         if load.is_active() {
-            Ok(load)
-        } else if !self.0.warm.is_cancelled() {
-            Err(starting())
-        } else if load.is_unreported {
-            Err(Status::unavailable(format!("the pods of {} do not report their load", query.revision)))
-        } else {
-            Ok(load)
+            return Ok(load);
         }
+        if self.is_warming_up() {
+            return Err(still_starting());
+        }
+        if load.is_unreported {
+            return Err(Status::unavailable(format!("the pods of {} do not report their load", query.revision)));
+        }
+        Ok(load)
     }
 
-    /// Streams what `next` returns: at once, after each evaluation of the revision, and every [`REPEAT`].
-    ///
-    /// An open stream never ends with an error. KEDA reopens it 2 s after a clean end, but each error
-    /// doubles that delay for good, up to a minute.
-    fn stream<T: Send + 'static>(
+    /// Opens a stream of the messages that `produce` returns. `produce` is called at once, after each evaluation of
+    /// the revision, and at least every [`REPEAT_INTERVAL`]. It returns `None` if there is nothing new to send.
+    fn open_stream<T: Send + 'static>(
         &self,
         query: Query,
-        next: impl FnMut(&Service, &Query) -> Result<Option<T>, Status> + Send + 'static,
-    ) -> Result<Response<BoxStream<'static, Result<T, Status>>>, Status> {
-        if let Some(unknown) = self.scale(&query).err().filter(|status| status.code() == Code::NotFound) {
-            return Err(unknown);
+        produce: impl FnMut(&Service, &Query) -> Result<Option<T>, Status> + Send + 'static,
+    ) -> Result<Response<ResponseStream<T>>, Status> {
+        if let Err(status) = self.scale_spec(&query)
+            && status.code() == Code::NotFound
+        {
+            return Err(status);
         }
-        let permit = self.0.streams.clone().try_acquire_owned();
-        let permit = permit.map_err(|_| Status::resource_exhausted("too many streams; raise --keda-streams-max"))?;
-        let subscription = Subscription { service: self.clone(), query, evaluations: None, _permit: permit };
-        let messages =
-            stream::unfold((subscription, next, true), |(mut subscription, mut next, mut first)| async move {
-                loop {
-                    if !std::mem::take(&mut first) {
-                        subscription.changed().await?;
-                    }
-                    subscription.subscribe();
-                    match next(&subscription.service, &subscription.query) {
-                        Ok(Some(message)) => return Some((Ok(message), (subscription, next, false))),
-                        Err(status) if status.code() != Code::Unavailable => return None,
-                        Ok(None) | Err(_) => {}
-                    }
-                }
-            });
+        let Ok(permit) = self.shared.streams.clone().try_acquire_owned() else {
+            return Err(Status::resource_exhausted("too many streams; raise --keda-streams-max"));
+        };
+        let subscription = Subscription {
+            service: self.clone(),
+            query,
+            evaluations: None,
+            has_started: false,
+            _permit: permit,
+            produce,
+        };
+        let messages = stream::unfold(subscription, |mut subscription| async move {
+            let message = subscription.next_message().await?;
+            Some((Ok(message), subscription))
+        });
         Ok(Response::new(messages.boxed()))
     }
 }
 
-fn starting() -> Status {
+/// Cancels `warmed_up` once [`WARM_UP`] has passed since the first snapshot.
+async fn warm_up(mut world: watch::Receiver<Arc<Snapshot>>, warmed_up: CancellationToken) {
+    if world.wait_for(|snapshot| snapshot.version > 0).await.is_ok() {
+        sleep(WARM_UP).await;
+        warmed_up.cancel();
+    }
+}
+
+fn still_starting() -> Status {
     Status::unavailable("the autoscaler has just started and does not know the load yet")
 }
 
-struct Subscription {
+/// The state of one open stream. See [`Service::open_stream`].
+struct Subscription<F> {
     service: Service,
     query: Query,
-    /// `None` while the revision has no decider.
+    /// Notified after each evaluation of the revision. This is `None` while the revision has no decider.
     evaluations: Option<watch::Receiver<()>>,
+    /// Whether `produce` has been called before. Its first call does not wait.
+    has_started: bool,
     _permit: OwnedSemaphorePermit,
+    produce: F,
 }
 
-impl Subscription {
+impl<F> Subscription<F> {
+    /// Waits for the next message. Returns `None` to end the stream.
+    ///
+    /// An open stream never ends with an error. KEDA reopens a stream 2 s after a clean end, but each error doubles
+    /// that delay permanently, up to a minute.
+    async fn next_message<T>(&mut self) -> Option<T>
+    where
+        F: FnMut(&Service, &Query) -> Result<Option<T>, Status>,
+    {
+        loop {
+            if self.has_started {
+                tokio::select! {
+                    () = self.service.shared.shutdown.draining() => return None,
+                    () = next_evaluation(&mut self.evaluations) => {}
+                    () = sleep(REPEAT_INTERVAL) => {}
+                }
+            }
+            self.has_started = true;
+            self.subscribe();
+            match (self.produce)(&self.service, &self.query) {
+                Ok(Some(message)) => return Some(message),
+                Ok(None) => {}
+                // The load is not known yet, so the stream stays open and waits.
+                Err(status) if status.code() == Code::Unavailable => {}
+                Err(_) => return None,
+            }
+        }
+    }
+
+    /// Subscribes to the evaluations of the revision's current decider.
     fn subscribe(&mut self) {
-        let mut deciders = self.service.0.autoscaler.deciders.lock();
+        let mut deciders = self.service.shared.autoscaler.deciders.lock();
         let decider = deciders.get_mut(&self.query.revision);
         self.evaluations = decider.map(|decider| decider.evaluations.get_or_insert_default().subscribe());
     }
+}
 
-    /// `None` when the server drains.
-    async fn changed(&mut self) -> Option<()> {
-        let evaluations = self.evaluations.as_mut();
-        tokio::select! {
-            () = self.service.0.shutdown.draining() => return None,
-            Some(_) = async { Some(evaluations?.changed().await) } => {}
-            () = sleep(REPEAT) => {}
-        }
-        Some(())
-    }
+/// Resolves when the revision is evaluated or its decider is removed. Never resolves if there is no decider.
+async fn next_evaluation(evaluations: &mut Option<watch::Receiver<()>>) {
+    let Some(evaluations) = evaluations else { return std::future::pending().await };
+    let _ = evaluations.changed().await;
 }
 
 #[tonic::async_trait]
 impl ExternalScaler for Service {
-    type StreamIsActiveStream = BoxStream<'static, Result<IsActiveResponse, Status>>;
-    type StreamMetricSpecStream = BoxStream<'static, Result<GetMetricSpecResponse, Status>>;
+    type StreamIsActiveStream = ResponseStream<IsActiveResponse>;
+    type StreamMetricSpecStream = ResponseStream<GetMetricSpecResponse>;
 
     async fn is_active(&self, request: Request<ScaledObjectRef>) -> Result<Response<IsActiveResponse>, Status> {
-        Ok(Response::new(IsActiveResponse { result: self.load(&Query::parse(request.get_ref())?)?.is_active() }))
+        let query = Query::parse(request.get_ref())?;
+        let load = self.load(&query)?;
+        Ok(Response::new(IsActiveResponse { result: load.is_active() }))
     }
 
     async fn stream_is_active(
         &self,
         request: Request<ScaledObjectRef>,
     ) -> Result<Response<Self::StreamIsActiveStream>, Status> {
-        let mut sent: Option<(bool, Instant)> = None;
-        self.stream(Query::parse(request.get_ref())?, move |service, query| {
+        let query = Query::parse(request.get_ref())?;
+        let mut last_sent: Option<(bool, Instant)> = None;
+        self.open_stream(query, move |service, query| {
             let load = service.load(query)?;
-            let result = load.is_active();
-            let waits = load.is_active() && !load.has_pods;
-            let is_due = sent.is_none_or(|(last, at)| last != result || (waits && at.elapsed() >= REPEAT));
-            Ok(is_due.then(|| {
-                sent = Some((result, Instant::now()));
-                IsActiveResponse { result }
-            }))
+            let is_active = load.is_active();
+            if let Some((was_active, sent_at)) = last_sent {
+                let waits_for_pod = is_active && !load.has_pods;
+                let is_repeat_due = waits_for_pod && sent_at.elapsed() >= REPEAT_INTERVAL;
+                if is_active == was_active && !is_repeat_due {
+                    return Ok(None);
+                }
+            }
+            last_sent = Some((is_active, Instant::now()));
+            Ok(Some(IsActiveResponse { result: is_active }))
         })
     }
 
@@ -189,26 +239,32 @@ impl ExternalScaler for Service {
         &self,
         request: Request<ScaledObjectRef>,
     ) -> Result<Response<GetMetricSpecResponse>, Status> {
-        self.metric_spec(&Query::parse(request.get_ref())?).map(Response::new)
+        let query = Query::parse(request.get_ref())?;
+        self.metric_spec(&query).map(Response::new)
     }
 
     async fn stream_metric_spec(
         &self,
         request: Request<ScaledObjectRef>,
     ) -> Result<Response<Self::StreamMetricSpecStream>, Status> {
-        let mut sent = None;
-        self.stream(Query::parse(request.get_ref())?, move |service, query| {
+        let query = Query::parse(request.get_ref())?;
+        let mut last_sent = None;
+        self.open_stream(query, move |service, query| {
             let spec = service.metric_spec(query)?;
-            Ok((sent.replace(spec.clone()).as_ref() != Some(&spec)).then_some(spec))
+            if last_sent.as_ref() == Some(&spec) {
+                return Ok(None);
+            }
+            last_sent = Some(spec.clone());
+            Ok(Some(spec))
         })
     }
 
     async fn get_metrics(&self, request: Request<GetMetricsRequest>) -> Result<Response<GetMetricsResponse>, Status> {
         let GetMetricsRequest { scaled_object_ref, metric_name } = request.into_inner();
-        let query =
-            Query::parse(&scaled_object_ref.ok_or_else(|| Status::invalid_argument("scaledObjectRef: required"))?)?;
+        let object = scaled_object_ref.ok_or_else(|| Status::invalid_argument("scaledObjectRef: required"))?;
+        let query = Query::parse(&object)?;
         let metric = match metric_name.as_str() {
-            "" => query.metric(&self.scale(&query)?),
+            "" => query.metric(&self.scale_spec(&query)?),
             name => query::metric_named(name)
                 .ok_or_else(|| Status::not_found(format!("metricName: `{name:.64}` is not concurrency or rps")))?,
         };
@@ -217,10 +273,11 @@ impl ExternalScaler for Service {
             Metric::Concurrency => load.concurrency,
             Metric::Rps => load.rps,
         };
-        // KEDA's own precision. It drops the millionths with which an activator repeats a wake-up.
+        // KEDA's own precision is thousandths. Rounding to it drops the few millionths of load that an activator
+        // reports to repeat a wake-up.
         let value = (value * 1e3).round() / 1e3;
-        if value == 0.0 && !self.0.warm.is_cancelled() {
-            return Err(starting());
+        if value == 0.0 && self.is_warming_up() {
+            return Err(still_starting());
         }
         let metric_name = query::name_of(metric).to_owned();
         let value = MetricValue { metric_name, metric_value: value.ceil() as i64, metric_value_float: value };

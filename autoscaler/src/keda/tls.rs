@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+/// The paths of the server's PEM files.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
     /// The certificate chain.
@@ -25,15 +26,17 @@ pub struct TlsFiles {
     pub client_ca: Option<PathBuf>,
 }
 
-/// Accepts TLS connections. They are rare, so each reads the files again and rotation needs no watch.
+/// Accepts TLS connections. Connections are rare, so each handshake reads the files again. A rotated certificate
+/// therefore takes effect without a file watch.
 #[derive(Clone, Debug)]
 pub struct Tls {
     files: TlsFiles,
+    /// The configuration from the last time that the files were valid.
     last_good: Arc<Mutex<Arc<ServerConfig>>>,
 }
 
 impl Tls {
-    /// Checks the files.
+    /// Loads the files, to check that they are usable.
     ///
     /// # Errors
     /// The file that cannot be used, and why.
@@ -50,7 +53,9 @@ impl Tls {
         let config = self.last_good.lock().clone();
         let accepted = TlsAcceptor::from(config).accept(stream).await;
         // A port scan or a TCP probe only closes the connection, and is not worth a warning.
-        if let Some(error) = accepted.as_ref().err().filter(|error| error.kind() == io::ErrorKind::InvalidData) {
+        if let Err(error) = &accepted
+            && error.kind() == io::ErrorKind::InvalidData
+        {
             tracing::warn!(%error, "the TLS handshake with a KEDA client failed");
         }
         accepted
@@ -83,9 +88,11 @@ impl TlsFiles {
 
 fn roots(path: &Path) -> Result<RootCertStore, String> {
     let pem = read(path)?;
+    let without_bom = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem);
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem)) {
-        roots.add(certificate.map_err(|error| in_file(path, error))?).map_err(|error| in_file(path, error))?;
+    for certificate in CertificateDer::pem_slice_iter(without_bom) {
+        let certificate = certificate.map_err(|error| in_file(path, error))?;
+        roots.add(certificate).map_err(|error| in_file(path, error))?;
     }
     if roots.is_empty() { Err(in_file(path, "there is no PEM certificate in it")) } else { Ok(roots) }
 }
