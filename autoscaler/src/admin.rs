@@ -1,4 +1,4 @@
-//! The admin port: `/livez`, and the routes of [`admin`].
+//! Serves `/livez` and the routes of [`admin`] on the admin port and the diagnostics port.
 
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports, SnapshotStatus, Status};
@@ -33,50 +33,74 @@ pub(crate) struct Source {
     pub(crate) world: watch::Receiver<Arc<Snapshot>>,
     /// The snapshot file's health, on the file platform.
     pub(crate) file: Option<watch::Receiver<Health>>,
-    /// Cancelled once the platform is ready, if a first snapshot is not enough for that.
+    /// Cancelled once the platform is ready. If this is `None`, the first snapshot alone makes the program ready.
     pub(crate) ready: Option<CancellationToken>,
     pub(crate) recorder: PrometheusHandle,
-    /// Renders the series that the platform has for single services.
+    /// Renders the platform's own per-service metrics.
     pub(crate) platform_metrics: Option<Arc<dyn Fn() -> String + Send + Sync>>,
 }
 
+/// The paths that a port serves besides `/livez`.
+#[derive(Clone, Copy)]
+enum Paths {
+    All,
+    HealthAndMetrics,
+}
+
+impl Paths {
+    fn includes(self, path: &str) -> bool {
+        match self {
+            Paths::All => true,
+            Paths::HealthAndMetrics => matches!(path, "/healthz" | "/metrics"),
+        }
+    }
+}
+
+/// The body of `/healthz`.
 #[derive(Serialize)]
-struct Healthy {
+struct HealthBody {
     ok: bool,
     /// The file's current error, even while an earlier valid snapshot keeps `ok` true.
     fault: Option<Arc<str>>,
 }
 
 impl Source {
-    /// With a `diagnostics` port, the admin port serves only health and metrics.
+    /// Starts serving both ports. If there is a `diagnostics` port, the admin port serves only health and metrics.
     pub(crate) fn serve(self, admin: TcpListener, diagnostics: Option<TcpListener>, shutdown: &Shutdown) {
-        let admin = (admin, diagnostics.is_none());
-        for (listener, all_paths) in diagnostics.map(|listener| (listener, true)).into_iter().chain([admin]) {
-            let source = self.clone();
-            let handler = move |request| source.clone().handle(request, all_paths);
-            critical::spawn("admin port", side::serve(listener, shutdown.clone(), handler));
+        match diagnostics {
+            Some(diagnostics) => {
+                self.spawn_server(diagnostics, Paths::All, shutdown);
+                self.spawn_server(admin, Paths::HealthAndMetrics, shutdown);
+            }
+            None => self.spawn_server(admin, Paths::All, shutdown),
         }
     }
 
-    fn file(&self) -> Option<Health> {
+    fn spawn_server(&self, listener: TcpListener, paths: Paths, shutdown: &Shutdown) {
+        let source = self.clone();
+        let server = side::serve(listener, shutdown.clone(), move |request| source.clone().handle(request, paths));
+        critical::spawn("admin port", server);
+    }
+
+    async fn handle(self, request: Request<Incoming>, paths: Paths) -> Response<Body> {
+        let path = request.uri().path();
+        if path == "/livez" {
+            return liveness(request.method()).map(Either::Left);
+        }
+        if paths.includes(path)
+            && let Some(response) = admin::respond(&self, request.method(), request.uri()).await
+        {
+            return response;
+        }
+        admin::plain(StatusCode::NOT_FOUND, "404 page not found\n").map(Either::Left)
+    }
+
+    fn file_health(&self) -> Option<Health> {
         self.file.as_ref().map(|file| file.borrow().clone())
     }
 
-    async fn handle(self, request: Request<Incoming>, all_paths: bool) -> Response<Body> {
-        let page = match request.uri().path() {
-            "/livez" if request.method() == Method::GET => admin::plain(StatusCode::OK, "alive\n"),
-            "/livez" => admin::get_only(),
-            path if !all_paths && !matches!(path, "/healthz" | "/metrics") => not_found(),
-            _ => match admin::respond(&self, request.method(), request.uri()).await {
-                Some(response) => return response,
-                None => not_found(),
-            },
-        };
-        page.map(Either::Left)
-    }
-
     fn report(&self, query: &str) -> Status {
-        let Health { fault, good, bad } = self.file().unwrap_or_default();
+        let Health { fault, good, bad } = self.file_health().unwrap_or_default();
         let version = self.world.borrow().version;
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -86,8 +110,9 @@ impl Source {
         }
     }
 
+    /// Renders all metrics in the Prometheus text format.
     fn exposition(&self) -> String {
-        if let Some(Health { fault, good, bad }) = self.file() {
+        if let Some(Health { fault, good, bad }) = self.file_health() {
             metrics::counter!(FILE_CHANGES).absolute(good);
             metrics::counter!(FILE_FAULTS).absolute(bad);
             metrics::gauge!(FILE_GOOD).set(if fault.is_none() { 1.0 } else { 0.0 });
@@ -117,12 +142,13 @@ impl Reports for Source {
     }
 
     fn health(&self) -> Page {
-        let ok = self.world.borrow().version > 0 && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
+        let has_snapshot = self.world.borrow().version > 0;
+        let ok = has_snapshot && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
         let code = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        admin::json(code, &Healthy { ok, fault: self.file().and_then(|file| file.fault) })
+        admin::json(code, &HealthBody { ok, fault: self.file_health().and_then(|health| health.fault) })
     }
 }
 
-fn not_found() -> Page {
-    admin::plain(StatusCode::NOT_FOUND, "404 page not found\n")
+fn liveness(method: &Method) -> Page {
+    if method == Method::GET { admin::plain(StatusCode::OK, "alive\n") } else { admin::get_only() }
 }

@@ -1,4 +1,7 @@
-//! The command line. Each flag stands for a variable, so that one reader checks both and reports all errors together.
+//! Parses the command line.
+//!
+//! Each flag stands for an environment variable. This module only maps flags to their variables, so that `settings`
+//! can validate both in one place and report all errors together.
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
@@ -35,68 +38,115 @@ pub(crate) const SCRAPE_MAX: &str = "ZEROSCALE_SCRAPE_MAX";
 pub(crate) const MESH: &str = "ZEROSCALE_MESH_MODE";
 pub(crate) const BUCKETS: &str = "ZEROSCALE_BUCKETS";
 
-/// Each flag with its value's name, its variable and its help text.
-const FLAGS: &[(&str, &str, &str, &str)] = &[
-    ("platform", "NAME", PLATFORM, "file, kubernetes or knative [default: file; knative in its Deployment]"),
-    ("snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
-    ("orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
-    ("stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
-    ("websocket-listen", "ADDR", WEBSOCKET, "Address for WebSocket stats and kubelet probes [default: [::]:8080]"),
-    ("admin-listen", "ADDR", ADMIN, "Address for health, metrics, status, why and record [default: [::]:9090]"),
-    ("diagnostics-listen", "ADDR", DIAGNOSTICS, "Serve status, why and record here instead of on the admin address"),
-    ("tick", "DURATION", TICK, "Interval between decisions for each revision [default: 2s]"),
-    (
+/// A flag that sets an environment variable.
+struct Flag {
+    /// The name, without the leading `--`.
+    name: &'static str,
+    /// The placeholder for the value in the help.
+    value_name: &'static str,
+    variable: &'static str,
+    help: &'static str,
+}
+
+impl Flag {
+    const fn new(name: &'static str, value_name: &'static str, variable: &'static str, help: &'static str) -> Flag {
+        Flag { name, value_name, variable, help }
+    }
+
+    fn to_arg(&self) -> Arg {
+        Arg::new(self.variable)
+            .long(self.name)
+            .value_name(self.value_name)
+            .value_parser(value_parser!(OsString))
+            .allow_hyphen_values(true)
+            .action(ArgAction::Set)
+            .help(format!("{} [env: {}]", self.help, self.variable))
+    }
+}
+
+const FLAGS: &[Flag] = &[
+    Flag::new("platform", "NAME", PLATFORM, "file, kubernetes or knative [default: file; knative in its Deployment]"),
+    Flag::new("snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
+    Flag::new("orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
+    Flag::new("stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
+    Flag::new(
+        "websocket-listen",
+        "ADDR",
+        WEBSOCKET,
+        "Address for WebSocket stats and kubelet probes [default: [::]:8080]",
+    ),
+    Flag::new(
+        "admin-listen",
+        "ADDR",
+        ADMIN,
+        "Address for health, metrics, status, why and record [default: [::]:9090]",
+    ),
+    Flag::new(
+        "diagnostics-listen",
+        "ADDR",
+        DIAGNOSTICS,
+        "Serve status, why and record here instead of on the admin address",
+    ),
+    Flag::new("tick", "DURATION", TICK, "Interval between decisions for each revision [default: 2s]"),
+    Flag::new(
         "stats-connections-max",
         "N",
         CONNECTIONS,
         "Maximum stats connections, for gRPC and for WebSocket each; a single replica allows one more for each pod [default: 1000]",
     ),
-    ("stats-streams-max", "N", STREAMS, "Maximum gRPC stats streams [default: 200]"),
-    ("stats-message-bytes-max", "N", MESSAGE_BYTES, "Maximum size of a gRPC message [default: 1048576]"),
-    ("stats-rate-max", "N", RATE, "Maximum messages per second on one connection [default: 5000]"),
-    (
+    Flag::new("stats-streams-max", "N", STREAMS, "Maximum gRPC stats streams [default: 200]"),
+    Flag::new("stats-message-bytes-max", "N", MESSAGE_BYTES, "Maximum size of a gRPC message [default: 1048576]"),
+    Flag::new("stats-rate-max", "N", RATE, "Maximum messages per second on one connection [default: 5000]"),
+    Flag::new(
         "websocket-message-bytes-max",
         "N",
         WEBSOCKET_MESSAGE_BYTES,
         "Maximum size of a WebSocket message [default: 16777216]",
     ),
-    ("websocket-silence-max", "DURATION", SILENCE, "WebSocket idle timeout [default: 60s]"),
-    ("scrape-port", "PORT", SCRAPE, "Pod port to scrape; 0 disables scraping [default: 9090]"),
-    ("scrape-max", "N", SCRAPE_MAX, "Maximum concurrent scrapes [default: 512]"),
-    ("mesh-mode", "MODE", MESH, "Service mesh mode: auto, enabled or disabled [default: auto]"),
-    ("buckets", "N", BUCKETS, "Number of replicas that share the revisions, from 1 to 10 [default: 1]"),
-    ("keda-listen", "ADDR", KEDA, "Serve KEDA's external scaler at this address [default: off]"),
-    ("keda-tls-cert", "FILE", KEDA_CERT, "Serve KEDA over TLS with this PEM certificate"),
-    ("keda-tls-key", "FILE", KEDA_KEY, "The PEM key of that certificate"),
-    ("keda-tls-client-ca", "FILE", KEDA_CLIENT_CA, "Require a client certificate from one of these authorities"),
-    (
+    Flag::new("websocket-silence-max", "DURATION", SILENCE, "WebSocket idle timeout [default: 60s]"),
+    Flag::new("scrape-port", "PORT", SCRAPE, "Pod port to scrape; 0 disables scraping [default: 9090]"),
+    Flag::new("scrape-max", "N", SCRAPE_MAX, "Maximum concurrent scrapes [default: 512]"),
+    Flag::new("mesh-mode", "MODE", MESH, "Service mesh mode: auto, enabled or disabled [default: auto]"),
+    Flag::new("buckets", "N", BUCKETS, "Number of replicas that share the revisions, from 1 to 10 [default: 1]"),
+    Flag::new("keda-listen", "ADDR", KEDA, "Serve KEDA's external scaler at this address [default: off]"),
+    Flag::new("keda-tls-cert", "FILE", KEDA_CERT, "Serve KEDA over TLS with this PEM certificate"),
+    Flag::new("keda-tls-key", "FILE", KEDA_KEY, "The PEM key of that certificate"),
+    Flag::new(
+        "keda-tls-client-ca",
+        "FILE",
+        KEDA_CLIENT_CA,
+        "Require a client certificate from one of these authorities",
+    ),
+    Flag::new(
         "keda-streams-max",
         "N",
         KEDA_STREAMS,
         "Maximum open streams of KEDA; an external-push trigger uses up to two [default: 30000]",
     ),
-    ("state", "FILE", STATE, "Keep windows and decision history across restarts"),
-    ("history-mib-max", "MIB", HISTORY, "Size limit of the history of all revisions [default: 64]"),
-    ("schedules", "FILE", SCHEDULES, "Schedules that raise the minimum scale at set times"),
-    ("compat", "MODE", COMPAT, "Knative compatibility mode: better or strict [default: better]"),
-    ("log-format", "FORMAT", LOG_FORMAT, "Log format: text or json [default: text]"),
-    ("log-level", "LEVEL", LOG_LEVEL, "Log level: error, warn, info, debug or trace [default: info]"),
+    Flag::new("state", "FILE", STATE, "Keep windows and decision history across restarts"),
+    Flag::new("history-mib-max", "MIB", HISTORY, "Size limit of the history of all revisions [default: 64]"),
+    Flag::new("schedules", "FILE", SCHEDULES, "Schedules that raise the minimum scale at set times"),
+    Flag::new("compat", "MODE", COMPAT, "Knative compatibility mode: better or strict [default: better]"),
+    Flag::new("log-format", "FORMAT", LOG_FORMAT, "Log format: text or json [default: text]"),
+    Flag::new("log-level", "LEVEL", LOG_LEVEL, "Log level: error, warn, info, debug or trace [default: info]"),
 ];
 
-/// The flags with which the chart runs this program for another job.
+/// The flags with which the Helm chart runs this program as its pre-delete hook or as the doze agent.
 #[cfg(feature = "kube")]
 const AWAIT_RELEASE: &str = "await-release";
 #[cfg(feature = "kube")]
 const DOZE_AGENT: &str = "doze-agent";
 
 /// What the command line asks for.
-pub(crate) enum Request {
+pub(crate) enum Invocation {
+    /// Run the autoscaler.
     Run {
         /// The value of each flag that was given, under its variable's name.
         variables: Vec<(OsString, OsString)>,
+        /// One message for each invalid argument.
         errors: Vec<String>,
     },
-    /// The help or the version.
+    /// Print this help or version text.
     Print(String),
     #[cfg(feature = "kube")]
     AwaitRelease,
@@ -104,51 +154,63 @@ pub(crate) enum Request {
     DozeAgent,
 }
 
-pub(crate) fn parse(mut arguments: Vec<OsString>) -> Request {
+/// Parses the arguments, which do not include the program's name.
+pub(crate) fn parse(mut arguments: Vec<OsString>) -> Invocation {
     let mut errors = Vec::new();
-    // clap stops at the first error, so each faulty argument is removed in turn.
+    // clap stops at the first error. To find all errors, the invalid argument is removed and the others are parsed
+    // again.
     loop {
         let error = match command().try_get_matches_from(&arguments) {
-            Ok(matches) => return request(&matches, errors),
-            Err(error) if !error.use_stderr() => return Request::Print(error.to_string()),
+            Ok(matches) => return invocation(&matches, errors),
             Err(error) => error,
         };
-        let context = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-        let name = context.split(" <").next().unwrap_or_default();
+        // clap returns the help and the version as errors that belong on stdout.
+        if !error.use_stderr() {
+            return Invocation::Print(error.to_string());
+        }
+        // clap names the argument as in the help, for example `--tick <DURATION>`.
+        let invalid = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+        let name = invalid.split(" <").next().unwrap_or_default();
         errors.push(match error.kind() {
             ErrorKind::InvalidValue => format!("{name}: a value is required"),
             ErrorKind::TooManyValues => format!("{name}: takes no value"),
             _ => format!("{name}: unknown flag; see --help"),
         });
-        let is_faulty = |argument: &OsString| argument.to_string_lossy().split('=').next() == Some(name);
-        match arguments.iter().rposition(is_faulty) {
-            Some(index) => drop(arguments.remove(index)),
-            None => arguments.clear(),
-        }
+        remove_argument(&mut arguments, name);
     }
 }
 
-fn request(matches: &ArgMatches, errors: Vec<String>) -> Request {
-    #[cfg(feature = "kube")]
-    if errors.is_empty() && matches.get_flag(AWAIT_RELEASE) {
-        return Request::AwaitRelease;
-    } else if errors.is_empty() && matches.get_flag(DOZE_AGENT) {
-        return Request::DozeAgent;
+/// Removes the last argument that is `name` or `name=VALUE`. If there is none, removes all arguments, so that the
+/// next attempt to parse them succeeds.
+fn remove_argument(arguments: &mut Vec<OsString>, name: &str) {
+    let position = arguments.iter().rposition(|argument| argument.to_string_lossy().split('=').next() == Some(name));
+    if let Some(index) = position {
+        arguments.remove(index);
+    } else {
+        arguments.clear();
     }
-    let given = |variable: &str| Some((variable.into(), matches.get_one::<OsString>(variable)?.clone()));
-    Request::Run { variables: FLAGS.iter().filter_map(|(_, _, variable, _)| given(variable)).collect(), errors }
+}
+
+fn invocation(matches: &ArgMatches, errors: Vec<String>) -> Invocation {
+    #[cfg(feature = "kube")]
+    if errors.is_empty() {
+        if matches.get_flag(AWAIT_RELEASE) {
+            return Invocation::AwaitRelease;
+        }
+        if matches.get_flag(DOZE_AGENT) {
+            return Invocation::DozeAgent;
+        }
+    }
+    let mut variables = Vec::new();
+    for flag in FLAGS {
+        if let Some(value) = matches.get_one::<OsString>(flag.variable) {
+            variables.push((flag.variable.into(), value.clone()));
+        }
+    }
+    Invocation::Run { variables, errors }
 }
 
 fn command() -> Command {
-    let settings = FLAGS.iter().map(|&(flag, value, variable, help)| {
-        Arg::new(variable)
-            .long(flag)
-            .value_name(value)
-            .value_parser(value_parser!(OsString))
-            .allow_hyphen_values(true)
-            .action(ArgAction::Set)
-            .help(format!("{help} [env: {variable}]"))
-    });
     let command = Command::new("autoscaler")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Decides how many pods each revision should have")
@@ -157,22 +219,26 @@ fn command() -> Command {
         .args_override_self(true)
         .next_line_help(true)
         .max_term_width(80)
-        .args(settings);
+        .args(FLAGS.iter().map(Flag::to_arg));
     #[cfg(feature = "kube")]
-    let command = {
-        let job = |flag, help| Arg::new(flag).long(flag).action(ArgAction::SetTrue).help(help);
-        command
-            .arg(job(AWAIT_RELEASE, "Wait until all Services are released, as the chart's pre-delete hook"))
-            .arg(job(DOZE_AGENT, "Page out dozing pods, as the chart's node agent"))
-    };
+    let command = command
+        .arg(switch(AWAIT_RELEASE, "Wait until all Services are released, as the chart's pre-delete hook"))
+        .arg(switch(DOZE_AGENT, "Page out dozing pods, as the chart's node agent"));
     command
 }
 
-fn flag_of(variable: &str) -> Option<&'static str> {
-    FLAGS.iter().find(|(_, _, name, _)| *name == variable).map(|(flag, ..)| *flag)
+/// Returns a flag that takes no value.
+#[cfg(feature = "kube")]
+fn switch(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
 }
 
-/// A variable's name, after its flag if it has one.
+/// Returns the name of the flag that sets `variable`.
+fn flag_of(variable: &str) -> Option<&'static str> {
+    FLAGS.iter().find(|flag| flag.variable == variable).map(|flag| flag.name)
+}
+
+/// Returns `--flag or VARIABLE` for use in a message, or only the variable if it has no flag.
 pub(crate) fn spellings(variable: &str) -> String {
     match flag_of(variable) {
         Some(flag) => format!("--{flag} or {variable}"),
@@ -180,8 +246,8 @@ pub(crate) fn spellings(variable: &str) -> String {
     }
 }
 
-/// Adds the flag to each error that starts with a variable's name.
-pub(crate) fn name_in(errors: ConfigErrors) -> ConfigErrors {
+/// Appends the flag's name to each error that starts with a variable's name.
+pub(crate) fn add_flag_names(errors: ConfigErrors) -> ConfigErrors {
     let mut named = ConfigErrors::new();
     for line in errors.lines() {
         match line.split(':').next().and_then(flag_of) {
@@ -196,20 +262,20 @@ pub(crate) fn name_in(errors: ConfigErrors) -> ConfigErrors {
 mod tests {
     use super::*;
 
-    fn parse(arguments: &[&str]) -> Request {
+    fn parse(arguments: &[&str]) -> Invocation {
         super::parse(arguments.iter().map(OsString::from).collect())
     }
 
     #[test]
     fn the_last_of_a_repeated_flag_wins_and_a_value_may_start_with_a_hyphen() {
-        let Request::Run { variables, errors } = parse(&["--state=a", "--state", "-b"]) else { panic!() };
+        let Invocation::Run { variables, errors } = parse(&["--state=a", "--state", "-b"]) else { panic!() };
         assert_eq!(variables, [(STATE.into(), "-b".into())]);
         assert_eq!(errors, [""; 0]);
     }
 
     #[test]
     fn every_faulty_argument_is_named_and_the_others_are_kept() {
-        let Request::Run { variables, errors } = parse(&["--colour=red", "--tick=1s", "stray", "--tick"]) else {
+        let Invocation::Run { variables, errors } = parse(&["--colour=red", "--tick=1s", "stray", "--tick"]) else {
             panic!()
         };
         assert_eq!(variables, [(TICK.into(), "1s".into())]);
@@ -219,9 +285,9 @@ mod tests {
 
     #[test]
     fn the_help_names_each_variable_and_the_version_names_the_program() {
-        let Request::Print(help) = parse(&["-h"]) else { panic!() };
-        assert!(FLAGS.iter().all(|(flag, _, variable, _)| help.contains(flag) && help.contains(variable)), "{help}");
-        let Request::Print(version) = parse(&["-V"]) else { panic!() };
+        let Invocation::Print(help) = parse(&["-h"]) else { panic!() };
+        assert!(FLAGS.iter().all(|flag| help.contains(flag.name) && help.contains(flag.variable)), "{help}");
+        let Invocation::Print(version) = parse(&["-V"]) else { panic!() };
         assert_eq!(version, format!("autoscaler {}\n", env!("CARGO_PKG_VERSION")));
     }
 }

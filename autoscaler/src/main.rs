@@ -16,8 +16,8 @@ mod on_kubernetes;
 mod settings;
 mod transports;
 
-use autoscaler::Autoscaler;
 use autoscaler::scaler::state;
+use autoscaler::{Autoscaler, keda};
 use model::service::Snapshot;
 use runtime::net::fds::Budget;
 use runtime::net::{fds, listen};
@@ -35,6 +35,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// Timeout for each step of the shutdown.
@@ -44,36 +45,44 @@ fn main() -> ExitCode {
     let _flush = FlushGuard::install();
     // Initialize the clock before anything is timed.
     let _ = clock::now();
-    let settings = match settings::read(std::env::args_os().skip(1), std::env::vars_os()) {
-        Ok(Action::Run(settings)) => settings,
+    match settings::read(std::env::args_os().skip(1), std::env::vars_os()) {
+        Ok(Action::Run(settings)) => run(*settings),
         Ok(Action::Help(text)) => {
             let _ = write!(std::io::stdout(), "{text}");
-            return ExitCode::SUCCESS;
+            ExitCode::SUCCESS
         }
         #[cfg(feature = "kube")]
         Ok(Action::AwaitRelease) => {
-            let result = on_kubernetes::await_release().inspect_err(|error| _ = writeln!(std::io::stderr(), "{error}"));
-            return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+            if let Err(error) = on_kubernetes::await_release() {
+                let _ = writeln!(std::io::stderr(), "{error}");
+                return ExitCode::FAILURE;
+            }
+            ExitCode::SUCCESS
         }
         #[cfg(feature = "kube")]
         Ok(Action::DozeAgent(options)) => {
             telemetry::install(telemetry::Format::Json, tracing::Level::INFO);
-            let result =
-                on_kubernetes::doze_agent(options).inspect_err(|error| tracing::error!(error, "the agent ends"));
-            return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+            if let Err(error) = on_kubernetes::doze_agent(options) {
+                tracing::error!(error, "the agent ends");
+                return ExitCode::FAILURE;
+            }
+            ExitCode::SUCCESS
         }
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
-            return ExitCode::FAILURE;
+            ExitCode::FAILURE
         }
-    };
-    telemetry::install(settings.log.0, settings.log.1);
+    }
+}
+
+fn run(settings: Settings) -> ExitCode {
+    telemetry::install(settings.log_format, settings.log_level);
     let runtime = match runtime::executor::for_main() {
         Ok(runtime) => runtime,
         Err(error) => return startup_failed(&error.to_string()),
     };
-    let code = runtime.block_on(serve(*settings)).unwrap_or_else(|error| startup_failed(&error));
-    // Do not wait for a blocked file write.
+    let code = runtime.block_on(serve(settings)).unwrap_or_else(|error| startup_failed(&error));
+    // A file write may be blocked, so the exit does not wait for blocking tasks.
     runtime.shutdown_background();
     code
 }
@@ -87,15 +96,19 @@ fn startup_failed(error: &str) -> ExitCode {
 struct Running {
     autoscaler: Autoscaler,
     world: watch::Receiver<Arc<Snapshot>>,
-    /// Ends after the platform's last write.
+    /// The platform's task, which ends after its last write.
     platform: JoinHandle<()>,
 }
 
+/// Runs the autoscaler until a signal arrives or a critical task ends. Returns an error if it cannot start.
 async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
     // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install()?;
-    let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
+    let budget = match fds::raise() {
+        Ok((_, budget)) => budget,
+        Err(_) => Budget::unlimited(),
+    };
 
     let shutdown = Shutdown::new();
     let platform_stop = CancellationToken::new();
@@ -111,19 +124,19 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
             _ = signals.next() => return Ok(ExitCode::SUCCESS),
         },
     };
-    let written = critical::spawn("platform", platform);
-    if let Some((address, served)) = settings.keda {
-        let listener = open("KEDA", flags::KEDA, address)?;
-        critical::spawn(
-            "KEDA port",
-            autoscaler::keda::server::serve(listener, autoscaler.clone(), world, served, shutdown.clone()),
-        );
+    let platform_task = critical::spawn("platform", platform);
+    if let Some(keda) = settings.keda {
+        let listener = open("KEDA", flags::KEDA, keda.address)?;
+        let server = keda::server::serve(listener, autoscaler.clone(), world, keda.settings, shutdown.clone());
+        critical::spawn("KEDA port", server);
     }
-    // No task has run yet: they share this thread.
-    let keeping = settings.state.map(|path| {
+    let mut state_task = None;
+    if let Some(path) = settings.state {
+        // The state is restored before the first decision, because the spawned tasks share this thread and have not
+        // run yet.
         state::restore(&autoscaler, &path);
-        critical::spawn("state file", state::keep(autoscaler.clone(), path, shutdown.clone()))
-    });
+        state_task = Some(critical::spawn("state file", state::keep(autoscaler.clone(), path, shutdown.clone())));
+    }
 
     tokio::select! {
         _ = signals.next() => {}
@@ -133,30 +146,41 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
         }
     }
     tracing::info!("shutting down");
-    let ended = async {
-        // Flush and close recordings, or their connections would delay the drain.
-        autoscaler.end_recordings();
-        shutdown.drain();
-        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, shutdown.finished()).await;
-        shutdown.stop();
-        platform_stop.cancel();
-        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, written).await;
-        if let Some(keeping) = keeping {
-            let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, keeping).await;
-        }
-    };
     tokio::select! {
-        () = ended => Ok(ExitCode::SUCCESS),
+        () = shut_down(&autoscaler, &shutdown, &platform_stop, platform_task, state_task) => Ok(ExitCode::SUCCESS),
         _ = signals.next() => Ok(ExitCode::FAILURE),
     }
 }
 
+/// Drains the servers, stops the platform, and waits for the last writes of the platform and of the state file.
+async fn shut_down(
+    autoscaler: &Autoscaler,
+    shutdown: &Shutdown,
+    platform_stop: &CancellationToken,
+    platform_task: impl Future,
+    state_task: Option<impl Future>,
+) {
+    // The recordings are flushed and closed first, because their connections would delay the drain.
+    autoscaler.end_recordings();
+    shutdown.drain();
+    let _ = timeout(SHUTDOWN_TIMEOUT, shutdown.finished()).await;
+    shutdown.stop();
+    platform_stop.cancel();
+    let _ = timeout(SHUTDOWN_TIMEOUT, platform_task).await;
+    if let Some(state_task) = state_task {
+        let _ = timeout(SHUTDOWN_TIMEOUT, state_task).await;
+    }
+}
+
+/// Opens the listener called `name`. An error advises the user to change the address with `variable`.
 fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
-    let fault = |error: std::io::Error| {
-        format!("cannot listen on {address} ({name}): {error}; set {}", flags::spellings(variable))
-    };
-    let listener = listen::listen(address).map_err(fault)?;
-    let address = listener.local_addr().map_err(fault)?;
+    bind(name, address)
+        .map_err(|error| format!("cannot listen on {address} ({name}): {error}; set {}", flags::spellings(variable)))
+}
+
+fn bind(name: &str, address: SocketAddr) -> std::io::Result<TcpListener> {
+    let listener = listen::listen(address)?;
+    let address = listener.local_addr()?;
     tracing::info!(%address, "listening for {name}");
     Ok(listener)
 }

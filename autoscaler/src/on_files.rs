@@ -4,16 +4,15 @@ use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
 use autoscaler::Autoscaler;
 use autoscaler::scaler::task::Links;
-use autoscaler::stats::grpc::accept as serve_stats;
+use autoscaler::stats::forward::{self, Owners};
 use autoscaler::stats::grpc::intake::Intake;
 use autoscaler::stats::websocket::Sinks;
-use autoscaler::stats::{forward, grpc, scrape, websocket};
+use autoscaler::stats::{grpc, scrape, websocket};
 use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
-use runtime::telemetry::stats;
-use runtime::telemetry::stats::{StatSink, StatSource};
+use runtime::telemetry::stats::{self, StatSource};
 use runtime::{clock, critical};
 use snapshot_file::follow::follow;
 use snapshot_file::orders::write_orders;
@@ -28,6 +27,7 @@ pub(crate) struct Options {
     pub(crate) orders: PathBuf,
 }
 
+/// Opens the ports, and starts the tasks that read the snapshot file, decide, and write the order file.
 pub(crate) fn start(
     settings: &Settings,
     options: &Options,
@@ -36,43 +36,43 @@ pub(crate) fn start(
     shutdown: &Shutdown,
     platform_stop: CancellationToken,
 ) -> Result<Running, String> {
-    let reports = open("stats", flags::STATS, settings.stats)?;
-    let websockets = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
-    let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
-    let admin = open("admin", flags::ADMIN, settings.admin)?;
-    let diagnostics =
-        settings.diagnostics.map(|address| open("diagnostics", flags::DIAGNOSTICS, address)).transpose()?;
-
-    let snapshots = follow(
-        snapshot_file::Source { path: options.snapshots.clone(), now: clock::now },
-        platform_stop.clone().cancelled_owned(),
-    )
-    .0;
-    let (orders, written) = write_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
-    let alone = settings.transports.owners == forward::Owners::default();
-    let (owners, owned) = watch::channel(Arc::new(settings.transports.owners.clone()));
-    let draining = shutdown.clone();
-    tokio::spawn(async move {
-        draining.draining().await;
-        drop(owners);
-    });
-    let (sinks, stats) = to_decisions(alone, &owned, shutdown);
-    let autoscaler = Autoscaler::new(settings.config.clone()).among(owned.clone());
-    let intake = match alone {
-        true => Intake::Decisions(autoscaler.clone(), orders.clone()),
-        false => Intake::Link(sinks.direct.clone()),
+    let transports = &settings.transports;
+    let grpc_port = open("stats", flags::STATS, settings.stats)?;
+    let websocket_port = open("websockets", flags::WEBSOCKET, transports.websocket)?;
+    let profiling_port = open("profiling", "PROFILING_PORT", transports.profiling)?;
+    let admin_port = open("admin", flags::ADMIN, settings.admin)?;
+    let diagnostics_port = match settings.diagnostics {
+        Some(address) => Some(open("diagnostics", flags::DIAGNOSTICS, address)?),
+        None => None,
     };
+
+    let file = snapshot_file::Source { path: options.snapshots.clone(), now: clock::now };
+    // Dropping the receiver of routes keeps the file's routes and certificates from being read.
+    let (snapshots, _) = follow(file, platform_stop.clone().cancelled_owned());
+    let (orders, order_writer) = write_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
+
+    let has_buckets = transports.owners != Owners::default();
+    let owners = fixed_owners(transports.owners.clone(), shutdown);
+    let (sinks, stats) = if has_buckets { start_forwarder(&owners, shutdown) } else { without_forwarder() };
+    let autoscaler = Autoscaler::new(settings.config.clone()).among(owners.clone());
+    let intake = if has_buckets {
+        Intake::Link(sinks.direct.clone())
+    } else {
+        Intake::Decisions(autoscaler.clone(), orders.clone())
+    };
+
     let links = Links { world: snapshots.world.clone(), orders, stats };
     critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
-    if let Some(scrape) = settings.transports.scrape {
+    if let Some(scrape) = transports.scrape {
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }
-    critical::spawn("stats port", serve_stats(reports, intake, settings.limits, grpc::Access::Open, shutdown.clone()));
-    let served =
-        websocket::Settings { limits: settings.transports.limits, compat: settings.config.compat, owners: owned };
-    critical::spawn("websocket port", websocket::serve(websockets, sinks, served, shutdown.clone()));
-    tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
+    let grpc_server = grpc::accept(grpc_port, intake, settings.limits, grpc::Access::Open, shutdown.clone());
+    critical::spawn("stats port", grpc_server);
+    let websocket_settings = websocket::Settings { limits: transports.limits, compat: settings.config.compat, owners };
+    critical::spawn("websocket port", websocket::serve(websocket_port, sinks, websocket_settings, shutdown.clone()));
+    tokio::spawn(side::serve(profiling_port, shutdown.clone(), |_| async { side::not_found() }));
     critical::spawn("snapshot file", snapshots.ended);
+
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
         world: snapshots.world.clone(),
@@ -81,23 +81,34 @@ pub(crate) fn start(
         recorder,
         platform_metrics: None,
     };
-    source.serve(admin, diagnostics, shutdown);
-    Ok(Running { autoscaler, world: snapshots.world, platform: written })
+    source.serve(admin_port, diagnostics_port, shutdown);
+    Ok(Running { autoscaler, world: snapshots.world, platform: order_writer })
 }
 
-/// Returns the stat sinks and the scaler's source. Unless this replica is `alone`, a forwarder sits between them.
-pub(crate) fn to_decisions(
-    alone: bool,
-    owned: &watch::Receiver<Arc<forward::Owners>>,
-    shutdown: &Shutdown,
-) -> (Sinks, StatSource) {
-    let (local, stats): (StatSink, StatSource) = stats::link();
-    if alone {
-        return (Sinks { direct: local.clone(), forwarded: local }, stats);
-    }
-    let (direct, of_all) = stats::link();
-    let (forwarded, of_replicas) = stats::link();
-    let links = forward::Links { direct: of_all, forwarded: of_replicas, local };
-    critical::spawn("stats forwarding", forward::run(links, owned.clone(), shutdown.clone()));
-    (Sinks { direct, forwarded }, stats)
+/// Returns a channel whose owners never change. It stays open until the drain begins.
+fn fixed_owners(owners: Owners, shutdown: &Shutdown) -> watch::Receiver<Arc<Owners>> {
+    let (sender, receiver) = watch::channel(Arc::new(owners));
+    let shutdown = shutdown.clone();
+    tokio::spawn(async move {
+        shutdown.draining().await;
+        drop(sender);
+    });
+    receiver
+}
+
+/// Starts the task that routes each stat to the replica that owns it. Returns the sinks for the stats servers, and
+/// the source from which the scaler reads this replica's stats.
+pub(crate) fn start_forwarder(owners: &watch::Receiver<Arc<Owners>>, shutdown: &Shutdown) -> (Sinks, StatSource) {
+    let (local_sink, local_source) = stats::link();
+    let (direct_sink, direct_source) = stats::link();
+    let (forwarded_sink, forwarded_source) = stats::link();
+    let links = forward::Links { direct: direct_source, forwarded: forwarded_source, local: local_sink };
+    critical::spawn("stats forwarding", forward::run(links, owners.clone(), shutdown.clone()));
+    (Sinks { direct: direct_sink, forwarded: forwarded_sink }, local_source)
+}
+
+/// Returns sinks for the stats servers that lead straight to the scaler's source.
+fn without_forwarder() -> (Sinks, StatSource) {
+    let (sink, source) = stats::link();
+    (Sinks { direct: sink.clone(), forwarded: sink }, source)
 }

@@ -22,16 +22,18 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// A reconciler takes no orders, but the decision loop sizes its slices by their channel.
+/// The capacity of the order channel. Under Knative no orders are sent, because the reconciler takes the decisions.
+/// The capacity still limits how many revisions the decision loop evaluates in one step.
 const ORDERS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Options {
     pod: String,
     ip: IpAddr,
-    /// Whether our own settings override `config-network`.
-    own_mesh_mode: bool,
-    own_addressability: bool,
+    /// Whether our variable for the mesh mode is set, and so overrides Knative's `config-network`.
+    overrides_mesh_mode: bool,
+    /// Whether our variable for pod addressability is set, and so overrides Knative's `config-network`.
+    overrides_addressability: bool,
 }
 
 impl Options {
@@ -43,22 +45,25 @@ impl Options {
         Options {
             pod: env.required("POD_NAME"),
             ip: env.own_form("POD_IP", "IP address").unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
-            own_mesh_mode: !env.text(flags::MESH).is_empty(),
-            own_addressability: !env.text(transports::ADDRESSABLE).is_empty(),
+            overrides_mesh_mode: !env.text(flags::MESH).is_empty(),
+            overrides_addressability: !env.text(transports::ADDRESSABLE).is_empty(),
         }
     }
 
+    /// Applies Knative's mesh settings to `scrape`, except those that our variables override.
     fn with_mesh(&self, scrape: scrape::Settings, mesh: MeshConfig) -> scrape::Settings {
         scrape::Settings {
-            mesh: if self.own_mesh_mode { scrape.mesh } else { mesh.mode },
-            passthrough: if self.own_addressability { scrape.passthrough } else { mesh.pod_addressability },
+            mesh: if self.overrides_mesh_mode { scrape.mesh } else { mesh.mode },
+            passthrough: if self.overrides_addressability { scrape.passthrough } else { mesh.pod_addressability },
             ..scrape
         }
     }
 }
 
-/// Resolves once the cluster's objects are listed. The kubelet's probes wait for that, so a rollout
-/// keeps the old replica until this one can take over.
+/// Opens the ports and starts the autoscaler's tasks, once the cluster's objects have been listed.
+///
+/// The kubelet's probes get no response until then, so a rollout keeps the old replica until this replica can take
+/// over.
 pub(crate) async fn start(
     settings: &Settings,
     options: &Options,
@@ -66,11 +71,11 @@ pub(crate) async fn start(
     budget: Budget,
     shutdown: &Shutdown,
 ) -> Result<Running, String> {
-    let websockets = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
-    let profiling = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
-    let public = open("admin", flags::ADMIN, settings.admin)?;
+    let websocket_port = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
+    let profiling_port = open("profiling", "PROFILING_PORT", settings.transports.profiling)?;
+    let admin_port = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
-    let private = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    let diagnostics_port = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
 
     let compat = settings.config.compat;
     let config = knative_platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
@@ -80,25 +85,25 @@ pub(crate) async fn start(
     let platform = kube_controller::knative::start::start(config, stop).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
-    let learner = autoscaler.clone();
-    let _ = platform.profiles.set(Box::new(move |revision| learner.profile(revision)));
+    let profile_source = autoscaler.clone();
+    let _ = platform.profiles.set(Box::new(move |revision| profile_source.profile(revision)));
     let owners = follow_owners(platform.buckets);
-    let (sinks, stats) = on_files::to_decisions(false, &owners, shutdown);
-    let (orders, unused) = mpsc::channel::<model::service::Order>(ORDERS_MAX);
+    let (sinks, stats) = on_files::start_forwarder(&owners, shutdown);
+    let (orders, order_receiver) = mpsc::channel::<model::service::Order>(ORDERS_MAX);
     let links = Links { world: platform.world.clone(), orders, stats };
-    let deciding = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
+    let decision_loop = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
-        // The decision loop ends when the receiver is dropped.
-        let _open = unused;
-        deciding.await;
+        // The receiver is never read, but the decision loop would end if it were dropped.
+        let _order_receiver = order_receiver;
+        decision_loop.await;
     });
     if let Some(scrape) = settings.transports.scrape {
         let scrape = options.with_mesh(scrape, platform.mesh);
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
     }
-    let served = websocket::Settings { limits: settings.transports.limits, compat, owners };
-    critical::spawn("websocket port", websocket::serve(websockets, sinks, served, shutdown.clone()));
-    tokio::spawn(side::serve(profiling, shutdown.clone(), |_| async { side::not_found() }));
+    let websocket_settings = websocket::Settings { limits: settings.transports.limits, compat, owners };
+    critical::spawn("websocket port", websocket::serve(websocket_port, sinks, websocket_settings, shutdown.clone()));
+    tokio::spawn(side::serve(profiling_port, shutdown.clone(), |_| async { side::not_found() }));
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
         world: platform.world.clone(),
@@ -107,25 +112,30 @@ pub(crate) async fn start(
         recorder,
         platform_metrics: None,
     };
-    source.serve(public, Some(private), shutdown);
+    source.serve(admin_port, Some(diagnostics_port), shutdown);
     Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
 }
 
+/// Returns a channel that follows the holders of the buckets' Leases, converted to [`Owners`].
 fn follow_owners(mut buckets: watch::Receiver<Buckets>) -> watch::Receiver<Arc<Owners>> {
-    let (sender, receiver) = watch::channel(owners(&buckets.borrow_and_update()));
+    let (sender, receiver) = watch::channel(to_owners(&buckets.borrow_and_update()));
     tokio::spawn(async move {
         while buckets.changed().await.is_ok() {
-            sender.send_replace(owners(&buckets.borrow_and_update()));
+            sender.send_replace(to_owners(&buckets.borrow_and_update()));
         }
     });
     receiver
 }
 
-fn owners(buckets: &Buckets) -> Arc<Owners> {
-    let owner = |holder: &Holder| match holder {
+fn to_owners(buckets: &Buckets) -> Arc<Owners> {
+    let owners = buckets.iter().map(|(bucket, holder)| (bucket.clone(), to_owner(holder)));
+    Arc::new(Owners::new(owners))
+}
+
+fn to_owner(holder: &Holder) -> Option<Owner> {
+    match holder {
         Holder::Nobody => None,
         Holder::Here => Some(Owner::Here),
         Holder::At(addresses) => Some(Owner::At(addresses.to_vec())),
-    };
-    Arc::new(Owners::new(buckets.iter().map(|(bucket, holder)| (bucket.clone(), owner(holder)))))
+    }
 }

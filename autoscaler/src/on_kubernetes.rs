@@ -7,7 +7,7 @@ use crate::settings::Settings;
 use crate::{Running, admin, flags, open};
 use autoscaler::scaler::task::Links;
 use autoscaler::stats::grpc::intake::Intake;
-use autoscaler::stats::grpc::{Access, accept as serve_stats};
+use autoscaler::stats::grpc::{self, Access};
 use autoscaler::{AFTER_ANSWERS, Autoscaler, Config};
 use kube_api::inject::Injector;
 use kube_api::names::{DIAGNOSTICS_PORT, INGRESS_VARIABLE, WEBHOOK_PORT};
@@ -53,14 +53,14 @@ impl Options {
 
 /// Runs `--await-release`.
 pub(crate) fn await_release() -> Result<(), String> {
-    let runtime = runtime::executor::for_main();
-    runtime.map_err(|error| error.to_string())?.block_on(kube_controller::controller::uninstall::await_release())
+    let runtime = runtime::executor::for_main().map_err(|error| error.to_string())?;
+    runtime.block_on(controller::uninstall::await_release())
 }
 
 /// Runs `--doze-agent` until a signal arrives.
 pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
-    let runtime = runtime::executor::for_main();
-    runtime.map_err(|error| error.to_string())?.block_on(async {
+    let runtime = runtime::executor::for_main().map_err(|error| error.to_string())?;
+    runtime.block_on(async {
         let mut signals = runtime::signals::Signals::new().map_err(|error| error.to_string())?;
         tokio::select! {
             result = kube_controller::doze_agent::run(options) => result,
@@ -69,18 +69,22 @@ pub(crate) fn doze_agent(options: DozeAgentOptions) -> Result<(), String> {
     })
 }
 
-struct Signals(Autoscaler);
+/// Passes the CPU, memory and trigger signals from the cluster to the autoscaler.
+struct SignalSink {
+    autoscaler: Autoscaler,
+}
 
-impl Sink for Signals {
+impl Sink for SignalSink {
     fn set_signals(&self, revision: &RevisionId, spec: Option<Arc<SignalSpec>>) {
-        self.0.set_signals(revision, spec, clock::now());
+        self.autoscaler.set_signals(revision, spec, clock::now());
     }
 
     fn observe(&self, revision: &RevisionId, reading: &Reading) {
-        self.0.observe(revision, reading, clock::now());
+        self.autoscaler.observe(revision, reading, clock::now());
     }
 }
 
+/// Connects to the cluster, opens the ports, and starts the controller and the decision loop.
 pub(crate) fn start(
     settings: &Settings,
     options: &Options,
@@ -90,27 +94,28 @@ pub(crate) fn start(
 ) -> Result<Running, String> {
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
-    let reports = open("stats", flags::STATS, settings.stats)?;
-    let public = open("admin", flags::ADMIN, settings.admin)?;
+    let grpc_port = open("stats", flags::STATS, settings.stats)?;
+    let admin_port = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
-    let private = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    let diagnostics_port = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
     let webhook = open("webhook", flags::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
     let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
     let ready = CancellationToken::new();
-    // Nothing reports for an idle pod without a sidecar.
-    let config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
-    let autoscaler = Autoscaler::new(config);
-    let config = controller::Config {
+
+    // An idle pod without a sidecar causes no stats at all, so a lack of stats must count as no load.
+    let scaler_config = Config { silence: Silence::Idle, after_reports: AFTER_ANSWERS, ..settings.config.clone() };
+    let autoscaler = Autoscaler::new(scaler_config);
+    let controller_config = controller::Config {
         pod: options.pod.clone(),
         injector: options.injector.clone(),
         ingress: options.ingress,
         compat: settings.config.compat,
-        sink: Arc::new(Signals(autoscaler.clone())),
+        sink: Arc::new(SignalSink { autoscaler: autoscaler.clone() }),
         webhook,
         ready: ready.clone(),
     };
     let (platform, outages) =
-        kube_controller::controller::start::start(cluster, config, options.controller.clone(), tasks, platform_stop);
+        controller::start::start(cluster, controller_config, options.controller.clone(), tasks, platform_stop);
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
@@ -120,16 +125,18 @@ pub(crate) fn start(
         recorder,
         platform_metrics: Some(Arc::new(move || outages.exposition())),
     };
-    source.serve(public, Some(private), shutdown);
+    source.serve(admin_port, Some(diagnostics_port), shutdown);
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
-    critical::spawn("stats port", serve_stats(reports, intake, settings.limits, access, shutdown.clone()));
-    let (unused, stats) = stats::link();
+    critical::spawn("stats port", grpc::accept(grpc_port, intake, settings.limits, access, shutdown.clone()));
+
+    let (stat_sink, stats) = stats::link();
     let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
-    let deciding = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
+    let decision_loop = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
-        // The decision loop ends when the last sender is dropped.
-        let _open = unused;
-        deciding.await;
+        // The gRPC server passes stats to the autoscaler directly, so this sink is never used. But the decision loop
+        // would end if the sink were dropped.
+        let _stat_sink = stat_sink;
+        decision_loop.await;
     });
     Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
 }

@@ -1,9 +1,9 @@
 //! Reads settings from flags and environment variables. A flag overrides its variable.
 
 use crate::flags::{
-    self, ADMIN, COMPAT, CONNECTIONS, DIAGNOSTICS, HISTORY, KEDA, KEDA_CERT, KEDA_CLIENT_CA, KEDA_KEY, KEDA_STREAMS,
-    LOG_FORMAT, LOG_LEVEL, MESSAGE_BYTES, ORDERS, PLATFORM, RATE, Request, SCHEDULES, SNAPSHOTS, STATE, STATS, STREAMS,
-    TICK,
+    self, ADMIN, COMPAT, CONNECTIONS, DIAGNOSTICS, HISTORY, Invocation, KEDA, KEDA_CERT, KEDA_CLIENT_CA, KEDA_KEY,
+    KEDA_STREAMS, LOG_FORMAT, LOG_LEVEL, MESSAGE_BYTES, ORDERS, PLATFORM, RATE, SCHEDULES, SNAPSHOTS, STATE, STATS,
+    STREAMS, TICK,
 };
 use crate::transports::{self, Transports};
 use autoscaler::keda::{self, Tls, TlsFiles};
@@ -19,14 +19,16 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// What the program should do.
 #[derive(Debug)]
 pub(crate) enum Action {
     Run(Box<Settings>),
+    /// Print this help or version text.
     Help(String),
-    /// The chart's pre-delete hook.
+    /// Run as the Helm chart's pre-delete hook.
     #[cfg(feature = "kube")]
     AwaitRelease,
-    /// The chart's node agent.
+    /// Run as the Helm chart's node agent, which pages out dozing pods.
     #[cfg(feature = "kube")]
     DozeAgent(kube_controller::doze_agent::Options),
 }
@@ -40,18 +42,42 @@ pub(crate) enum Platform {
     Knative(crate::on_knative::Options),
 }
 
+impl Platform {
+    fn is_knative(&self) -> bool {
+        match self {
+            Platform::Files(_) => false,
+            #[cfg(feature = "kube")]
+            Platform::Kubernetes(_) => false,
+            #[cfg(feature = "kube")]
+            Platform::Knative(_) => true,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) platform: Platform,
+    /// The file that keeps the scaler's state across restarts.
     pub(crate) state: Option<PathBuf>,
+    /// The address of the gRPC stats server.
     pub(crate) stats: SocketAddr,
     pub(crate) admin: SocketAddr,
     pub(crate) diagnostics: Option<SocketAddr>,
+    /// The limits of the gRPC stats server.
     pub(crate) limits: Limits,
     pub(crate) transports: Transports,
-    pub(crate) keda: Option<(SocketAddr, keda::Settings)>,
+    pub(crate) keda: Option<KedaServer>,
+    /// The scaler's configuration.
     pub(crate) config: Config,
-    pub(crate) log: (Format, tracing::Level),
+    pub(crate) log_format: Format,
+    pub(crate) log_level: tracing::Level,
+}
+
+/// The server of KEDA's external scaler.
+#[derive(Debug)]
+pub(crate) struct KedaServer {
+    pub(crate) address: SocketAddr,
+    pub(crate) settings: keda::Settings,
 }
 
 /// Parses the arguments and variables.
@@ -63,122 +89,149 @@ pub(crate) fn read(
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> Result<Action, ConfigErrors> {
     match flags::parse(arguments.collect()) {
-        Request::Print(text) => Ok(Action::Help(text)),
+        Invocation::Print(text) => Ok(Action::Help(text)),
         #[cfg(feature = "kube")]
-        Request::AwaitRelease => Ok(Action::AwaitRelease),
+        Invocation::AwaitRelease => Ok(Action::AwaitRelease),
         #[cfg(feature = "kube")]
-        Request::DozeAgent => {
+        Invocation::DozeAgent => {
             let mut env = Env::new(variables);
             let options = kube_controller::doze_agent::Options::read(&mut env);
             env.finish(Action::DozeAgent(options))
         }
-        Request::Run { variables: overrides, errors } => {
+        Invocation::Run { variables: overrides, errors } => {
             let mut env = Env::new(variables.chain(overrides));
-            errors.into_iter().for_each(|error| env.fault(error));
-            let settings = settings(&mut env);
-            env.finish(Action::Run(Box::new(settings))).map_err(flags::name_in)
+            for error in errors {
+                env.fault(error);
+            }
+            let settings = read_settings(&mut env);
+            env.finish(Action::Run(Box::new(settings))).map_err(flags::add_flag_names)
         }
     }
 }
 
-fn settings(env: &mut Env) -> Settings {
-    let default = Limits::default();
+/// Reads all settings. An invalid setting is recorded in `env` and replaced by its default, so that reading goes on.
+fn read_settings(env: &mut Env) -> Settings {
     let mut config = Config::default();
     if let Some(compat) = env.own(COMPAT, str::parse) {
         config.compat = compat;
     }
-    if let Some(tick) = env.own(TICK, tick) {
+    if let Some(tick) = env.own(TICK, parse_tick) {
         config.tick = tick;
     }
-    let limits = Limits {
-        connections: positive(env, CONNECTIONS).unwrap_or(default.connections),
-        streams: positive(env, STREAMS).unwrap_or(default.streams),
-        message_bytes: positive(env, MESSAGE_BYTES).unwrap_or(default.message_bytes),
-        rate: positive(env, RATE).and_then(|rate| rate.try_into().ok()).unwrap_or(default.rate),
-    };
-    let transports = transports::read(env, config.compat, (limits.connections, limits.rate));
+    let limits = read_grpc_limits(env);
+    let transports = transports::read(env, config.compat, limits.connections, limits.rate);
     if transports.scrape.is_some() {
+        // Decisions run later in the second, so that they see the results of that second's scrapes.
         config.after_reports = AFTER_ANSWERS;
     }
-    if let Some(mib) = positive(env, HISTORY) {
+    if let Some(mib) = read_positive(env, HISTORY) {
         config.history_bytes_max = mib.saturating_mul(1 << 20);
     }
     if let Some(schedules) = env.own(SCHEDULES, |path| schedule::read(Path::new(path))) {
         config.schedules = schedules.into();
     }
-    let platform = platform(env);
-    let log_format = match platform {
-        #[cfg(feature = "kube")]
-        Platform::Knative(_) => Format::Json,
-        _ => Format::Text,
-    };
+    let platform = read_platform(env);
+    let default_log_format = if platform.is_knative() { Format::Json } else { Format::Text };
     Settings {
-        keda: keda(env, &platform, &transports),
+        keda: read_keda(env, &platform, &transports),
         platform,
         diagnostics: env.listen_address(DIAGNOSTICS),
-        state: Some(env.text(STATE)).filter(|path| !path.is_empty()).map(PathBuf::from),
+        state: optional_path(env, STATE),
         stats: env.listen_address(STATS).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8081))),
         admin: env.listen_address(ADMIN).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9090))),
         limits,
         transports,
         config,
-        log: (
-            env.own(LOG_FORMAT, str::parse).unwrap_or(log_format),
-            env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
-        ),
+        log_format: env.own(LOG_FORMAT, str::parse).unwrap_or(default_log_format),
+        log_level: env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
     }
 }
 
-fn keda(env: &mut Env, platform: &Platform, transports: &Transports) -> Option<(SocketAddr, keda::Settings)> {
-    let streams_max = positive(env, KEDA_STREAMS).unwrap_or(keda::STREAMS_MAX);
-    let files = [KEDA_CERT, KEDA_KEY, KEDA_CLIENT_CA].map(|name| env.own(name, |path| Ok(PathBuf::from(path))));
-    if env.text(KEDA).is_empty() && files.iter().any(Option::is_some) {
+fn read_grpc_limits(env: &mut Env) -> Limits {
+    let default = Limits::default();
+    Limits {
+        connections: read_positive(env, CONNECTIONS).unwrap_or(default.connections),
+        streams: read_positive(env, STREAMS).unwrap_or(default.streams),
+        message_bytes: read_positive(env, MESSAGE_BYTES).unwrap_or(default.message_bytes),
+        rate: read_positive(env, RATE).and_then(|rate| rate.try_into().ok()).unwrap_or(default.rate),
+    }
+}
+
+/// Reads the settings of the KEDA server. Returns `None` if the server is off or its TLS settings are invalid.
+fn read_keda(env: &mut Env, platform: &Platform, transports: &Transports) -> Option<KedaServer> {
+    let streams_max = read_positive(env, KEDA_STREAMS).unwrap_or(keda::STREAMS_MAX);
+    let has_tls_files = [KEDA_CERT, KEDA_KEY, KEDA_CLIENT_CA].iter().any(|name| is_set(env, name));
+    if has_tls_files && !is_set(env, KEDA) {
         env.fault(format!("{KEDA}: required with TLS files for KEDA"));
     }
-    let tls = match files {
-        [None, None, None] => Ok(None),
-        [Some(certificate), Some(key), client_ca] => Tls::new(TlsFiles { certificate, key, client_ca })
-            .map(Some)
-            .map_err(|error| format!("cannot serve KEDA over TLS: {error}")),
-        [None, ..] => Err(format!("{KEDA_CERT}: required with a key or a client CA")),
-        [_, None, _] => Err(format!("{KEDA_KEY}: required with a certificate")),
-    };
-    let tls = tls.map_err(|error| env.fault(error)).ok()?;
+    let mut tls = None;
+    if has_tls_files {
+        match load_keda_tls(env) {
+            Ok(loaded) => tls = Some(loaded),
+            Err(error) => {
+                env.fault(error);
+                return None;
+            }
+        }
+    }
     let address = env.listen_address(KEDA)?;
-    let has_buckets = match platform {
-        #[cfg(feature = "kube")]
-        Platform::Knative(_) => true,
-        _ => transports.owners != Owners::default(),
-    };
+    let has_buckets = platform.is_knative() || transports.owners != Owners::default();
     if has_buckets {
         env.fault(format!("{KEDA}: not available in Knative or with buckets, where no replica has all stats"));
     }
-    Some((address, keda::Settings { tls, streams_max }))
+    Some(KedaServer { address, settings: keda::Settings { tls, streams_max } })
 }
 
-fn platform(env: &mut Env) -> Platform {
-    match env.text(PLATFORM).as_str() {
-        #[cfg(feature = "kube")]
-        name if name == "knative" || (name.is_empty() && is_in_knative(env)) => {
-            return Platform::Knative(crate::on_knative::Options::read(env));
-        }
-        #[cfg(feature = "kube")]
-        "kubernetes" => return Platform::Kubernetes(Box::new(crate::on_kubernetes::Options::read(env))),
-        // The activator's `file:PATH` may be in the same environment.
-        name if name.is_empty() || name.starts_with("file") => {}
-        other => env.fault(format!("{PLATFORM}: `{other}` is not a platform of this build; see --help")),
+fn load_keda_tls(env: &Env) -> Result<Tls, String> {
+    let Some(certificate) = optional_path(env, KEDA_CERT) else {
+        return Err(format!("{KEDA_CERT}: required with a key or a client CA"));
+    };
+    let Some(key) = optional_path(env, KEDA_KEY) else {
+        return Err(format!("{KEDA_KEY}: required with a certificate"));
+    };
+    let client_ca = optional_path(env, KEDA_CLIENT_CA);
+    Tls::new(TlsFiles { certificate, key, client_ca }).map_err(|error| format!("cannot serve KEDA over TLS: {error}"))
+}
+
+fn read_platform(env: &mut Env) -> Platform {
+    let name = env.text(PLATFORM);
+    #[cfg(feature = "kube")]
+    if name == "knative" || (name.is_empty() && is_in_knative(env)) {
+        return Platform::Knative(crate::on_knative::Options::read(env));
     }
-    Platform::Files(crate::on_files::Options { snapshots: file(env, SNAPSHOTS), orders: file(env, ORDERS) })
+    #[cfg(feature = "kube")]
+    if name == "kubernetes" {
+        return Platform::Kubernetes(Box::new(crate::on_kubernetes::Options::read(env)));
+    }
+    // The activator may share this environment, and it names the file platform as `file:PATH`.
+    let is_file_platform = name.is_empty() || name.starts_with("file");
+    if !is_file_platform {
+        env.fault(format!("{PLATFORM}: `{name}` is not a platform of this build; see --help"));
+    }
+    let snapshots = required_path(env, SNAPSHOTS);
+    let orders = required_path(env, ORDERS);
+    Platform::Files(crate::on_files::Options { snapshots, orders })
 }
 
-/// Knative's Deployment names the system namespace, and none of our files.
+/// Returns whether the environment looks like that of Knative's Deployment, which names the system namespace but
+/// neither file of the file platform.
 #[cfg(feature = "kube")]
 fn is_in_knative(env: &Env) -> bool {
-    let is_set = |name| !env.text(name).is_empty();
-    is_set("SYSTEM_NAMESPACE") && is_set("KUBERNETES_SERVICE_HOST") && !is_set(SNAPSHOTS) && !is_set(ORDERS)
+    let has_knative_variables = is_set(env, "SYSTEM_NAMESPACE") && is_set(env, "KUBERNETES_SERVICE_HOST");
+    let names_files = is_set(env, SNAPSHOTS) || is_set(env, ORDERS);
+    has_knative_variables && !names_files
 }
 
-fn file(env: &mut Env, name: &str) -> PathBuf {
+fn is_set(env: &Env, name: &str) -> bool {
+    !env.text(name).is_empty()
+}
+
+fn optional_path(env: &Env, name: &str) -> Option<PathBuf> {
+    let path = env.text(name);
+    if path.is_empty() { None } else { Some(path.into()) }
+}
+
+fn required_path(env: &mut Env, name: &str) -> PathBuf {
     let path = env.text(name);
     if path.is_empty() {
         env.fault(format!("{name}: a file path is required"));
@@ -186,14 +239,14 @@ fn file(env: &mut Env, name: &str) -> PathBuf {
     path.into()
 }
 
-fn positive(env: &mut Env, name: &str) -> Option<usize> {
-    env.own(name, transports::positive)
+fn read_positive(env: &mut Env, name: &str) -> Option<usize> {
+    env.own(name, transports::parse_positive)
 }
 
-fn tick(text: &str) -> Result<Duration, String> {
+fn parse_tick(text: &str) -> Result<Duration, String> {
     let tick = model::duration::parse(text)?;
-    let fits = (Duration::from_millis(100)..=Duration::from_secs(60)).contains(&tick);
-    if fits { Ok(tick) } else { Err(format!("`{text}` is not between 100ms and 60s")) }
+    let is_in_range = (Duration::from_millis(100)..=Duration::from_secs(60)).contains(&tick);
+    if is_in_range { Ok(tick) } else { Err(format!("`{text}` is not between 100ms and 60s")) }
 }
 
 #[cfg(test)]

@@ -14,54 +14,54 @@ use std::sync::Arc;
 pub(crate) const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
 const PROFILING: &str = "PROFILING_PORT";
 
-/// Knative's values.
+// Knative has the same default ports and the same limit on buckets.
 const WEBSOCKET_PORT: u16 = 8080;
 const PROFILING_PORT: u16 = 8008;
 const BUCKETS_MAX: usize = 10;
 
 #[derive(Debug)]
 pub(crate) struct Transports {
-    /// Serves WebSocket stats and kubelet probes.
+    /// The address for WebSocket stats and the kubelet's probes.
     pub(crate) websocket: SocketAddr,
+    /// The limits of the WebSocket server.
     pub(crate) limits: Limits,
-    /// Returns 404, as Knative does with profiling off.
+    /// The address of the profiling port. It always responds with 404, as Knative's does while profiling is off.
     pub(crate) profiling: SocketAddr,
-    /// `None` disables scraping.
+    /// The scraper's settings, or `None` if scraping is disabled.
     pub(crate) scrape: Option<scrape::Settings>,
     pub(crate) owners: Owners,
 }
 
-/// `connections` and `rate` are the limits shared with the gRPC server.
-pub(crate) fn read(env: &mut Env, compat: Compat, (connections, rate): (usize, u32)) -> Transports {
-    let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
-    let websocket = env.listen_address(WEBSOCKET).unwrap_or(everywhere);
+/// Reads the settings. `connections` and `rate` are the limits that the WebSocket and gRPC servers have in common.
+pub(crate) fn read(env: &mut Env, compat: Compat, connections: usize, rate: u32) -> Transports {
+    let default_address = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
+    let websocket = env.listen_address(WEBSOCKET).unwrap_or(default_address);
     let mut limits = Limits { connections, rate, ..Limits::default() };
-    if let Some(most) = env.own(WEBSOCKET_MESSAGE_BYTES, positive) {
-        limits.message_bytes = most;
+    if let Some(message_bytes) = env.own(WEBSOCKET_MESSAGE_BYTES, parse_positive) {
+        limits.message_bytes = message_bytes;
     }
-    if let Some(most) = env.duration(SILENCE) {
-        limits.silence = most;
+    if let Some(idle_timeout) = env.duration(SILENCE) {
+        limits.silence = idle_timeout;
     }
-    let profiling = env.own_form(PROFILING, "port").unwrap_or(PROFILING_PORT);
+    let profiling_port = env.own_form(PROFILING, "port").unwrap_or(PROFILING_PORT);
     Transports {
         limits,
-        profiling: SocketAddr::new(websocket.ip(), profiling),
-        scrape: scrape(env, compat),
-        owners: owners(env, compat),
+        profiling: SocketAddr::new(websocket.ip(), profiling_port),
+        scrape: read_scrape(env, compat),
+        owners: read_owners(env, compat),
         websocket,
     }
 }
 
-fn scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
+/// Reads the scraper's settings. Returns `None` if the port is 0, which disables scraping.
+fn read_scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
     let mut settings = scrape::Settings::new(compat);
     settings.passthrough = env.flag(ADDRESSABLE);
-    if let Some(mesh) =
-        env.own(MESH, |text| text.parse::<MeshMode>().map_err(|modes| format!("`{text}` is not {modes}")))
-    {
+    if let Some(mesh) = env.own(MESH, parse_mesh_mode) {
         settings.mesh = mesh;
     }
-    if let Some(most) = env.own(SCRAPE_MAX, positive) {
-        settings.under_way = most;
+    if let Some(in_flight_max) = env.own(SCRAPE_MAX, parse_positive) {
+        settings.under_way = in_flight_max;
     }
     if let Some(port) = env.own_form(SCRAPE, "port") {
         settings.port = port;
@@ -69,49 +69,64 @@ fn scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
     (settings.port > 0).then_some(settings)
 }
 
-/// Each replica of a StatefulSet owns the bucket of its ordinal. A single replica owns all buckets.
-fn owners(env: &mut Env, compat: Compat) -> Owners {
-    // Knative requires these variables even for a single replica, so strict mode does too.
-    let strict = compat == Compat::Strict;
-    let mut name = |name: &str| if strict { env.required(name) } else { env.text(name) };
-    let pod = name("POD_NAME");
-    let _ = name("POD_IP");
-    let namespace = env.text("SYSTEM_NAMESPACE");
-    let service = env.text("STATEFUL_SERVICE_NAME");
-    let domain = env.text("CLUSTER_DOMAIN");
+/// Reads the owners of the buckets. Each replica of a StatefulSet owns the bucket with its ordinal. Outside a
+/// StatefulSet there are no buckets, and this replica owns all revisions.
+fn read_owners(env: &mut Env, compat: Compat) -> Owners {
+    let is_strict = compat == Compat::Strict;
+    if is_strict {
+        // Knative requires these variables even for a single replica.
+        env.required("POD_NAME");
+        env.required("POD_IP");
+    }
     let Some(ordinal) = env.own_form::<usize>("STATEFUL_CONTROLLER_ORDINAL", "ordinal") else {
         return Owners::default();
     };
+    let service = env.text("STATEFUL_SERVICE_NAME");
     if service.is_empty() {
         return Owners::default();
     }
-    let buckets = env
-        .own(BUCKETS, |text| match text.parse() {
-            Ok(count @ 1..=BUCKETS_MAX) => Ok(count),
-            _ => Err(format!("`{text}` is not a number from 1 to {BUCKETS_MAX}")),
-        })
-        .unwrap_or(1);
+    let buckets = env.own(BUCKETS, parse_bucket_count).unwrap_or(1);
     if ordinal >= buckets {
         env.fault(format!("STATEFUL_CONTROLLER_ORDINAL: {ordinal} is not below {BUCKETS} ({buckets})"));
     }
-    let Some(set) = pod.strip_suffix(&format!("-{ordinal}")).filter(|set| !set.is_empty()) else {
+    let pod = env.text("POD_NAME");
+    let Some(stateful_set) = pod.strip_suffix(&format!("-{ordinal}")).filter(|name| !name.is_empty()) else {
         env.fault(format!("POD_NAME: `{pod}` does not end in -{ordinal}, the ordinal"));
         return Owners::default();
     };
-    let text = |text: String, default: &str| if text.is_empty() { default.to_owned() } else { text };
-    let protocol = text(env.text("STATEFUL_SERVICE_PROTOCOL"), "http");
+    let namespace = env.text("SYSTEM_NAMESPACE");
+    let domain = text_or(env, "CLUSTER_DOMAIN", "cluster.local");
+    let protocol = text_or(env, "STATEFUL_SERVICE_PROTOCOL", "http");
     let port = env.own_form::<u16>("STATEFUL_SERVICE_PORT", "port").unwrap_or(80);
-    let domain = text(domain, "cluster.local");
-    // The default protocol and port are part of the bucket names, but nothing listens there.
-    let reached = if protocol == "http" && !strict { WEBSOCKET_PORT } else { port };
+    // A bucket's name contains the protocol and the port, but nothing listens at their defaults, `http` and 80. The
+    // default mode therefore connects to the WebSocket port instead.
+    let connect_port = if protocol == "http" && !is_strict { WEBSOCKET_PORT } else { port };
     Owners::new((0..buckets).map(|bucket| {
-        let host = format!("{set}-{bucket}.{service}.{namespace}.svc.{domain}");
-        let owner = if bucket == ordinal { Owner::Here } else { Owner::At(vec![format!("{host}:{reached}")]) };
-        (Arc::from(format!("{protocol}://{host}:{port}")), Some(owner))
+        let host = format!("{stateful_set}-{bucket}.{service}.{namespace}.svc.{domain}");
+        let name = Arc::from(format!("{protocol}://{host}:{port}"));
+        let owner = if bucket == ordinal { Owner::Here } else { Owner::At(vec![format!("{host}:{connect_port}")]) };
+        (name, Some(owner))
     }))
 }
 
-pub(crate) fn positive(text: &str) -> Result<usize, String> {
+/// Returns a variable's value, or `default` if the variable is unset or empty.
+fn text_or(env: &Env, name: &str, default: &str) -> String {
+    let text = env.text(name);
+    if text.is_empty() { default.to_owned() } else { text }
+}
+
+fn parse_mesh_mode(text: &str) -> Result<MeshMode, String> {
+    text.parse::<MeshMode>().map_err(|modes| format!("`{text}` is not {modes}"))
+}
+
+fn parse_bucket_count(text: &str) -> Result<usize, String> {
+    match text.parse() {
+        Ok(count @ 1..=BUCKETS_MAX) => Ok(count),
+        _ => Err(format!("`{text}` is not a number from 1 to {BUCKETS_MAX}")),
+    }
+}
+
+pub(crate) fn parse_positive(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..) => Ok(count),
         _ => Err(format!("`{text}` is not a positive integer")),
@@ -125,7 +140,7 @@ mod tests {
 
     fn given(compat: Compat, lines: &[(&str, &str)]) -> Result<Transports, String> {
         let mut env = Env::new(lines.iter().map(|(name, value)| (name.into(), value.into())));
-        let read = read(&mut env, compat, (10, 20));
+        let read = read(&mut env, compat, 10, 20);
         env.finish(read).map_err(|faults| faults.to_string())
     }
 
