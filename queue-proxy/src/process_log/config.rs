@@ -20,7 +20,7 @@ pub enum Level {
 }
 
 impl Level {
-    /// A level's name, in lower or upper case.
+    /// Parses a level's name, in lower or upper case.
     pub fn parse(name: &str) -> Option<Level> {
         Some(match name.to_ascii_lowercase().as_str() {
             "debug" => Level::Debug,
@@ -37,8 +37,8 @@ impl Level {
 
 /// How a level is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Severity {
-    /// `INFO`, `WARNING`, `EMERGENCY`: Knative's own.
+pub(super) enum LevelFormat {
+    /// Knative's default, with names such as `INFO`, `WARNING` and `EMERGENCY`.
     Stackdriver,
     /// `info`, `warn`.
     Lower,
@@ -46,12 +46,13 @@ pub(super) enum Severity {
     Capital,
     /// Like `Lower`, with terminal colours.
     LowerColour,
+    /// Like `Capital`, with terminal colours.
     CapitalColour,
 }
 
 /// How a time is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Time {
+pub(super) enum TimeFormat {
     Rfc3339Nanos,
     Rfc3339,
     Iso8601,
@@ -60,45 +61,55 @@ pub(super) enum Time {
     EpochNanos,
 }
 
+impl TimeFormat {
+    /// Returns whether the time is a number, which JSON writes without quotes.
+    pub(super) fn is_number(self) -> bool {
+        matches!(self, TimeFormat::EpochSeconds | TimeFormat::EpochMillis | TimeFormat::EpochNanos)
+    }
+}
+
 /// The log's format and outputs. An empty key omits its field.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Config {
     pub(super) level: Level,
+    /// The places to write to: `stdout`, `stderr` or the path of a file.
     pub(super) outputs: Vec<String>,
-    /// Console encoding instead of JSON.
+    /// Whether lines have zap's tab-separated console encoding instead of JSON.
     pub(super) console: bool,
-    pub(super) caller: bool,
+    /// Whether a line names the source file and line that logged it.
+    pub(super) show_caller: bool,
+    /// Whether the source file is shown with its whole path.
     pub(super) full_caller: bool,
     pub(super) level_key: String,
     pub(super) time_key: String,
     pub(super) name_key: String,
     pub(super) caller_key: String,
     pub(super) message_key: String,
-    pub(super) severity: Severity,
-    pub(super) time: Time,
+    pub(super) level_format: LevelFormat,
+    pub(super) time_format: TimeFormat,
     pub(super) line_end: String,
-    pub(super) initial: Map<String, Value>,
+    /// The constant fields that every line gets.
+    pub(super) initial_fields: Map<String, Value>,
 }
 
 impl Default for Config {
-    /// Knative's built-in configuration.
+    /// Returns Knative's built-in configuration.
     fn default() -> Config {
-        let text = str::to_owned;
         Config {
             level: Level::Info,
-            outputs: vec![text("stderr")],
+            outputs: vec!["stderr".to_owned()],
             console: false,
-            caller: true,
+            show_caller: true,
             full_caller: false,
-            level_key: text("severity"),
-            time_key: text("timestamp"),
-            name_key: text("logger"),
-            caller_key: text("caller"),
-            message_key: text("message"),
-            severity: Severity::Stackdriver,
-            time: Time::Rfc3339Nanos,
-            line_end: text("\n"),
-            initial: Map::new(),
+            level_key: "severity".to_owned(),
+            time_key: "timestamp".to_owned(),
+            name_key: "logger".to_owned(),
+            caller_key: "caller".to_owned(),
+            message_key: "message".to_owned(),
+            level_format: LevelFormat::Stackdriver,
+            time_format: TimeFormat::Rfc3339Nanos,
+            line_end: "\n".to_owned(),
+            initial_fields: Map::new(),
         }
     }
 }
@@ -111,24 +122,24 @@ impl Config {
             return Ok(config);
         }
         let map: Map<String, Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        if let Some(level) = text_of(&map, "level")? {
+        if let Some(level) = string_field(&map, "level")? {
             config.level = match level {
-                // zap's zero value.
+                // zap reads an empty level as info.
                 "" => Level::Info,
                 level => Level::parse(level).ok_or_else(|| format!("level: unrecognized level: {level:?}"))?,
             };
         }
-        match text_of(&map, "encoding")? {
+        match string_field(&map, "encoding")? {
             None | Some("json") => {}
             Some("console") => config.console = true,
             Some(other) => return Err(format!("encoding: no encoder registered for name {other:?}")),
         }
         if let Some(outputs) = map.get("outputPaths").filter(|value| !value.is_null()) {
-            config.outputs = list(outputs).ok_or("outputPaths: is not a list of strings")?;
+            config.outputs = string_list(outputs).ok_or("outputPaths: is not a list of strings")?;
         }
-        config.caller = !map.get("disableCaller").and_then(Value::as_bool).unwrap_or_default();
-        if let Some(Value::Object(initial)) = map.get("initialFields") {
-            config.initial = initial.clone();
+        config.show_caller = !map.get("disableCaller").and_then(Value::as_bool).unwrap_or_default();
+        if let Some(Value::Object(fields)) = map.get("initialFields") {
+            config.initial_fields = fields.clone();
         }
         if let Some(Value::Object(encoder)) = map.get("encoderConfig") {
             config.read_encoder(encoder)?;
@@ -145,31 +156,31 @@ impl Config {
             ("messageKey", &mut self.message_key),
         ];
         for (name, key) in keys {
-            if let Some(value) = text_of(encoder, name)? {
+            if let Some(value) = string_field(encoder, name)? {
                 value.clone_into(key);
             }
         }
-        // An unknown encoder selects zap's fallback.
-        self.severity = match text_of(encoder, "levelEncoder")? {
-            None => self.severity,
-            Some("capital") => Severity::Capital,
-            Some("capitalColor") => Severity::CapitalColour,
-            Some("color") => Severity::LowerColour,
-            Some(_) => Severity::Lower,
+        // As in zap, an unknown encoder name is no error, and selects lower-case levels or epoch seconds.
+        self.level_format = match string_field(encoder, "levelEncoder")? {
+            None => self.level_format,
+            Some("capital") => LevelFormat::Capital,
+            Some("capitalColor") => LevelFormat::CapitalColour,
+            Some("color") => LevelFormat::LowerColour,
+            Some(_) => LevelFormat::Lower,
         };
-        self.time = match text_of(encoder, "timeEncoder")? {
-            None => self.time,
-            Some("rfc3339nano" | "RFC3339Nano") => Time::Rfc3339Nanos,
-            Some("rfc3339" | "RFC3339") => Time::Rfc3339,
-            Some("iso8601" | "ISO8601") => Time::Iso8601,
-            Some("millis") => Time::EpochMillis,
-            Some("nanos") => Time::EpochNanos,
-            Some(_) => Time::EpochSeconds,
+        self.time_format = match string_field(encoder, "timeEncoder")? {
+            None => self.time_format,
+            Some("rfc3339nano" | "RFC3339Nano") => TimeFormat::Rfc3339Nanos,
+            Some("rfc3339" | "RFC3339") => TimeFormat::Rfc3339,
+            Some("iso8601" | "ISO8601") => TimeFormat::Iso8601,
+            Some("millis") => TimeFormat::EpochMillis,
+            Some("nanos") => TimeFormat::EpochNanos,
+            Some(_) => TimeFormat::EpochSeconds,
         };
-        if let Some(encoder) = text_of(encoder, "callerEncoder")? {
-            self.full_caller = encoder == "full";
+        if let Some(name) = string_field(encoder, "callerEncoder")? {
+            self.full_caller = name == "full";
         }
-        if let Some(end) = text_of(encoder, "lineEnding")?
+        if let Some(end) = string_field(encoder, "lineEnding")?
             && !end.is_empty()
         {
             end.clone_into(&mut self.line_end);
@@ -178,14 +189,15 @@ impl Config {
     }
 }
 
-fn text_of<'a>(map: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>, String> {
+/// Returns the string in the field `name`, or `None` if the field is missing or null.
+fn string_field<'a>(map: &'a Map<String, Value>, name: &str) -> Result<Option<&'a str>, String> {
     match map.get(name) {
         None | Some(Value::Null) => Ok(None),
-        // zap also accepts an object with a time layout, which is not supported here.
+        // For `timeEncoder` zap also accepts an object with a layout, which is not supported here.
         Some(value) => value.as_str().map(Some).ok_or_else(|| format!("{name}: {value} is not a string")),
     }
 }
 
-fn list(value: &Value) -> Option<Vec<String>> {
+fn string_list(value: &Value) -> Option<Vec<String>> {
     value.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
 }

@@ -17,14 +17,14 @@ pub(super) struct Events {
 }
 
 /// The ID of every span, since spans are not recorded.
-const SPAN: u64 = 1;
+const SPAN_ID: u64 = 1;
 
 impl Events {
     pub(super) fn new(log: ProcessLog) -> Events {
         Events { log }
     }
 
-    fn most(&self) -> LevelFilter {
+    fn max_level(&self) -> LevelFilter {
         match self.log.level {
             Level::Debug => LevelFilter::DEBUG,
             Level::Info => LevelFilter::INFO,
@@ -38,15 +38,15 @@ impl Events {
 
 impl Subscriber for Events {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        !metadata.is_span() && *metadata.level() <= self.most()
+        !metadata.is_span() && *metadata.level() <= self.max_level()
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        Some(self.most())
+        Some(self.max_level())
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(SPAN)
+        Id::from_u64(SPAN_ID)
     }
 
     fn record(&self, _: &Id, _: &Record<'_>) {}
@@ -65,64 +65,73 @@ impl Subscriber for Events {
             tracing::Level::INFO => Level::Info,
             tracing::Level::DEBUG | tracing::Level::TRACE => Level::Debug,
         };
-        let mut message = Message(String::new());
+        // The message comes before the other fields in a line, so the event is visited twice.
+        let mut message = MessageVisitor::default();
         event.record(&mut message);
         let location = metadata.file().zip(metadata.line()).map(|(file, line)| Location { file, line });
-        let mut line = self.log.form.begin(level, clock::to_wall(clock::now()), location.as_ref(), &message.0);
-        event.record(&mut Fields(&mut line));
+        let mut line = self.log.format.begin(level, clock::to_wall(clock::now()), location.as_ref(), &message.text);
+        event.record(&mut FieldVisitor { line: &mut line });
         self.log.write(&line.end());
     }
 }
 
+/// The name of the field in which `tracing` passes an event's message.
 const MESSAGE: &str = "message";
 
-struct Message(String);
+/// Collects an event's message.
+#[derive(Default)]
+struct MessageVisitor {
+    text: String,
+}
 
-impl Visit for Message {
+impl Visit for MessageVisitor {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if field.name() == MESSAGE {
-            let _ = write!(self.0, "{value:?}");
+            let _ = write!(self.text, "{value:?}");
         }
     }
 }
 
 /// Writes an event's fields other than the message.
-struct Fields<'a, 'b>(&'a mut Line<'b>);
+struct FieldVisitor<'a, 'b> {
+    line: &'a mut Line<'b>,
+}
 
-impl Visit for Fields<'_, '_> {
+impl Visit for FieldVisitor<'_, '_> {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if field.name() != MESSAGE {
-            self.0.text(field.name(), &format!("{value:?}"));
+            self.line.add_string(field.name(), &format!("{value:?}"));
         }
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() != MESSAGE {
-            self.0.text(field.name(), value);
+            self.line.add_string(field.name(), value);
         }
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
-        self.0.raw(field.name(), &value.to_string());
+        self.line.add_json(field.name(), &value.to_string());
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.0.raw(field.name(), &value.to_string());
+        self.line.add_json(field.name(), &value.to_string());
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
-        self.0.raw(field.name(), &value.to_string());
+        self.line.add_json(field.name(), &value.to_string());
     }
 
     fn record_f64(&mut self, field: &Field, value: f64) {
+        // JSON has no number for NaN or infinity.
         if value.is_finite() {
-            self.0.raw(field.name(), &value.to_string());
+            self.line.add_json(field.name(), &value.to_string());
         } else {
-            self.0.text(field.name(), &value.to_string());
+            self.line.add_string(field.name(), &value.to_string());
         }
     }
 
     fn record_error(&mut self, field: &Field, value: &(dyn std::error::Error + 'static)) {
-        self.0.text(field.name(), &value.to_string());
+        self.line.add_string(field.name(), &value.to_string());
     }
 }

@@ -1,6 +1,10 @@
-//! One line of the log.
+//! Formats one line of the log.
+//!
+//! A line has a head and fields. The head holds the level, the time, the logger, the caller and the message. In JSON
+//! both parts form one object. In the console encoding the head is separated by tabs, and the fields follow as a JSON
+//! object.
 
-use super::config::{Config, Level, Severity, Time};
+use super::config::{Config, Level, LevelFormat, TimeFormat};
 use model::moment::Moment;
 use observe::{Identity, go_text, go_time};
 use std::fmt::Write;
@@ -9,62 +13,96 @@ use std::fmt::Write;
 pub(super) struct Format {
     config: Config,
     logger: &'static str,
-    /// Fields of each line, as JSON members.
-    context: String,
+    /// The fields that every line has, as JSON members.
+    constant_fields: String,
 }
 
-/// A line that is being written. Fields follow the message.
+/// A line that is being written.
 pub(super) struct Line<'a> {
-    form: &'a Format,
-    out: String,
-    /// The event's fields, collected separately because console lines end with them.
+    format: &'a Format,
+    head: String,
+    /// The constant fields and the event's fields, as JSON members.
     fields: String,
 }
 
+/// The place in the source code that has logged a line.
 pub(super) struct Location<'a> {
     pub(super) file: &'a str,
     pub(super) line: u32,
 }
 
 impl Format {
-    pub(super) fn new(config: Config, logger: &'static str, who: &Identity, commit: &str) -> Format {
-        let mut context = String::new();
-        for (name, value) in &config.initial {
-            member(&mut context, config.console, name, &value.to_string());
+    pub(super) fn new(config: Config, logger: &'static str, identity: &Identity, commit: &str) -> Format {
+        let mut fields = String::new();
+        for (name, value) in &config.initial_fields {
+            push_member(&mut fields, config.console, name, &value.to_string());
         }
-        let key = format!("{}/{}", who.namespace, who.revision);
-        for (name, value) in [("commit", commit), ("knative.dev/key", &key), ("knative.dev/pod", &who.pod)] {
-            if !(name == "commit" && value.is_empty()) {
-                member(&mut context, config.console, name, &quoted(value));
-            }
+        if !commit.is_empty() {
+            push_member(&mut fields, config.console, "commit", &quoted(commit));
         }
-        Format { config, logger, context }
+        let key = format!("{}/{}", identity.namespace, identity.revision);
+        push_member(&mut fields, config.console, "knative.dev/key", &quoted(&key));
+        push_member(&mut fields, config.console, "knative.dev/pod", &quoted(&identity.pod));
+        Format { config, logger, constant_fields: fields }
     }
 
+    /// Starts a line, to which the caller may add fields.
     pub(super) fn begin(&self, level: Level, at: Moment, location: Option<&Location<'_>>, message: &str) -> Line<'_> {
-        let location = match location {
-            Some(location) if self.config.caller => self.caller(location),
+        let caller = match location {
+            Some(location) if self.config.show_caller => self.caller(location),
             _ => String::new(),
         };
-        let mut line = Line { form: self, out: String::with_capacity(256), fields: self.context.clone() };
-        if self.config.console {
-            line.begin_for_people(level, at, &location, message);
+        let head = if self.config.console {
+            self.console_head(level, at, &caller, message)
         } else {
-            line.begin_json(level, at, &location, message);
-        }
-        line
+            self.json_head(level, at, &caller, message)
+        };
+        Line { format: self, head, fields: self.constant_fields.clone() }
     }
 
-    /// The file with its folder, as Go's packages show it.
+    fn json_head(&self, level: Level, at: Moment, caller: &str, message: &str) -> String {
+        let config = &self.config;
+        let time = self.time(at);
+        let parts = [
+            (&config.level_key, quoted(&self.level_name(level))),
+            (&config.time_key, if config.time_format.is_number() { time } else { quoted(&time) }),
+            (&config.name_key, quoted(self.logger)),
+            (&config.caller_key, if caller.is_empty() { String::new() } else { quoted(caller) }),
+            (&config.message_key, quoted(message)),
+        ];
+        let mut head = String::with_capacity(256);
+        for (key, value) in parts {
+            if !key.is_empty() && !value.is_empty() {
+                push_member(&mut head, config.console, key, &value);
+            }
+        }
+        head
+    }
+
+    fn console_head(&self, level: Level, at: Moment, caller: &str, message: &str) -> String {
+        let config = &self.config;
+        let parts = [
+            (&config.time_key, self.time(at)),
+            (&config.level_key, self.level_name(level)),
+            (&config.name_key, self.logger.to_owned()),
+            (&config.caller_key, caller.to_owned()),
+            (&config.message_key, message.to_owned()),
+        ];
+        let shown = parts.into_iter().filter(|(key, value)| !key.is_empty() && !value.is_empty());
+        shown.map(|(_, value)| value).collect::<Vec<_>>().join("\t")
+    }
+
+    /// Returns `file:line`. Unless the whole path is configured, the file keeps only its last folder, as in zap.
     fn caller(&self, location: &Location<'_>) -> String {
-        let short = match location.file.rmatch_indices('/').nth(1) {
-            Some((at, _)) if !self.config.full_caller => &location.file[at + 1..],
+        let second_last_slash = location.file.rmatch_indices('/').nth(1);
+        let file = match second_last_slash {
+            Some((index, _)) if !self.config.full_caller => &location.file[index + 1..],
             _ => location.file,
         };
-        format!("{short}:{}", location.line)
+        format!("{file}:{}", location.line)
     }
 
-    fn severity(&self, level: Level) -> String {
+    fn level_name(&self, level: Level) -> String {
         let lower = match level {
             Level::Debug => "debug",
             Level::Info => "info",
@@ -74,29 +112,28 @@ impl Format {
             Level::Panic => "panic",
             Level::Fatal => "fatal",
         };
-        match self.config.severity {
-            Severity::Stackdriver => stackdriver(level).to_owned(),
-            Severity::Lower => lower.to_owned(),
-            Severity::Capital => lower.to_uppercase(),
-            Severity::LowerColour => coloured(level, lower),
-            Severity::CapitalColour => coloured(level, &lower.to_uppercase()),
+        match self.config.level_format {
+            LevelFormat::Stackdriver => stackdriver(level).to_owned(),
+            LevelFormat::Lower => lower.to_owned(),
+            LevelFormat::Capital => lower.to_uppercase(),
+            LevelFormat::LowerColour => coloured(level, lower),
+            LevelFormat::CapitalColour => coloured(level, &lower.to_uppercase()),
         }
     }
 
-    /// The formatted time, and whether it is a string.
-    fn time(&self, at: Moment) -> (String, bool) {
-        let mut out = String::new();
+    fn time(&self, at: Moment) -> String {
+        let mut text = String::new();
         #[expect(clippy::cast_precision_loss, reason = "zap writes these times as floats")]
         let nanos = at.unix_nanos() as f64;
-        match self.config.time {
-            Time::Rfc3339Nanos => go_time::rfc3339_nanos(&mut out, at),
-            Time::Rfc3339 => go_time::rfc3339(&mut out, at),
-            Time::Iso8601 => go_time::iso8601(&mut out, at),
-            Time::EpochSeconds => return (format!("{}", nanos / 1e9), false),
-            Time::EpochMillis => return (format!("{}", nanos / 1e6), false),
-            Time::EpochNanos => return (at.unix_nanos().to_string(), false),
+        match self.config.time_format {
+            TimeFormat::Rfc3339Nanos => go_time::rfc3339_nanos(&mut text, at),
+            TimeFormat::Rfc3339 => go_time::rfc3339(&mut text, at),
+            TimeFormat::Iso8601 => go_time::iso8601(&mut text, at),
+            TimeFormat::EpochSeconds => text = (nanos / 1e9).to_string(),
+            TimeFormat::EpochMillis => text = (nanos / 1e6).to_string(),
+            TimeFormat::EpochNanos => text = at.unix_nanos().to_string(),
         }
-        (out, true)
+        text
     }
 }
 
@@ -129,68 +166,42 @@ fn quoted(text: &str) -> String {
     out
 }
 
-/// Adds a JSON member. Like zap, only the console encoding puts spaces between members.
-fn member(out: &mut String, spaced: bool, name: &str, value: &str) {
+/// Appends a JSON member to `out`. As in zap, only the console encoding has spaces after the comma and the colon.
+fn push_member(out: &mut String, is_console: bool, name: &str, value: &str) {
     if !out.is_empty() {
-        out.push_str(if spaced { ", " } else { "," });
+        out.push_str(if is_console { ", " } else { "," });
     }
     out.push('"');
     go_text::json(out, name);
-    out.push_str(if spaced { "\": " } else { "\":" });
+    out.push_str(if is_console { "\": " } else { "\":" });
     out.push_str(value);
 }
 
 impl Line<'_> {
-    fn begin_json(&mut self, level: Level, at: Moment, location: &str, message: &str) {
-        let config = &self.form.config;
-        let (time, is_text) = self.form.time(at);
-        let parts = [
-            (&config.level_key, quoted(&self.form.severity(level))),
-            (&config.time_key, if is_text { quoted(&time) } else { time }),
-            (&config.name_key, quoted(self.form.logger)),
-            (&config.caller_key, if location.is_empty() { String::new() } else { quoted(location) }),
-            (&config.message_key, quoted(message)),
-        ];
-        for (key, value) in parts {
-            if !key.is_empty() && !value.is_empty() {
-                member(&mut self.out, false, key, &value);
-            }
-        }
-    }
-
-    fn begin_for_people(&mut self, level: Level, at: Moment, location: &str, message: &str) {
-        let config = &self.form.config;
-        let parts = [
-            (&config.time_key, self.form.time(at).0),
-            (&config.level_key, self.form.severity(level)),
-            (&config.name_key, self.form.logger.to_owned()),
-            (&config.caller_key, location.to_owned()),
-            (&config.message_key, message.to_owned()),
-        ];
-        let shown = parts.into_iter().filter(|(key, value)| !key.is_empty() && !value.is_empty());
-        self.out = shown.map(|(_, value)| value).collect::<Vec<_>>().join("\t");
-    }
-
-    pub(super) fn text(&mut self, name: &str, value: &str) {
-        self.raw(name, &quoted(value));
+    /// Adds a field whose value is a string.
+    pub(super) fn add_string(&mut self, name: &str, value: &str) {
+        self.add_json(name, &quoted(value));
     }
 
     /// Adds a field whose value is already JSON.
-    pub(super) fn raw(&mut self, name: &str, value: &str) {
-        member(&mut self.fields, self.form.config.console, name, value);
+    pub(super) fn add_json(&mut self, name: &str, value: &str) {
+        push_member(&mut self.fields, self.format.config.console, name, value);
     }
 
+    /// Returns the whole line, with its line ending.
     pub(super) fn end(self) -> String {
-        let out = self.out;
-        let fields = self.fields;
-        let end = &self.form.config.line_end;
-        let mut line = String::with_capacity(out.len() + fields.len() + 8);
-        let _ = match (self.form.config.console, fields.is_empty(), out.is_empty()) {
-            (true, true, _) => write!(line, "{out}{end}"),
-            (true, false, _) => write!(line, "{out}\t{{{fields}}}{end}"),
-            (false, false, false) => write!(line, "{{{out},{fields}}}{end}"),
-            (false, ..) => write!(line, "{{{out}{fields}}}{end}"),
-        };
+        let Line { format, head, fields } = self;
+        let mut line = String::with_capacity(head.len() + fields.len() + 8);
+        if format.config.console {
+            line.push_str(&head);
+            if !fields.is_empty() {
+                let _ = write!(line, "\t{{{fields}}}");
+            }
+        } else {
+            let separator = if head.is_empty() || fields.is_empty() { "" } else { "," };
+            let _ = write!(line, "{{{head}{separator}{fields}}}");
+        }
+        line.push_str(&format.config.line_end);
         line
     }
 }

@@ -26,75 +26,83 @@ pub use config::Level;
 
 const LOGGER: &str = "queueproxy";
 /// The logger's name if the configuration is invalid.
-const FALLBACK: &str = "fallback-logger.queueproxy";
+const FALLBACK_LOGGER: &str = "fallback-logger.queueproxy";
 
 static INSTALLED: OnceLock<ProcessLog> = OnceLock::new();
 
 /// The process log. Clones share its outputs.
 #[derive(Clone)]
 pub struct ProcessLog {
-    form: Arc<Format>,
-    targets: Arc<[Target]>,
+    format: Arc<Format>,
+    outputs: Arc<[Output]>,
     level: Level,
 }
 
-enum Target {
+enum Output {
     Writer(LogWriter),
     /// A buffer for tests.
     #[cfg(test)]
-    Kept(Arc<Mutex<Vec<u8>>>),
+    Buffer(Arc<Mutex<Vec<u8>>>),
 }
 
 impl ProcessLog {
     /// Builds the log from `SERVING_LOGGING_CONFIG` and `SERVING_LOGGING_LEVEL`, which may be empty. Also returns the
     /// error if it fell back to the built-in configuration.
-    pub fn new(config: &str, level: &str, who: &Identity, commit: &str) -> (ProcessLog, Option<String>) {
-        let read = Config::parse(config).and_then(|config| Ok((targets(&config.outputs)?, config)));
-        let (targets, mut config, logger, fault) = match read {
-            Ok((targets, config)) => (targets, config, LOGGER, None),
-            Err(fault) => {
-                (vec![Target::Writer(log_writer::stderr().clone())], Config::default(), FALLBACK, Some(fault))
+    pub fn new(config: &str, level: &str, identity: &Identity, commit: &str) -> (ProcessLog, Option<String>) {
+        match load(config) {
+            Ok((config, outputs)) => (ProcessLog::build(config, outputs, LOGGER, level, identity, commit), None),
+            Err(error) => {
+                let outputs = vec![Output::Writer(log_writer::stderr().clone())];
+                (ProcessLog::build(Config::default(), outputs, FALLBACK_LOGGER, level, identity, commit), Some(error))
             }
-        };
-        if let Some(level) = Level::parse(level) {
-            config.level = level;
         }
-        let level = config.level;
-        let form = Arc::new(Format::new(config, logger, who, commit));
-        (ProcessLog { form, targets: targets.into(), level }, fault)
     }
 
-    /// Makes it the process's log. Later calls do nothing: tests share a process.
+    /// Builds the log. `level` overrides the level in `config` if it is the name of a level.
+    fn build(
+        config: Config,
+        outputs: Vec<Output>,
+        logger: &'static str,
+        level: &str,
+        identity: &Identity,
+        commit: &str,
+    ) -> ProcessLog {
+        let level = Level::parse(level).unwrap_or(config.level);
+        let format = Arc::new(Format::new(config, logger, identity, commit));
+        ProcessLog { format, outputs: outputs.into(), level }
+    }
+
+    /// Makes this the log of the process. Later calls do nothing, because tests share a process.
     pub fn install(&self) {
         let _ = INSTALLED.set(self.clone());
         let _ = tracing::subscriber::set_global_default(Events::new(self.clone()));
     }
 
     /// Reports a config that could not be used, with Knative's logger name and message.
-    pub fn warn_of_fallback(&self, error: &str, who: &Identity, commit: &str) {
-        let form = Format::new(Config::default(), "fallback-logger", who, commit);
+    pub fn warn_of_fallback(&self, error: &str, identity: &Identity, commit: &str) {
+        let format = Format::new(Config::default(), "fallback-logger", identity, commit);
         let message = "Failed to parse logging config - using default zap production config";
-        let mut line = form.begin(Level::Warn, clock::to_wall(clock::now()), None, message);
-        line.text("error", error);
+        let mut line = format.begin(Level::Warn, clock::to_wall(clock::now()), None, message);
+        line.add_string("error", error);
         self.write(&line.end());
     }
 
     /// Logs at the fatal level, which `tracing` lacks. The caller exits.
     pub fn fatal(&self, message: &str, error: &str) {
-        let mut line = self.form.begin(Level::Fatal, clock::to_wall(clock::now()), None, message);
+        let mut line = self.format.begin(Level::Fatal, clock::to_wall(clock::now()), None, message);
         if !error.is_empty() {
-            line.text("error", error);
+            line.add_string("error", error);
         }
         self.write(&line.end());
         log_writer::flush();
     }
 
     fn write(&self, line: &str) {
-        for target in self.targets.iter() {
-            match target {
-                Target::Writer(writer) => writer.push(line.as_bytes()),
+        for output in self.outputs.iter() {
+            match output {
+                Output::Writer(writer) => writer.push(line.as_bytes()),
                 #[cfg(test)]
-                Target::Kept(kept) => kept.lock().extend(line.as_bytes()),
+                Output::Buffer(buffer) => buffer.lock().extend(line.as_bytes()),
             }
         }
     }
@@ -110,19 +118,22 @@ pub fn fatal(message: &str, error: &str) {
     }
 }
 
-fn targets(outputs: &[String]) -> Result<Vec<Target>, String> {
-    outputs.iter().map(|output| target(output)).collect()
+/// Parses a configuration and opens its outputs.
+fn load(text: &str) -> Result<(Config, Vec<Output>), String> {
+    let config = Config::parse(text)?;
+    let outputs = config.outputs.iter().map(|name| open_output(name)).collect::<Result<_, _>>()?;
+    Ok((config, outputs))
 }
 
-fn target(output: &str) -> Result<Target, String> {
-    match output {
-        "stdout" => Ok(Target::Writer(log_writer::stdout().clone())),
-        "stderr" => Ok(Target::Writer(log_writer::stderr().clone())),
+fn open_output(name: &str) -> Result<Output, String> {
+    let writer = match name {
+        "stdout" => log_writer::stdout().clone(),
+        "stderr" => log_writer::stderr().clone(),
         path => {
             let path = path.strip_prefix("file://").unwrap_or(path);
             let file = OpenOptions::new().append(true).create(true).open(path);
-            file.map(|file| Target::Writer(LogWriter::new(file)))
-                .map_err(|error| format!("outputPaths: {path}: {error}"))
+            LogWriter::new(file.map_err(|error| format!("outputPaths: {path}: {error}"))?)
         }
-    }
+    };
+    Ok(Output::Writer(writer))
 }

@@ -17,11 +17,11 @@ fn line(config: &str, level: Level) -> String {
     let (log, fault) = ProcessLog::new(config, "", &who(), "");
     assert_eq!(fault, None);
     let location = line::Location { file: "/tmp/oracle-zap/main.go", line: 22 };
-    let mut line = log.form.begin(level, AT, Some(&location), "hello \"x\"\n<>&é \u{1}");
-    line.raw("n", "1");
-    line.raw("f", "1.5");
-    line.raw("b", "true");
-    line.text("s", "t");
+    let mut line = log.format.begin(level, AT, Some(&location), "hello \"x\"\n<>&é \u{1}");
+    line.add_json("n", "1");
+    line.add_json("f", "1.5");
+    line.add_json("b", "true");
+    line.add_string("s", "t");
     line.end()
 }
 
@@ -68,7 +68,7 @@ fn a_bad_config_falls_back_and_reports_why() {
         let (log, fault) = ProcessLog::new(bad, "debug", &who(), "");
         assert!(fault.is_some(), "{bad}");
         assert_eq!(log.level, Level::Debug, "the level is followed all the same");
-        let line = log.form.begin(Level::Info, AT, None, "m").end();
+        let line = log.format.begin(Level::Info, AT, None, "m").end();
         assert!(line.contains(r#""severity":"INFO""#) && line.contains(r#""logger":"fallback-logger.queueproxy""#));
     }
 }
@@ -83,16 +83,16 @@ fn the_level_variable_wins_if_it_is_a_level() {
 
 #[test]
 fn events_are_lines_with_their_fields_and_only_from_the_level_on() {
-    let kept = Arc::new(Mutex::new(Vec::new()));
+    let buffer = Arc::new(Mutex::new(Vec::new()));
     let (mut log, _) = ProcessLog::new("", "info", &who(), "abc");
-    log.targets = Arc::new([Target::Kept(kept.clone())]);
+    log.outputs = Arc::new([Output::Buffer(buffer.clone())]);
     let subscriber = Events::new(log.clone());
     tracing::subscriber::with_default(subscriber, || {
         tracing::debug!("not this");
         tracing::error!(error = "boom", port = 8012, "error reverse proxying request");
     });
     log.fatal("failed to parse", "it is no JSON");
-    let text = String::from_utf8(kept.lock().clone()).unwrap();
+    let text = String::from_utf8(buffer.lock().clone()).unwrap();
     let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.len(), 2);
     assert_eq!(lines[0]["severity"], "ERROR");
