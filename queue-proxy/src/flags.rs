@@ -1,29 +1,41 @@
-//! The sidecar's few flags. Each stands for a variable, so that one reader checks both.
+//! The sidecar's few flags. Each flag sets an environment variable, so the code that checks the variables checks the
+//! flags too.
 //!
-//! They are parsed by hand, because every pod would carry a parser library that it never uses.
+//! The flags are parsed by hand, because every pod would otherwise carry a parser library that it never uses.
 
 use model::duration;
 use runtime::config::env::Env;
 use runtime::net::listen::parse_address;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 struct Flag {
     name: &'static str,
+    /// The variable that the flag sets.
     variable: &'static str,
+    parse: fn(&str) -> Result<Value, String>,
 }
 
-const APP_PORT: Flag = Flag { name: "--app-port", variable: "USER_PORT" };
-const LISTEN: Flag = Flag { name: "--listen", variable: "QUEUE_SERVING_PORT" };
-const CONCURRENCY: Flag = Flag { name: "--container-concurrency", variable: "CONTAINER_CONCURRENCY" };
-const QUEUE_DEPTH: Flag = Flag { name: "--queue-depth", variable: "ZEROSCALE_QUEUE_DEPTH" };
-const TIMEOUT: Flag = Flag { name: "--timeout", variable: "REVISION_TIMEOUT_SECONDS" };
-const FLAGS: [Flag; 5] = [LISTEN, APP_PORT, CONCURRENCY, QUEUE_DEPTH, TIMEOUT];
+const FLAGS: [Flag; 5] = [
+    Flag { name: "--listen", variable: "QUEUE_SERVING_PORT", parse: parse_port_or_address },
+    Flag { name: "--app-port", variable: "USER_PORT", parse: parse_number },
+    Flag { name: "--container-concurrency", variable: "CONTAINER_CONCURRENCY", parse: parse_number },
+    Flag { name: "--queue-depth", variable: "ZEROSCALE_QUEUE_DEPTH", parse: parse_number },
+    Flag { name: "--timeout", variable: "REVISION_TIMEOUT_SECONDS", parse: parse_seconds },
+];
 
-/// Sets the variables of the flags in `arguments`, and returns the arguments that are no flags of ours.
+/// A flag's value, in the form that the variables take.
+struct Value {
+    /// The digits for the flag's own variable.
+    number: String,
+    /// The address for `ZEROSCALE_BIND`, if the value names one.
+    bind: Option<IpAddr>,
+}
+
+/// Sets the variables of the flags in `arguments`, and returns the arguments that it does not recognize.
 pub(crate) fn apply(mut arguments: impl Iterator<Item = String>, env: &mut Env) -> Vec<String> {
     let mut unknown = Vec::new();
     while let Some(argument) = arguments.next() {
-        let (name, attached) = match argument.split_once('=') {
+        let (name, attached_value) = match argument.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (argument.as_str(), None),
         };
@@ -31,7 +43,10 @@ pub(crate) fn apply(mut arguments: impl Iterator<Item = String>, env: &mut Env) 
             unknown.push(argument);
             continue;
         };
-        let value = attached.or_else(|| arguments.next()).unwrap_or_default();
+        let value = match attached_value {
+            Some(value) => value,
+            None => arguments.next().unwrap_or_default(),
+        };
         if let Err(error) = set(flag, &value, env) {
             env.fault(format!("{name}: {error}"));
         }
@@ -43,31 +58,47 @@ fn set(flag: &Flag, text: &str, env: &mut Env) -> Result<(), String> {
     if text.is_empty() {
         return Err("a value is required".to_owned());
     }
-    let value = if text.bytes().all(|byte| byte.is_ascii_digit()) {
-        text.to_owned()
-    } else if flag.name == LISTEN.name {
-        let address = parse_address(text, Ipv4Addr::LOCALHOST.into())?;
-        env.set("ZEROSCALE_BIND", address.ip().to_string());
-        address.port().to_string()
-    } else if flag.name == TIMEOUT.name {
-        whole_seconds(text)?.to_string()
-    } else {
-        return Err(format!("`{text}` is not a whole number of 0 or more"));
-    };
-    env.set(flag.variable, value);
+    let value = (flag.parse)(text)?;
+    if let Some(ip) = value.bind {
+        env.set("ZEROSCALE_BIND", ip.to_string());
+    }
+    env.set(flag.variable, value.number);
     Ok(())
 }
 
-fn whole_seconds(text: &str) -> Result<u64, String> {
+/// Accepts any string of digits. The number's range is checked when its variable is read.
+fn parse_number(text: &str) -> Result<Value, String> {
+    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(format!("`{text}` is not a whole number of 0 or more"));
+    }
+    Ok(Value { number: text.to_owned(), bind: None })
+}
+
+fn parse_port_or_address(text: &str) -> Result<Value, String> {
+    if let Ok(port) = parse_number(text) {
+        return Ok(port);
+    }
+    let address = parse_address(text, Ipv4Addr::LOCALHOST.into())?;
+    Ok(Value { number: address.port().to_string(), bind: Some(address.ip()) })
+}
+
+/// Accepts a number of seconds, or a duration such as `1m30s`.
+fn parse_seconds(text: &str) -> Result<Value, String> {
+    if let Ok(seconds) = parse_number(text) {
+        return Ok(seconds);
+    }
     let timeout = duration::parse_lenient(text)?;
     if timeout.subsec_nanos() != 0 {
         return Err(format!("`{text}` is not a whole number of seconds"));
     }
-    Ok(timeout.as_secs())
+    Ok(Value { number: timeout.as_secs().to_string(), bind: None })
 }
 
-/// An error of a variable, with the flag that sets the variable.
-pub(crate) fn name_in(error: &str) -> String {
+/// Adds a hint such as "set --app-port" to an error message that mentions the variable of a flag.
+///
+/// This only rewords a message for people, and no decision depends on it. The text is searched because `Env` keeps its
+/// errors as plain lines, and one line may mention several variables.
+pub(crate) fn with_flag_hint(error: &str) -> String {
     match FLAGS.iter().find(|flag| error.contains(flag.variable)) {
         Some(flag) => format!("{error}; set {}", flag.name),
         None => error.to_owned(),

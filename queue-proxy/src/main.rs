@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let _flush = FlushGuard::install();
-    // Initialize the clock before anything is timed.
+    // The first reading initializes the clock, which must happen before anything is timed.
     let _ = clock::now();
     let startup = match startup::read() {
         Ok(startup) => startup,
@@ -45,15 +45,15 @@ fn main() -> ExitCode {
         }
     };
     let settings = &startup.settings;
-    let (log, fault) = ProcessLog::new(&settings.log.config, &settings.log.level, &settings.identity, COMMIT);
+    let (log, config_error) = ProcessLog::new(&settings.log.config, &settings.log.level, &settings.identity, COMMIT);
     log.install();
-    if let Some(fault) = fault {
-        log.warn_of_fallback(&fault, &settings.identity, COMMIT);
+    if let Some(error) = config_error {
+        log.warn_of_fallback(&error, &settings.identity, COMMIT);
     }
     match runtime::executor::for_main() {
         Ok(runtime) => {
             let code = runtime.block_on(serve(startup));
-            // Do not wait for a blocked DNS lookup.
+            // Dropping the runtime would wait for any DNS lookup that is blocked.
             runtime.shutdown_background();
             code
         }
@@ -64,10 +64,15 @@ fn main() -> ExitCode {
 /// Serves until a signal arrives, then drains. A second signal exits immediately.
 async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCode {
     tracing::info!("Starting queue-proxy");
-    let (mut signals, sockets) = match (Signals::new(), bind(&settings, is_standalone)) {
-        (Ok(signals), Ok(sockets)) => (signals, sockets),
-        (Err(error), _) => return startup_failed(&error.to_string()),
-        (_, Err(error)) => return startup_failed(&error),
+    let signals = Signals::new();
+    let sockets = bind(&settings, is_standalone);
+    let mut signals = match signals {
+        Ok(signals) => signals,
+        Err(error) => return startup_failed(&error.to_string()),
+    };
+    let sockets = match sockets {
+        Ok(sockets) => sockets,
+        Err(error) => return startup_failed(&error),
     };
     let app = settings.config.app;
     if is_standalone {
@@ -80,12 +85,15 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
         app: Some((app.ip().to_string(), app.port())),
     };
     let telemetry = Sending::start(settings.observe, setup);
-    let budget = fds::raise().map_or_else(|_| Budget::unlimited(), |(_, budget)| budget);
+    let fd_budget = match fds::raise() {
+        Ok((_, budget)) => budget,
+        Err(_) => Budget::unlimited(),
+    };
     let shutdown = Shutdown::new();
     settings.http1.warn_if_deprecated();
-    let worker = Worker::here(&shutdown, budget);
+    let worker = Worker::here(&shutdown, fd_budget);
     let links = Links { stats: None, observer: telemetry.observer.clone(), worker };
-    let quiet = settings.config.drain.quiet;
+    let quiet_period = settings.config.drain.quiet;
     let mut running = std::pin::pin!(queue_proxy::run_with(settings.config, options, sockets, links, shutdown.clone()));
     tokio::select! {
         () = &mut running => return startup_failed("the sidecar stopped unexpectedly"),
@@ -93,7 +101,7 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
         _ = signals.next() => {}
     }
     tracing::info!("Received TERM signal, attempting to gracefully shutdown servers.");
-    tracing::info!("Sleeping {} to allow K8s propagation of non-ready state", duration::text(quiet));
+    tracing::info!("Sleeping {} to allow K8s propagation of non-ready state", duration::text(quiet_period));
     shutdown.drain();
     let ended = async {
         running.await;
@@ -106,59 +114,72 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
     }
 }
 
-/// Binds the user metrics port. As in Knative, a failure does not stop the sidecar.
-fn user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
-    let Metrics::Prometheus(wanted) = metrics else { return None };
-    if wanted.tls.is_some() {
-        tracing::error!(
-            "METRICS_PROMETHEUS_TLS_CERT: metrics over TLS are not supported; the user metrics port stays closed"
-        );
-        return None;
-    }
-    let listener =
-        wanted.address(ports.bind).and_then(|address| open("user-metrics", "METRICS_PROMETHEUS_PORT", address));
-    listener.inspect_err(|error| tracing::error!(error, "the user metrics port stays closed")).ok()
-}
-
 fn startup_failed(error: &str) -> ExitCode {
     tracing::error!(error, "Failed to bring up queue-proxy, shutting down.");
     ExitCode::FAILURE
 }
 
-/// Binds all listeners. The main port is last, so once it is open, all are.
+/// Binds all listeners. The main port is bound last, so all ports are open once it accepts connections.
 fn bind(settings: &Settings, is_standalone: bool) -> Result<Sockets, String> {
     let ports = &settings.ports;
-    // No kubelet or autoscaler calls a standalone sidecar, unless its owner has chosen a port for them.
-    let open_side_port = |name, variable, port| match port {
-        0 if is_standalone => Ok(None),
-        _ => open(name, variable, ports.address(port)).map(Some),
-    };
-    let admin = open_side_port("admin", "ZEROSCALE_ADMIN_PORT", ports.admin)?;
-    let autometric = open_side_port("metrics", "ZEROSCALE_METRICS_PORT", ports.autometric)?;
-    let lease = |port| open("lease", "ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), port));
-    let lease = ports.lease.map(lease).transpose()?;
-    let user_metrics = user_metrics(ports, &settings.observe.metrics);
-    let serving_tls = |tls| {
+    // No kubelet or autoscaler calls a standalone sidecar, so it opens their ports only if the user has chosen numbers.
+    let mut admin = None;
+    if !is_standalone || ports.admin != 0 {
+        admin = Some(open("admin", "ZEROSCALE_ADMIN_PORT", ports.address(ports.admin))?);
+    }
+    let mut autometric = None;
+    if !is_standalone || ports.autometric != 0 {
+        autometric = Some(open("metrics", "ZEROSCALE_METRICS_PORT", ports.address(ports.autometric))?);
+    }
+    let mut lease = None;
+    if let Some(port) = ports.lease {
+        lease = Some(open("lease", "ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), port))?);
+    }
+    let user_metrics = open_user_metrics(ports, &settings.observe.metrics);
+    let mut serving_tls = None;
+    if let Some(tls) = &settings.tls {
         let acceptor = Acceptor::new(tls).map_err(|error| format!("main-tls server failed to serve: {error}"))?;
-        Ok::<_, String>((open("main-tls", "QUEUE_SERVING_TLS_PORT", ports.address(ports.serving_tls))?, acceptor))
-    };
-    let serving_tls = settings.tls.as_ref().map(serving_tls).transpose()?;
-    let mut sockets = Sockets::serving(open("main", "--listen or QUEUE_SERVING_PORT", ports.address(ports.serving))?);
-    sockets.admin = admin;
-    sockets.autometric = autometric;
-    sockets.lease = lease;
-    sockets.user_metrics = user_metrics;
-    sockets.serving_tls = serving_tls;
-    Ok(sockets)
+        let listener = open("main-tls", "QUEUE_SERVING_TLS_PORT", ports.address(ports.serving_tls))?;
+        serving_tls = Some((listener, acceptor));
+    }
+    let serving = open("main", "--listen or QUEUE_SERVING_PORT", ports.address(ports.serving))?;
+    Ok(Sockets { serving, serving_tls, admin, user_metrics, autometric, lease })
 }
 
-fn open(name: &str, variable: &str, address: SocketAddr) -> Result<TcpListener, String> {
-    let fault =
-        |error: std::io::Error| format!("{name} server failed to serve: listen tcp :{}: bind: {error}", address.port());
-    // The error keeps Knative's wording, so the hint gets a line of its own.
-    let hint = |_: &_| tracing::error!("cannot listen on {address}; set {variable}");
-    let listener = listen(address).inspect_err(hint).map_err(fault)?;
-    let port = listener.local_addr().map_err(fault)?.port();
+/// Binds the user metrics port. As in Knative, a failure does not stop the sidecar.
+fn open_user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
+    let Metrics::Prometheus(prometheus) = metrics else { return None };
+    if prometheus.tls.is_some() {
+        tracing::error!(
+            "METRICS_PROMETHEUS_TLS_CERT: metrics over TLS are not supported; the user metrics port stays closed"
+        );
+        return None;
+    }
+    let address = prometheus.address(ports.bind);
+    match address.and_then(|address| open("user-metrics", "METRICS_PROMETHEUS_PORT", address)) {
+        Ok(listener) => Some(listener),
+        Err(error) => {
+            tracing::error!(error, "the user metrics port stays closed");
+            None
+        }
+    }
+}
+
+/// Binds the listener of the server called `name`. If that fails, logs a hint to change `setting`.
+fn open(name: &str, setting: &str, address: SocketAddr) -> Result<TcpListener, String> {
+    let listener = match listen(address) {
+        Ok(listener) => listener,
+        Err(error) => {
+            // The error keeps Knative's wording, so the hint gets a line of its own.
+            tracing::error!("cannot listen on {address}; set {setting}");
+            return Err(bind_error(name, address, &error));
+        }
+    };
+    let port = listener.local_addr().map_err(|error| bind_error(name, address, &error))?.port();
     tracing::info!("Starting http server {name}:{port}");
     Ok(listener)
+}
+
+fn bind_error(name: &str, address: SocketAddr, error: &std::io::Error) -> String {
+    format!("{name} server failed to serve: listen tcp :{}: bind: {error}", address.port())
 }

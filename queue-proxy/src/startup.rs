@@ -1,4 +1,7 @@
-//! The program's settings: its variables, the flags over them, and the defaults of a standalone sidecar under them.
+//! Reads the program's settings. A flag overrides its environment variable.
+//!
+//! A sidecar is standalone if a person has started it, and not a controller. It then gets defaults for the variables
+//! that a controller would set.
 
 use crate::flags;
 use queue_proxy::Options;
@@ -7,8 +10,8 @@ use runtime::config::env::Env;
 
 const LOOPBACK: &str = "127.0.0.0/8,::1/128";
 
-/// No pod's network surrounds a standalone sidecar, so it serves and trusts only its own machine. No Service routes to
-/// it either, so a drain need not wait for the traffic to move.
+/// The defaults of a standalone sidecar. It is not inside a pod's network, so it serves and trusts only its own
+/// machine. No Service routes to it either, so a drain need not wait for the traffic to move.
 const STANDALONE_DEFAULTS: [(&str, &str); 17] = [
     ("ZEROSCALE_BIND", "127.0.0.1"),
     ("ZEROSCALE_TRUSTED_PEERS", LOOPBACK),
@@ -35,8 +38,10 @@ pub(crate) struct Startup {
     pub(crate) is_standalone: bool,
 }
 
+/// Reads the process's arguments and environment.
+///
 /// # Errors
-/// A line for each invalid setting.
+/// Returns one line for each invalid setting.
 pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut env = Env::new(std::env::vars_os());
     let arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
@@ -44,7 +49,7 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let is_standalone = env.is_standalone("SERVING_POD_IP");
     if is_standalone {
         env.set_defaults(&STANDALONE_DEFAULTS);
-        // A pod's arguments may be meant for Knative's sidecar, and must not stop ours.
+        // Unknown arguments are errors only here, because in a pod they may be meant for Knative's sidecar.
         for argument in unknown {
             env.fault(format!("{argument}: unknown flag; see --help"));
         }
@@ -53,7 +58,7 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let options = Options::read(&mut env);
     match env.finish(Startup { settings, options, is_standalone }) {
         Ok(startup) => Ok(startup),
-        Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::name_in(error)).collect()),
+        Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::with_flag_hint(error)).collect()),
         Err(errors) => Err(errors.lines().to_vec()),
     }
 }
