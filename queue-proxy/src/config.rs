@@ -10,15 +10,16 @@ use policy::sidecar::drain::Rules;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Queue depth as a multiple of the limit, Knative's.
+/// The default queue depth as a multiple of the concurrency limit, as in Knative.
 pub const QUEUE_DEPTH_PER_SLOT: usize = 10;
-/// Longest time for a request, Knative's default.
-const TOTAL: Duration = Duration::from_secs(300);
-/// How long tunnels may hold the end of a drain, Knative's.
+/// The default time limit of a request, as in Knative.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// The default of [`Config::tunnel_timeout`], as in Knative.
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long an app that cannot be reached is tried again.
+/// The default of [`Config::connect_retry`].
 const CONNECT_RETRY: Duration = Duration::from_secs(3);
 
+/// The settings that every sidecar needs. [`crate::Options`] holds the optional ones.
 #[derive(Clone)]
 pub struct Config {
     /// The pod's name, sent in every stat (`SERVING_POD`).
@@ -26,9 +27,9 @@ pub struct Config {
     pub revision: RevisionId,
     /// Where the app listens.
     pub app: SocketAddr,
-    /// Requests at the app at a time (`CONTAINER_CONCURRENCY`); 0 = no limit.
+    /// The most requests that the app gets at a time (`CONTAINER_CONCURRENCY`). 0 means no limit.
     pub container_concurrency: u32,
-    /// Requests that may wait for the app; without meaning when there is no limit.
+    /// The most requests that may wait for a slot. It has no effect without a concurrency limit.
     pub queue_depth: usize,
     /// Request timeouts, which include time in the queue.
     pub timeouts: Timeouts,
@@ -36,28 +37,29 @@ pub struct Config {
     pub readiness: Readiness,
     /// The peers trusted with internal and forwarding headers.
     pub trust: Trust,
-    /// Limits of client connections.
+    /// The limits on client connections.
     pub serve: Settings,
     /// Strict mode reproduces Knative's behaviour and ignores offers.
     pub compat: Compat,
     /// True in a pod, where kubelet's probes are recognized by user agent and failures are logged.
     /// False behind an in-process activator.
     pub in_pod: bool,
-    /// A response may start before the request body is read (`ENABLE_HTTP_FULL_DUPLEX`). Only
-    /// strict mode waits otherwise.
+    /// Knative's full-duplex mode (`ENABLE_HTTP_FULL_DUPLEX`). As in Knative, a connection is then not reused if its
+    /// response ends before the request's body has been read.
     pub full_duplex: bool,
+    /// The timing of a drain.
     pub drain: Rules,
-    /// How long tunnels may hold the end, from the end of the quiet time on.
+    /// How long upgraded connections may stay open after a drain's quiet period has ended.
     pub tunnel_timeout: Duration,
-    /// How long an app that cannot be reached is tried again.
+    /// How long a request keeps trying to connect to an app that cannot be reached.
     pub connect_retry: Duration,
-    /// Where stats are pushed to, beside being scraped (`ZEROSCALE_STATS_ADDR`).
+    /// The address to which stats are pushed, in addition to being scraped (`ZEROSCALE_STATS_ADDR`).
     pub stats_push: Option<Target>,
 }
 
 impl Config {
-    /// For a sidecar inside another process: no limit, Knative's time limits,
-    /// ready when `app` accepts connections, no quiet time at the end.
+    /// Returns the configuration of a sidecar inside another process. It has Knative's timeouts and no concurrency
+    /// limit, is ready when `app` accepts connections, and drains without a quiet period.
     pub fn new(pod: impl Into<PodName>, revision: RevisionId, app: SocketAddr, trust: Trust) -> Config {
         Config {
             pod: pod.into(),
@@ -65,7 +67,12 @@ impl Config {
             app,
             container_concurrency: 0,
             queue_depth: 0,
-            timeouts: Timeouts { total: TOTAL, response_start: None, idle: None, upgrade: Some(TOTAL) },
+            timeouts: Timeouts {
+                total: REQUEST_TIMEOUT,
+                response_start: None,
+                idle: None,
+                upgrade: Some(REQUEST_TIMEOUT),
+            },
             readiness: Readiness::tcp(app),
             trust,
             serve: Settings::default(),
@@ -79,8 +86,7 @@ impl Config {
         }
     }
 
-    /// Lets `limit` requests at the app at a time (0 = no limit), and as many
-    /// wait as Knative does.
+    /// Sets the concurrency limit, and the queue depth that Knative derives from it. 0 means no limit.
     pub fn limit_to(&mut self, limit: u32) {
         self.container_concurrency = limit;
         self.queue_depth = (limit as usize).saturating_mul(QUEUE_DEPTH_PER_SLOT);

@@ -1,5 +1,5 @@
-//! Knative 1.15 to 1.18: separate telemetry variables, and a request timeout
-//! that ends when the response begins.
+//! Supports the controllers of Knative 1.15 to 1.18. They pass the telemetry settings in separate variables, and their
+//! request timeout ends when the response begins.
 
 use model::revision::{NO_LIMIT, Timeouts};
 use runtime::config::env::Env;
@@ -7,8 +7,9 @@ use serde_json::json;
 
 const METRICS_BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";
 
-/// These controllers always set the metrics backend; `OBSERVABILITY_CONFIG` replaced it in 1.19.
-pub(super) fn is_controller(env: &Env) -> bool {
+/// Returns whether such a controller has set the variables. It always sets the metrics backend, which
+/// `OBSERVABILITY_CONFIG` replaced in 1.19.
+pub(super) fn is_legacy_controller(env: &Env) -> bool {
     env.raw(METRICS_BACKEND).is_some() && env.raw("OBSERVABILITY_CONFIG").is_none_or(str::is_empty)
 }
 
@@ -18,10 +19,8 @@ pub(super) fn timeouts(timeouts: Timeouts) -> Timeouts {
     Timeouts { total: NO_LIMIT, response_start: Some(response_start), ..timeouts }
 }
 
-/// The equivalent `OBSERVABILITY_CONFIG`. Settings without an equivalent are added to `notices`.
+/// Returns the equivalent `OBSERVABILITY_CONFIG`. Settings without an equivalent are added to `notices`.
 pub(super) fn observability_config(env: &Env, notices: &mut Vec<String>) -> String {
-    // The controller writes booleans with Go's `FormatBool`.
-    let enabled = |name| env.text(name).eq_ignore_ascii_case("true");
     let backend = env.text(METRICS_BACKEND).to_ascii_lowercase();
     if !matches!(backend.as_str(), "" | "none" | "prometheus") {
         notices.push(format!(
@@ -35,14 +34,19 @@ pub(super) fn observability_config(env: &Env, notices: &mut Vec<String>) -> Stri
              TRACING_CONFIG_SAMPLE_RATE and TRACING_CONFIG_DEBUG have no effect"
         ));
     }
-    if enabled("ENABLE_PROFILING") {
+    if is_enabled(env, "ENABLE_PROFILING") {
         notices.push("ENABLE_PROFILING has no effect; there is no profiling port".to_owned());
     }
     let config = json!({
         "requestMetrics": { "protocol": if backend == "prometheus" { "prometheus" } else { "none" } },
-        "enableRequestLog": enabled("SERVING_ENABLE_REQUEST_LOG"),
-        "enableProbeRequestLog": enabled("SERVING_ENABLE_PROBE_REQUEST_LOG"),
+        "enableRequestLog": is_enabled(env, "SERVING_ENABLE_REQUEST_LOG"),
+        "enableProbeRequestLog": is_enabled(env, "SERVING_ENABLE_PROBE_REQUEST_LOG"),
         "requestLogTemplate": env.raw("SERVING_REQUEST_LOG_TEMPLATE"),
     });
     config.to_string()
+}
+
+/// Reads a boolean, which the controller writes as `true` or `false` with Go's `FormatBool`.
+fn is_enabled(env: &Env, name: &str) -> bool {
+    env.text(name).eq_ignore_ascii_case("true")
 }

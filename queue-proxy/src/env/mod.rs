@@ -9,7 +9,7 @@ mod ports;
 mod tests;
 
 pub use ports::Ports;
-pub(crate) use ports::target;
+pub(crate) use ports::parse_target;
 
 use crate::config::{Config, QUEUE_DEPTH_PER_SLOT};
 use crate::readiness::Readiness;
@@ -30,12 +30,13 @@ const CERT_DIR: &str = "/var/lib/knative/certs";
 
 pub(crate) const PROGRESS_TIMEOUT: &str = "ZEROSCALE_PROGRESS_TIMEOUT";
 
+/// Everything that the program reads from its environment, except for the [`crate::Options`].
 #[derive(Clone)]
 pub struct Settings {
     pub config: Config,
     /// The listen addresses.
     pub ports: Ports,
-    /// TLS of the main port; `None` when there are no certificates.
+    /// The main port's TLS settings, or `None` if there are no certificates.
     pub tls: Option<http_proxy::net::tls::Settings>,
     /// The pod and revision names, for telemetry.
     pub identity: Identity,
@@ -55,22 +56,24 @@ pub struct Log {
     pub level: String,
 }
 
-/// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
-/// `env` has none. `exists` checks for a file.
+/// Reads all settings, and collects the errors in `env`. `exists` returns whether a file exists.
+///
+/// An invalid value is replaced by a valid one, so that one pass finds every error. Use the result only if `env` has no
+/// errors.
 pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
     let ports = Ports::read(env, compat);
-    let app = app(env, compat);
-    let tls = tls(env, compat, exists);
-    ports::differ(env, &ports, tls.is_some(), app, compat);
+    let app = read_app_address(env, compat);
+    let tls = read_tls(env, compat, exists);
+    ports::reject_clashes(env, &ports, tls.is_some(), app, compat);
     let configuration = env.required("SERVING_CONFIGURATION");
     let pod_ip = env.required("SERVING_POD_IP");
     let log = Log { config: env.required("SERVING_LOGGING_CONFIG"), level: env.required("SERVING_LOGGING_LEVEL") };
-    let mut config = config(env, app, compat);
-    if legacy::is_controller(env) {
+    let mut config = read_config(env, app, compat);
+    if legacy::is_legacy_controller(env) {
         config.timeouts = legacy::timeouts(config.timeouts);
     }
-    let mut observe = observability(env, compat);
+    let mut observe = read_observability(env, compat);
     ports::disable_clashing_metrics(&mut observe, &ports, tls.is_some(), app);
     let identity = Identity {
         namespace: config.revision.namespace.clone(),
@@ -83,128 +86,144 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     Settings { config, ports, tls, identity, observe, http1: Http1::read(env), log }
 }
 
-/// As in Knative, TLS is enabled, and its variables are read, only if certificates exist.
-fn tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<http_proxy::net::tls::Settings> {
+/// Reads the TLS settings. As in Knative, TLS is enabled and its variables are read only if the certificate files
+/// exist.
+fn read_tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Option<http_proxy::net::tls::Settings> {
     let folder = env.raw("ZEROSCALE_CERT_DIR").filter(|text| !text.is_empty()).unwrap_or(CERT_DIR).to_owned();
     let files = http_proxy::net::tls::Settings::of(Path::new(&folder));
-    let there = exists(&files.certificate) && exists(&files.key);
-    there.then(|| http_proxy::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
+    if !exists(&files.certificate) || !exists(&files.key) {
+        return None;
+    }
+    Some(http_proxy::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
 }
 
-fn config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
-    let namespace = name(env, "SERVING_NAMESPACE", compat);
-    let revision = name(env, "SERVING_REVISION", compat);
-    let pod = name(env, "SERVING_POD", compat);
-    let mut config = Config::new(pod, RevisionId::new(namespace, revision), app, trust(env, compat));
+fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
+    let namespace = read_name(env, "SERVING_NAMESPACE", compat);
+    let revision = read_name(env, "SERVING_REVISION", compat);
+    let pod = read_name(env, "SERVING_POD", compat);
+    let mut config = Config::new(pod, RevisionId::new(namespace, revision), app, read_trust(env, compat));
     config.compat = compat;
     config.in_pod = true;
     config.full_duplex = env.flag("ENABLE_HTTP_FULL_DUPLEX");
-    config.limit_to(concurrency(env));
+    config.limit_to(read_concurrency(env));
     if let Some(depth) = env.own_form("ZEROSCALE_QUEUE_DEPTH", "number of requests") {
         config.queue_depth = depth;
     }
     if let Some(limit) = http_proxy::config::head_limit::read_head_limit(env) {
         config.serve.head_bytes_max = limit;
     }
-    let settle = env.duration("ZEROSCALE_DRAIN_SETTLE");
-    config.timeouts = timeouts(env, compat);
-    let limit = Some(config.timeouts.total).filter(|limit| *limit != NO_LIMIT);
-    config.drain = Rules::new(compat, settle, limit);
+    let quiet_period = env.duration("ZEROSCALE_DRAIN_SETTLE");
+    config.timeouts = read_timeouts(env, compat);
+    config.drain = Rules::new(compat, quiet_period, unless_unlimited(config.timeouts.total));
     if let Some(limit) = env.duration("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT") {
         config.tunnel_timeout = limit;
     }
-    config.connect_retry = match (env.duration("ZEROSCALE_CONNECT_RETRY"), compat) {
-        (Some(span), _) => span,
-        (None, Compat::Better) => config.connect_retry,
-        (None, Compat::Strict) => Duration::ZERO,
-    };
-    config.readiness = readiness(env, app, compat);
-    config.stats_push = env.own("ZEROSCALE_STATS_ADDR", target);
+    if let Some(duration) = env.duration("ZEROSCALE_CONNECT_RETRY") {
+        config.connect_retry = duration;
+    } else if compat == Compat::Strict {
+        config.connect_retry = Duration::ZERO;
+    }
+    config.readiness = read_readiness(env, app, compat);
+    config.stats_push = env.own("ZEROSCALE_STATS_ADDR", parse_target);
     config
 }
 
-/// Knative's controller sets neither list, so an unset list trusts every peer.
-fn trust(env: &mut Env, compat: Compat) -> Trust {
-    let mut list = |name| env.own(name, str::parse::<Ranges>).unwrap_or_else(Ranges::everybody);
-    let trust = Trust { peers: list("ZEROSCALE_TRUSTED_PEERS"), proxies: list("ZEROSCALE_TRUSTED_PROXIES") };
-    if compat == Compat::Strict { Trust::everybody() } else { trust }
+/// Reads the trusted peers and proxies. Knative's controller sets neither list, so an unset list trusts everybody.
+/// Strict mode checks the lists for errors, but always trusts everybody.
+fn read_trust(env: &mut Env, compat: Compat) -> Trust {
+    let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
+    let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
+    if compat == Compat::Strict { Trust::everybody() } else { Trust { peers, proxies } }
 }
 
-/// A required name. Like Knative, strict mode accepts an empty one.
-fn name(env: &mut Env, name: &str, compat: Compat) -> String {
-    let text = env.required(name);
-    if text.is_empty() && compat == Compat::Better && env.raw(name).is_some() {
-        env.fault(format!("{name}: must not be empty"));
+/// Reads a required name. Like Knative, strict mode accepts an empty one.
+fn read_name(env: &mut Env, variable: &str, compat: Compat) -> String {
+    let name = env.required(variable);
+    if compat == Compat::Better && env.raw(variable) == Some("") {
+        env.fault(format!("{variable}: must not be empty"));
     }
-    text
+    name
 }
 
-fn app(env: &mut Env, compat: Compat) -> SocketAddr {
+fn read_app_address(env: &mut Env, compat: Compat) -> SocketAddr {
     let ip = env.own_form("ZEROSCALE_APP_ADDR", "IP address").unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-    let port = match ports::required(env, "USER_PORT", compat) {
-        // Knative's dialer treats an empty port as 80.
-        0 if compat == Compat::Strict => 80,
-        0 => {
-            if env.raw("USER_PORT") == Some("0") {
-                env.fault("USER_PORT: the app cannot listen on port 0");
-            }
-            80
-        }
-        port => port,
-    };
-    SocketAddr::new(ip, port)
+    let port = ports::read_required(env, "USER_PORT", compat);
+    if compat == Compat::Better && env.raw("USER_PORT") == Some("0") {
+        env.fault("USER_PORT: the app cannot listen on port 0");
+    }
+    // An empty port is read as 0, and Knative's dialer treats it as 80.
+    SocketAddr::new(ip, if port == 0 { 80 } else { port })
 }
 
-/// The concurrency limit. Values below 1 mean unlimited.
-fn concurrency(env: &mut Env) -> u32 {
+/// Reads the concurrency limit. A value below 1 means no limit, and is returned as 0.
+fn read_concurrency(env: &mut Env) -> u32 {
     let limit = env.required_int("CONTAINER_CONCURRENCY").max(0);
-    u32::try_from(limit)
-        .ok()
-        .filter(|limit| (*limit as usize).checked_mul(QUEUE_DEPTH_PER_SLOT + 1).is_some())
-        .unwrap_or_else(|| {
-            env.fault(format!("CONTAINER_CONCURRENCY: {limit} is too large; use 0 for no limit"));
-            0
-        })
+    // The slots and the places in the queue must together fit in a `usize`.
+    if let Ok(slots) = u32::try_from(limit)
+        && (slots as usize).checked_mul(QUEUE_DEPTH_PER_SLOT + 1).is_some()
+    {
+        return slots;
+    }
+    env.fault(format!("CONTAINER_CONCURRENCY: {limit} is too large; use 0 for no limit"));
+    0
 }
 
-fn timeouts(env: &mut Env, compat: Compat) -> Timeouts {
-    let total = env.required_int("REVISION_TIMEOUT_SECONDS");
-    let total = match (positive(env, "REVISION_TIMEOUT_SECONDS", total, compat), compat) {
-        // A ScaledService without a request timeout gets Knative's.
-        (None, Compat::Strict) if env.raw(PROGRESS_TIMEOUT).is_some() => DEFAULT_REQUEST_TIMEOUT,
-        // Knative then times out every request immediately.
-        (None, Compat::Strict) => Duration::ZERO,
-        (None, Compat::Better) => NO_LIMIT,
-        (Some(total), _) => total,
-    };
-    let mut optional = |name| {
-        let seconds = env.int(name).unwrap_or_default();
-        positive(env, name, seconds, compat)
-    };
-    let response_start = optional("REVISION_RESPONSE_START_TIMEOUT_SECONDS");
-    let idle = optional("REVISION_IDLE_TIMEOUT_SECONDS");
+fn read_timeouts(env: &mut Env, compat: Compat) -> Timeouts {
+    let total = read_request_timeout(env, compat);
+    let response_start = read_optional_timeout(env, "REVISION_RESPONSE_START_TIMEOUT_SECONDS", compat);
+    let idle = read_optional_timeout(env, "REVISION_IDLE_TIMEOUT_SECONDS", compat);
     let upgrade = match env.duration("ZEROSCALE_UPGRADE_TIMEOUT") {
         Some(Duration::ZERO) => None,
-        Some(limit) => Some(limit),
-        None => Some(total).filter(|total| *total != NO_LIMIT),
+        Some(timeout) => Some(timeout),
+        None => unless_unlimited(total),
     };
     Timeouts { total, response_start, idle, upgrade }
 }
 
-/// A timeout in seconds. `None` for 0, and for negative values, which only strict mode accepts.
-fn positive(env: &mut Env, name: &str, seconds: i64, compat: Compat) -> Option<Duration> {
-    if seconds < 0 && compat == Compat::Better {
-        env.fault(format!("{name}: must not be negative, but is {seconds}"));
+fn read_request_timeout(env: &mut Env, compat: Compat) -> Duration {
+    let seconds = env.required_int("REVISION_TIMEOUT_SECONDS");
+    if let Some(timeout) = timeout_from_seconds(env, "REVISION_TIMEOUT_SECONDS", seconds, compat) {
+        return timeout;
     }
-    let seconds = u64::try_from(seconds).ok().filter(|seconds| *seconds > 0)?;
-    Some(Duration::from_secs(seconds).min(NO_LIMIT))
+    if compat == Compat::Better {
+        return NO_LIMIT;
+    }
+    // Zeroscale's controller sets this variable for a ScaledService without a request timeout. Such a service gets
+    // Knative's default.
+    if env.raw(PROGRESS_TIMEOUT).is_some() {
+        return DEFAULT_REQUEST_TIMEOUT;
+    }
+    // Without a timeout, Knative times out every request immediately.
+    Duration::ZERO
 }
 
-fn observability(env: &mut Env, compat: Compat) -> observe::Config {
+fn read_optional_timeout(env: &mut Env, variable: &str, compat: Compat) -> Option<Duration> {
+    let seconds = env.int(variable).unwrap_or_default();
+    timeout_from_seconds(env, variable, seconds, compat)
+}
+
+/// Converts the value of `variable` to a timeout. Returns `None` for 0 and for a negative value, which only strict mode
+/// accepts.
+fn timeout_from_seconds(env: &mut Env, variable: &str, seconds: i64, compat: Compat) -> Option<Duration> {
+    if seconds < 0 && compat == Compat::Better {
+        env.fault(format!("{variable}: must not be negative, but is {seconds}"));
+    }
+    if seconds <= 0 {
+        return None;
+    }
+    Some(Duration::from_secs(seconds.unsigned_abs()).min(NO_LIMIT))
+}
+
+fn unless_unlimited(timeout: Duration) -> Option<Duration> {
+    if timeout == NO_LIMIT { None } else { Some(timeout) }
+}
+
+fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
     let mut notices = Vec::new();
-    let text = match legacy::is_controller(env) {
-        true => legacy::observability_config(env, &mut notices),
-        false => env.text("OBSERVABILITY_CONFIG"),
+    let text = if legacy::is_legacy_controller(env) {
+        legacy::observability_config(env, &mut notices)
+    } else {
+        env.text("OBSERVABILITY_CONFIG")
     };
     if let Some(port) = env.raw("AGGREGATE_PROMETHEUS_METRICS_PORT").filter(|port| !port.is_empty()) {
         notices.push(format!(
@@ -217,10 +236,10 @@ fn observability(env: &mut Env, compat: Compat) -> observe::Config {
     config
 }
 
-fn readiness(env: &mut Env, app: SocketAddr, compat: Compat) -> Readiness {
-    let several = env.flag("ENABLE_MULTI_CONTAINER_PROBES");
+fn read_readiness(env: &mut Env, app: SocketAddr, compat: Compat) -> Readiness {
+    let is_list = env.flag("ENABLE_MULTI_CONTAINER_PROBES");
     let detect_http2 = env.flag("ENABLE_HTTP2_AUTO_DETECTION");
-    match Readiness::parse(&env.text("SERVING_READINESS_PROBE"), several, app, compat) {
+    match Readiness::parse(&env.text("SERVING_READINESS_PROBE"), is_list, app, compat) {
         Ok(readiness) => Readiness { detect_http2, ..readiness },
         Err(fault) => {
             env.fault(format!("SERVING_READINESS_PROBE: {fault}"));

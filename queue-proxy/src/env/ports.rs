@@ -6,11 +6,12 @@ use observe::config::Metrics;
 use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Knative's fixed ports.
-const ADMIN: u16 = 8022;
-const AUTOMETRIC: u16 = 9090;
+/// Knative's fixed admin port.
+const DEFAULT_ADMIN_PORT: u16 = 8022;
+/// Knative's fixed port for stats.
+const DEFAULT_AUTOMETRIC_PORT: u16 = 9090;
 
-/// Addresses of the listeners. Port 0 lets the system choose.
+/// The addresses of the listeners. Port 0 lets the system choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports {
     /// The IP address of all listeners (`ZEROSCALE_BIND`); by default every IPv6 and IPv4 address.
@@ -19,11 +20,12 @@ pub struct Ports {
     pub serving: u16,
     /// The main port over TLS (`QUEUE_SERVING_TLS_PORT`).
     pub serving_tls: u16,
-    /// The stop hook (8022; `ZEROSCALE_ADMIN_PORT`).
+    /// The port for the app's preStop hook (`ZEROSCALE_ADMIN_PORT`), 8022 by default.
     pub admin: u16,
-    /// The stats that the autoscaler scrapes (9090; `ZEROSCALE_METRICS_PORT`).
+    /// The port from which the autoscaler scrapes stats (`ZEROSCALE_METRICS_PORT`), 9090 by default.
     pub autometric: u16,
-    /// The busy lease (`ZEROSCALE_LEASE_PORT`); `None` if disabled, as it always is in strict mode.
+    /// The port of the busy lease (`ZEROSCALE_LEASE_PORT`), or `None` if it is disabled, as it always is in strict
+    /// mode.
     pub lease: Option<u16>,
 }
 
@@ -31,10 +33,10 @@ impl Ports {
     pub(super) fn read(env: &mut Env, compat: Compat) -> Ports {
         Ports {
             bind: env.own_form("ZEROSCALE_BIND", "IP address").unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
-            serving: required(env, "QUEUE_SERVING_PORT", compat),
-            serving_tls: required(env, "QUEUE_SERVING_TLS_PORT", compat),
-            admin: env.own_form("ZEROSCALE_ADMIN_PORT", "port").unwrap_or(ADMIN),
-            autometric: env.own_form("ZEROSCALE_METRICS_PORT", "port").unwrap_or(AUTOMETRIC),
+            serving: read_required(env, "QUEUE_SERVING_PORT", compat),
+            serving_tls: read_required(env, "QUEUE_SERVING_TLS_PORT", compat),
+            admin: env.own_form("ZEROSCALE_ADMIN_PORT", "port").unwrap_or(DEFAULT_ADMIN_PORT),
+            autometric: env.own_form("ZEROSCALE_METRICS_PORT", "port").unwrap_or(DEFAULT_AUTOMETRIC_PORT),
             lease: match env.own_form("ZEROSCALE_LEASE_PORT", "port") {
                 Some(port) if compat == Compat::Better => Some(port),
                 _ => None,
@@ -42,7 +44,7 @@ impl Ports {
         }
     }
 
-    /// Always loopback, because only the app may take the lease.
+    /// Returns the lease port's IP address. It is always loopback, because only the app may take the lease.
     pub fn lease_ip(&self) -> IpAddr {
         if self.bind.is_loopback() { self.bind } else { IpAddr::V4(Ipv4Addr::LOCALHOST) }
     }
@@ -52,8 +54,8 @@ impl Ports {
     }
 }
 
-/// A required port; 0 if the variable is empty.
-pub(super) fn required(env: &mut Env, name: &str, compat: Compat) -> u16 {
+/// Reads a required port. Returns 0 if the variable is missing, empty or invalid.
+pub(super) fn read_required(env: &mut Env, name: &str, compat: Compat) -> u16 {
     let text = env.required(name);
     if text.is_empty() {
         // A missing variable has already been reported.
@@ -68,61 +70,75 @@ pub(super) fn required(env: &mut Env, name: &str, compat: Compat) -> u16 {
     })
 }
 
+/// An address that is in use, and the variable that sets its port.
+struct Listener {
+    variable: &'static str,
+    address: SocketAddr,
+}
+
 /// Rejects listeners that share a port, or that use the app's port and would forward to themselves.
-pub(super) fn differ(env: &mut Env, ports: &Ports, tls: bool, app: SocketAddr, compat: Compat) {
+pub(super) fn reject_clashes(env: &mut Env, ports: &Ports, has_tls: bool, app: SocketAddr, compat: Compat) {
     if compat == Compat::Strict {
         return;
     }
-    let ours = listeners(ports, tls);
-    for (at, (name, address)) in ours.iter().enumerate().filter(|(_, (_, address))| address.port() != 0) {
-        for (other, _) in ours[..at].iter().filter(|(_, other)| clash(*other, *address)) {
-            env.fault(format!("{name}: {} is taken by {other}", address.port()));
+    let listeners = listeners(ports, has_tls);
+    for (index, &Listener { variable, address }) in listeners.iter().enumerate() {
+        for earlier in &listeners[..index] {
+            if clash(address, earlier.address) {
+                env.fault(format!("{variable}: {} is taken by {}", address.port(), earlier.variable));
+            }
         }
-        if clash(*address, app) {
-            env.fault(format!("{name}: {} is the app's own port (USER_PORT)", address.port()));
+        if clash(address, app) {
+            env.fault(format!("{variable}: {} is the app's own port (USER_PORT)", address.port()));
         }
     }
 }
 
 /// Turns the Prometheus listener off if it would take the port of the app or of another listener.
-pub(super) fn disable_clashing_metrics(observe: &mut observe::Config, ports: &Ports, tls: bool, app: SocketAddr) {
-    let Metrics::Prometheus(listener) = &observe.metrics else { return };
-    let wanted = SocketAddr::new(listener.host.parse().unwrap_or(ports.bind), listener.port);
-    let mut taken = listeners(ports, tls).into_iter().chain([("USER_PORT", app)]);
-    if let Some((name, _)) = taken.find(|(_, address)| wanted.port() != 0 && clash(*address, wanted)) {
+pub(super) fn disable_clashing_metrics(observe: &mut observe::Config, ports: &Ports, has_tls: bool, app: SocketAddr) {
+    let Metrics::Prometheus(prometheus) = &observe.metrics else { return };
+    let address = SocketAddr::new(prometheus.host.parse().unwrap_or(ports.bind), prometheus.port);
+    let app = Listener { variable: "USER_PORT", address: app };
+    let mut others = listeners(ports, has_tls).into_iter().chain([app]);
+    if let Some(other) = others.find(|other| clash(address, other.address)) {
         observe.metrics = Metrics::Off;
         observe.notices.push(format!(
-            "OBSERVABILITY_CONFIG: requestMetrics.endpoint (or METRICS_PROMETHEUS_PORT): port {} is taken by {name}; \
+            "OBSERVABILITY_CONFIG: requestMetrics.endpoint (or METRICS_PROMETHEUS_PORT): port {} is taken by {}; \
              metrics are off",
-            wanted.port()
+            address.port(),
+            other.variable
         ));
     }
 }
 
-/// The listeners that the sidecar cannot start without, by variable. An unused one has port 0.
-fn listeners(ports: &Ports, tls: bool) -> [(&'static str, SocketAddr); 5] {
+/// Returns the listeners without which the sidecar cannot start. A listener that is not used has port 0.
+fn listeners(ports: &Ports, has_tls: bool) -> [Listener; 5] {
+    let tls_port = if has_tls { ports.serving_tls } else { 0 };
+    let lease = SocketAddr::new(ports.lease_ip(), ports.lease.unwrap_or(0));
     [
-        ("QUEUE_SERVING_PORT", ports.address(ports.serving)),
-        ("QUEUE_SERVING_TLS_PORT", ports.address(if tls { ports.serving_tls } else { 0 })),
-        ("ZEROSCALE_ADMIN_PORT", ports.address(ports.admin)),
-        ("ZEROSCALE_METRICS_PORT", ports.address(ports.autometric)),
-        ("ZEROSCALE_LEASE_PORT", SocketAddr::new(ports.lease_ip(), ports.lease.unwrap_or(0))),
+        Listener { variable: "QUEUE_SERVING_PORT", address: ports.address(ports.serving) },
+        Listener { variable: "QUEUE_SERVING_TLS_PORT", address: ports.address(tls_port) },
+        Listener { variable: "ZEROSCALE_ADMIN_PORT", address: ports.address(ports.admin) },
+        Listener { variable: "ZEROSCALE_METRICS_PORT", address: ports.address(ports.autometric) },
+        Listener { variable: "ZEROSCALE_LEASE_PORT", address: lease },
     ]
 }
 
-/// Whether two listeners would conflict.
-fn clash(one: SocketAddr, other: SocketAddr) -> bool {
-    let everywhere = one.ip().is_unspecified() || other.ip().is_unspecified();
-    one.port() == other.port() && (everywhere || one.ip() == other.ip())
+/// Returns whether two addresses cannot both be bound. Port 0 never clashes, because the system chooses a free port.
+fn clash(first: SocketAddr, second: SocketAddr) -> bool {
+    let same_port = first.port() != 0 && first.port() == second.port();
+    let ips_overlap = first.ip().is_unspecified() || second.ip().is_unspecified() || first.ip() == second.ip();
+    same_port && ips_overlap
 }
 
-/// `host:port`.
-pub(crate) fn target(text: &str) -> Result<Target, String> {
-    let authority: Option<http::uri::Authority> = text.parse().ok();
-    let found = authority.and_then(|authority| {
-        let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-        let port = authority.port_u16().filter(|port| *port != 0)?;
-        (!host.is_empty()).then_some(Target { host, port })
-    });
-    found.ok_or_else(|| format!("`{text}` is not an address such as autoscaler.knative-serving:8080"))
+/// Parses `host:port`.
+pub(crate) fn parse_target(text: &str) -> Result<Target, String> {
+    if let Ok(authority) = text.parse::<http::uri::Authority>() {
+        let host = authority.host().trim_start_matches('[').trim_end_matches(']');
+        let port = authority.port_u16().unwrap_or(0);
+        if !host.is_empty() && port != 0 {
+            return Ok(Target { host: host.to_owned(), port });
+        }
+    }
+    Err(format!("`{text}` is not an address such as autoscaler.knative-serving:8080"))
 }
