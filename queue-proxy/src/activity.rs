@@ -1,100 +1,110 @@
-//! What a pod is doing, for a program that runs the sidecar in its own process and decides which pods to stop.
+//! Tracks what the pod of an embedded sidecar is doing, so that the sidecar's owner can decide which pods to stop.
 
 use model::moment::Moment;
 use parking_lot::Mutex;
 use runtime::clock;
 use std::collections::BTreeMap;
 
-/// The sidecar writes it, and its owner reads it.
+/// A pod's requests and background work. The sidecar records them, and its owner reads them.
 #[derive(Debug, Default)]
-pub struct Activity(Mutex<State>);
+pub struct Activity {
+    state: Mutex<State>,
+}
 
 #[derive(Debug, Default)]
 struct State {
     /// The number of requests in progress, by the Unix second of their arrival.
     requests: BTreeMap<u32, u32>,
-    /// Upgraded connections and event streams, which are not among `requests`.
+    /// The number of upgraded connections and event streams. They are not counted in `requests`.
     endless: u32,
+    /// When the busy lease expires.
     lease_until: Option<Moment>,
+    /// Whether the owner has measured that the app is using the CPU.
     uses_cpu: bool,
 }
 
-/// How [`Activity`] has counted a request.
+/// The record of one counted request, which [`Activity::leave`] needs to remove the request again.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry {
+    /// The Unix second in which the request arrived.
     second: u32,
-    pub(crate) span: Span,
+    pub(crate) lifespan: Lifespan,
 }
 
 /// Whether a request is expected to end.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Span {
+pub(crate) enum Lifespan {
     Finite,
-    /// It is a GET, and so endless if its response is an event stream. Other methods stream a result, which ends.
-    ByResponse,
-    /// It is an upgrade, or asks for an event stream.
+    /// The request is a GET, which becomes endless if its response is an event stream. With any other method an event
+    /// stream carries a result, and so it ends.
+    DependsOnResponse,
+    /// The request is an upgrade, or asks for an event stream.
     Endless,
 }
 
 impl Activity {
-    /// When the oldest request that is expected to end arrived, rounded down to the second.
+    /// Returns the arrival time of the oldest request that is expected to end, rounded down to the second.
     pub fn oldest_request(&self) -> Option<Moment> {
-        let second = *self.0.lock().requests.keys().next()?;
+        let second = *self.state.lock().requests.keys().next()?;
         Some(Moment::from_unix_millis(i64::from(second) * 1000))
     }
 
-    /// The number of requests that are expected to end.
+    /// Returns the number of requests that are expected to end.
     pub fn requests(&self) -> u32 {
-        self.0.lock().requests.values().sum()
+        self.state.lock().requests.values().sum()
     }
 
-    /// The number of upgraded connections and event streams, which may never end.
+    /// Returns the number of upgraded connections and event streams, which may never end.
     pub fn endless(&self) -> u32 {
-        self.0.lock().endless
+        self.state.lock().endless
     }
 
     pub fn has_lease(&self) -> bool {
-        self.0.lock().lease_until.is_some_and(|until| until > clock::now())
+        self.state.lock().lease_until.is_some_and(|until| until > clock::now())
     }
 
-    /// Whether the app works in the background, by its lease or its CPU use.
+    /// Returns whether the app works in the background: it holds the busy lease, or it uses the CPU.
     pub fn is_busy(&self) -> bool {
-        let uses_cpu = self.0.lock().uses_cpu;
+        let uses_cpu = self.state.lock().uses_cpu;
         uses_cpu || self.has_lease()
     }
 
     pub fn set_uses_cpu(&self, uses_cpu: bool) {
-        self.0.lock().uses_cpu = uses_cpu;
+        self.state.lock().uses_cpu = uses_cpu;
     }
 
     pub(crate) fn set_lease(&self, until: Option<Moment>) {
-        self.0.lock().lease_until = until;
+        self.state.lock().lease_until = until;
     }
 
-    pub(crate) fn enter(&self, at: Moment, span: Span) -> Entry {
+    /// Counts a request until its entry is passed to [`Activity::leave`].
+    pub(crate) fn enter(&self, at: Moment, lifespan: Lifespan) -> Entry {
         let second = u32::try_from(at.unix_seconds()).unwrap_or_default();
-        let mut state = self.0.lock();
-        if span == Span::Endless {
+        let mut state = self.state.lock();
+        if lifespan == Lifespan::Endless {
             state.endless += 1;
         } else {
             *state.requests.entry(second).or_default() += 1;
         }
-        Entry { second, span }
+        Entry { second, lifespan }
     }
 
-    pub(crate) fn leave(&self, Entry { second, span }: Entry) {
-        let mut state = self.0.lock();
-        if span == Span::Endless {
+    pub(crate) fn leave(&self, Entry { second, lifespan }: Entry) {
+        let mut state = self.state.lock();
+        if lifespan == Lifespan::Endless {
             state.endless -= 1;
-        } else if let Some(count @ 2..) = state.requests.get_mut(&second) {
-            *count -= 1;
-        } else {
-            state.requests.remove(&second);
+            return;
+        }
+        match state.requests.get_mut(&second) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                state.requests.remove(&second);
+            }
         }
     }
 }
 
-/// Two sidecars have the same options only if they share their activity.
+/// Compares by identity, so that two `Options` are equal only if they share one `Activity`.
 impl PartialEq for Activity {
     fn eq(&self, other: &Activity) -> bool {
         std::ptr::eq(self, other)
@@ -103,7 +113,7 @@ impl PartialEq for Activity {
 
 impl Eq for Activity {}
 
-/// `Options` was released as unwind safe. No update of the state can panic halfway.
+/// The public API promises that `Options` is unwind safe. That holds, because no update of the state can panic halfway.
 impl std::panic::RefUnwindSafe for Activity {}
 
 #[cfg(test)]
@@ -114,8 +124,8 @@ mod tests {
     fn the_oldest_request_is_known_whichever_ends_first() {
         let activity = Activity::default();
         let at = Moment::from_unix_millis;
-        let socket = activity.enter(at(1000), Span::Endless);
-        let [first, second, third] = [2100, 2900, 5000].map(|millis| activity.enter(at(millis), Span::Finite));
+        let socket = activity.enter(at(1000), Lifespan::Endless);
+        let [first, second, third] = [2100, 2900, 5000].map(|millis| activity.enter(at(millis), Lifespan::Finite));
         assert_eq!((activity.requests(), activity.endless()), (3, 1));
         for (ended, oldest) in [(first, Some(at(2000))), (second, Some(at(5000))), (third, None), (socket, None)] {
             activity.leave(ended);

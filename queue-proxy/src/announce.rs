@@ -1,9 +1,10 @@
-//! Reports the app's first readiness to the activators, which would otherwise
-//! learn the pod's address from the API server up to a second later. A failure
-//! costs only that second.
+//! Tells the activators when the app first becomes ready.
+//!
+//! The activators would otherwise learn the pod's address from the API server, up to a second later. A failed
+//! announcement costs only that second.
 
 use crate::Options;
-use crate::push::{self, AGENT};
+use crate::push::{self, USER_AGENT};
 use crate::readiness::Target;
 use crate::sidecar::Sidecar;
 use http::Request;
@@ -28,13 +29,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The app is probed every hundredth of the time that it has taken so far, within these bounds.
-const PROBE_PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+/// The shortest pause between two probes of the starting app.
+const PROBE_PAUSE_MIN: Duration = Duration::from_millis(5);
+/// The longest pause between two probes of the starting app.
+const PROBE_PAUSE_MAX: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often an announcement is tried at each activator.
 const ATTEMPTS: u32 = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The reply is empty.
-const REPLY_BYTES_MAX: usize = 64;
+/// The size limit of an activator's response. A valid response is empty.
+const RESPONSE_BYTES_MAX: usize = 64;
 
 /// Where Knative mounts the token when `queue-sidecar-token-audiences` names our audience.
 const KNATIVE_TOKEN: &str = "/var/run/secrets/tokens/zeroscale.dev";
@@ -42,47 +46,56 @@ const KNATIVE_TOKEN: &str = "/var/run/secrets/tokens/zeroscale.dev";
 const KNATIVE_LIST_PORT: u16 = 8008;
 const LIST_BYTES_MAX: usize = 4096;
 
-/// How the activators are found.
+/// Where the sidecar finds the activators, and the token that it sends to them.
 pub(crate) struct Activators {
     name: Target,
-    /// The name leads to one activator, which lists all. Otherwise it resolves to all.
-    lists: bool,
+    discovery: Discovery,
     token_file: Option<PathBuf>,
 }
 
+enum Discovery {
+    /// The name resolves to the addresses of all activators.
+    Dns,
+    /// The name leads to one activator, which serves a list of all activators.
+    List,
+}
+
 impl Activators {
-    pub(crate) fn of(options: &Options, compat: Compat) -> Option<Activators> {
+    /// Returns `None` if this sidecar does not announce its readiness.
+    pub(crate) fn from_options(options: &Options, compat: Compat) -> Option<Activators> {
         if let Some(name) = options.announce_to.clone() {
-            return Some(Activators { name, lists: false, token_file: options.token_file.clone() });
+            return Some(Activators { name, discovery: Discovery::Dns, token_file: options.token_file.clone() });
         }
-        let host = format!("activator-service.{}.svc", options.knative_namespace.as_ref()?);
-        let name = Target { host, port: KNATIVE_LIST_PORT };
-        let token_file = Some(KNATIVE_TOKEN.into());
-        (compat == Compat::Better && Path::new(KNATIVE_TOKEN).exists()).then_some(Activators {
-            name,
-            lists: true,
-            token_file,
-        })
+        let namespace = options.knative_namespace.as_ref()?;
+        if compat == Compat::Strict || !Path::new(KNATIVE_TOKEN).exists() {
+            return None;
+        }
+        let name = Target { host: format!("activator-service.{namespace}.svc"), port: KNATIVE_LIST_PORT };
+        Some(Activators { name, discovery: Discovery::List, token_file: Some(KNATIVE_TOKEN.into()) })
     }
 
     async fn addresses(&self, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let resolved = push::resolve(&self.name).await.map_err(|error| error.to_string())?;
-        if !self.lists {
-            return Ok(resolved);
+        match self.discovery {
+            Discovery::Dns => Ok(resolved),
+            Discovery::List => {
+                let Some(service) = resolved.first() else { return Ok(BTreeSet::new()) };
+                timeout(CALL_TIMEOUT, self.fetch_list(*service, worker)).await.map_err(|elapsed| elapsed.to_string())?
+            }
         }
-        let Some(service) = resolved.first() else { return Ok(resolved) };
-        timeout(CALL_TIMEOUT, self.list(*service, worker)).await.map_err(|elapsed| elapsed.to_string())?
     }
 
-    /// Knative's own activator responds with 404, which is an empty list.
-    async fn list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
+    /// Fetches the activators' addresses, one per line. Knative's own activator responds with a 404, whose body yields
+    /// an empty list.
+    async fn fetch_list(&self, service: SocketAddr, worker: &Worker) -> Result<BTreeSet<SocketAddr>, String> {
         let request = Request::get("/activators").header(HOST, &self.name.host).body(Body::empty());
         let request = request.map_err(|error| error.to_string())?;
-        let sent = worker.pool().deliver(service, request, &mut Delivery::new(Repeat::Never)).await;
-        let mut body = sent.map_err(|error| error.to_string())?.into_body();
+        let response = worker.pool().deliver(service, request, &mut Delivery::new(Repeat::Never)).await;
+        let mut body = response.map_err(|error| error.to_string())?.into_body();
         let mut text = Vec::new();
         while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-            text.extend(frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default());
+            let frame = frame.map_err(|error| error.to_string())?;
+            text.extend(frame.into_data().unwrap_or_default());
             if text.len() > LIST_BYTES_MAX {
                 return Err("the list is too long".to_owned());
             }
@@ -91,26 +104,36 @@ impl Activators {
     }
 }
 
+/// Probes the app until it is ready, and then tells each activator. The activators are looked up while the app starts.
 pub(crate) async fn run(sidecar: Arc<Sidecar>, worker: Worker, activators: Activators) {
     let ready = watch::Sender::new(false);
     let probing = async {
-        let began = Instant::now();
-        while !sidecar.probe(&worker).await {
-            sleep((began.elapsed() / 100).clamp(PROBE_PAUSE.0, PROBE_PAUSE.1)).await;
-        }
+        wait_until_ready(&sidecar, &worker).await;
         ready.send_replace(true);
     };
     let announcing = async {
         let addresses = activators.addresses(&worker).await.unwrap_or_else(|error| {
             tracing::warn!(name = activators.name.host, error, "cannot find the activators to announce readiness to");
-            Default::default()
+            BTreeSet::new()
         });
-        let to = |address| announce(sidecar.clone(), address, activators.token_file.clone(), ready.subscribe());
-        addresses.into_iter().map(to).collect::<JoinSet<()>>().join_all().await;
+        let mut tasks = JoinSet::new();
+        for address in addresses {
+            tasks.spawn(announce(sidecar.clone(), address, activators.token_file.clone(), ready.subscribe()));
+        }
+        tasks.join_all().await;
     };
     tokio::join!(probing, announcing);
 }
 
+/// Probes the app until it is ready. Each pause is a hundredth of the time that the start has taken so far.
+async fn wait_until_ready(sidecar: &Sidecar, worker: &Worker) {
+    let began = Instant::now();
+    while !sidecar.probe(worker).await {
+        sleep((began.elapsed() / 100).clamp(PROBE_PAUSE_MIN, PROBE_PAUSE_MAX)).await;
+    }
+}
+
+/// Tells one activator as soon as `ready` becomes true.
 async fn announce(
     sidecar: Arc<Sidecar>,
     activator: SocketAddr,
@@ -118,32 +141,34 @@ async fn announce(
     mut ready: watch::Receiver<bool>,
 ) {
     if !*ready.borrow() {
-        // Has the token reviewed while the app starts.
+        // An early "not ready" call lets the activator verify the token while the app is still starting.
         let _ = call(&sidecar, activator, token.as_deref(), false).await;
     }
     if ready.wait_for(|ready| *ready).await.is_err() {
         return;
     }
     for attempt in 1..=ATTEMPTS {
-        match call(&sidecar, activator, token.as_deref(), true).await {
-            Ok(()) => return,
-            Err(error) if attempt == ATTEMPTS => tracing::warn!(%activator, error, "cannot announce readiness"),
-            Err(_) => sleep(RETRY_PAUSE).await,
+        let Err(error) = call(&sidecar, activator, token.as_deref(), true).await else { return };
+        if attempt == ATTEMPTS {
+            tracing::warn!(%activator, error, "cannot announce readiness");
+        } else {
+            sleep(RETRY_PAUSE).await;
         }
     }
 }
 
+/// Sends one announcement on a new connection.
 async fn call(sidecar: &Sidecar, activator: SocketAddr, token: Option<&Path>, ready: bool) -> Result<(), String> {
     let service = &sidecar.config.revision;
     let announcement = Announcement { namespace: service.namespace.to_string(), name: service.name.to_string(), ready };
     let call = Call {
         authority: &activator.to_string(),
         path: ANNOUNCE,
-        user_agent: AGENT,
+        user_agent: USER_AGENT,
         fields: &token::headers(token)?,
         message: &proto::encode(&announcement),
         timeout: CALL_TIMEOUT,
-        answer_max: REPLY_BYTES_MAX,
+        answer_max: RESPONSE_BYTES_MAX,
     };
     let exchange = async {
         let stream = crate::readiness::connect(&activator.into()).await?;

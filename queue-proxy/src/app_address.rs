@@ -1,61 +1,76 @@
 //! Finds the address at which the app listens, if several are allowed.
 //!
-//! Apps trust connections from loopback, so an injected sidecar lists the pod's addresses first.
+//! Apps often grant more to connections from loopback. An injected sidecar therefore prefers the pod's addresses, and
+//! uses loopback only as a fallback.
 
-use crate::readiness::connect;
+use crate::readiness::{Target, connect};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// All addresses are local, so only a full accept queue or a packet filter takes this long.
+/// The timeout of one connection attempt. All addresses are local, so only a full accept queue or a packet filter takes
+/// this long.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the earlier addresses are tried again while a fallback is in use.
-const RECHECK: Duration = Duration::from_secs(1);
+/// How often the preferred addresses are tried again while a fallback is in use.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct AppAddress {
-    /// In order of preference; never empty.
+    /// The allowed addresses, in order of preference. There is at least one.
     candidates: Box<[SocketAddr]>,
+    /// The index of the candidate in use.
     chosen: AtomicUsize,
+    /// Whether a candidate has accepted a connection. It is true from the start if there are no fallbacks.
     found: AtomicBool,
 }
 
 impl AppAddress {
-    pub(crate) fn new(first: SocketAddr, fallbacks: &[IpAddr]) -> AppAddress {
-        let others = fallbacks.iter().filter(|ip| **ip != first.ip()).map(|ip| SocketAddr::new(*ip, first.port()));
+    pub(crate) fn new(preferred: SocketAddr, fallbacks: &[IpAddr]) -> AppAddress {
+        let mut candidates = vec![preferred];
+        for &ip in fallbacks {
+            if ip != preferred.ip() {
+                candidates.push(SocketAddr::new(ip, preferred.port()));
+            }
+        }
         let found = AtomicBool::new(fallbacks.is_empty());
-        AppAddress { candidates: [first].into_iter().chain(others).collect(), chosen: AtomicUsize::new(0), found }
+        AppAddress { candidates: candidates.into(), chosen: AtomicUsize::new(0), found }
     }
 
     pub(crate) fn get(&self) -> SocketAddr {
         self.candidates[self.chosen.load(Ordering::Relaxed)]
     }
 
-    /// Chooses the first address that accepts a connection, unless that is done. False if none does.
+    /// Chooses the first candidate that accepts a connection, unless the app has already been found. Returns false if
+    /// no candidate accepts.
     pub(crate) async fn find(&self) -> bool {
         if self.found.load(Ordering::Relaxed) {
             return true;
         }
         let Some(index) = self.first_open(self.candidates.len()).await else { return false };
-        // The app may have begun to listen on all addresses between two attempts.
-        self.chosen.store(self.first_open(index).await.unwrap_or(index), Ordering::Relaxed);
+        // The app may have begun to listen on all addresses between two attempts, so the earlier ones are tried again.
+        let index = self.first_open(index).await.unwrap_or(index);
+        self.chosen.store(index, Ordering::Relaxed);
         self.found.store(true, Ordering::Relaxed);
         true
     }
 
-    /// Leaves a fallback for an earlier address, since some apps listen on loopback alone while they initialize.
-    pub(crate) async fn follow(&self) {
+    /// Moves from a fallback to a more preferred address when that opens, and returns once the app is found at the
+    /// first candidate. Some apps listen only on loopback while they initialize.
+    pub(crate) async fn move_to_preferred(&self) {
         while !self.found.load(Ordering::Relaxed) || self.chosen.load(Ordering::Relaxed) > 0 {
-            sleep(RECHECK).await;
-            if let Some(index) = self.first_open(self.chosen.load(Ordering::Relaxed)).await {
+            sleep(RECHECK_INTERVAL).await;
+            let chosen = self.chosen.load(Ordering::Relaxed);
+            if let Some(index) = self.first_open(chosen).await {
                 self.chosen.store(index, Ordering::Relaxed);
             }
         }
     }
 
+    /// Tries the first `count` candidates in order, and returns the index of the first that accepts a connection.
     async fn first_open(&self, count: usize) -> Option<usize> {
         for (index, address) in self.candidates[..count].iter().enumerate() {
-            if matches!(timeout(CONNECT_TIMEOUT, connect(&(*address).into())).await, Ok(Ok(_))) {
+            let target = Target::from(*address);
+            if let Ok(Ok(_stream)) = timeout(CONNECT_TIMEOUT, connect(&target)).await {
                 return Some(index);
             }
         }
@@ -81,7 +96,7 @@ mod tests {
         let address = AppAddress::new(first, &[first.ip(), closed, last.ip()]);
         assert_eq!((address.find().await, address.get()), (true, last));
         let _preferred = TcpListener::bind(first).await.unwrap();
-        address.follow().await;
+        address.move_to_preferred().await;
         assert_eq!(address.get(), first);
 
         let both_open = AppAddress::new(first, &[last.ip()]);

@@ -1,6 +1,10 @@
-//! The shutdown order: the main port and its requests, tunnels, the busy lease and its port, the
-//! admin port, and last the stats port.
+//! The steps of a drain.
+//!
+//! The sidecar keeps serving until no request has arrived for the quiet period. It then closes the main port, and waits
+//! for the requests, the upgraded connections (tunnels) and the busy lease, in that order. The side ports close last:
+//! first the lease port, then the admin port, and at the end the stats port.
 
+use crate::activity::Activity;
 use crate::sidecar::Sidecar;
 use http_proxy::server::tunnel;
 use model::revision::NO_LIMIT;
@@ -13,32 +17,20 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// How long responses to the preStop hook get to be written before the admin port closes.
-const HOOK_RESPONSES: Duration = Duration::from_millis(10);
-/// How long a client of the admin or metrics ports may delay shutdown.
-const SIDE_PORT_MAX: Duration = Duration::from_millis(200);
-
+/// How long the responses to the preStop hook have to be written before the admin port closes.
+const HOOK_RESPONSE_GRACE: Duration = Duration::from_millis(10);
+/// How long a client of a side port may delay the shutdown.
+const SIDE_PORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a drain checks whether only event streams are left.
-const STREAMS_POLL: Duration = Duration::from_millis(100);
+const STREAMS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Ends the requests that would hold a drain for ever.
-pub(crate) async fn bound(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
+/// Waits for a drain, and then ends the requests that would make it last for ever. Never returns.
+pub(crate) async fn end_endless_requests(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
     shutdown.draining().await;
     if let Some(activity) = &sidecar.options.activity {
-        // An embedded sidecar's owner bounds the drain, and begins it early only to free the pod's place. Upgraded
-        // connections then end although a lease holds the rest. So do event streams, whose clients reconnect.
-        sleep(sidecar.config.tunnel_timeout).await;
-        sidecar.tunnels.drain();
-        while activity.requests() > 0 {
-            sleep(STREAMS_POLL).await;
-        }
-        sleep(tunnel::LAST_WORDS).await;
-        if activity.requests() == 0 && activity.endless() > 0 {
-            sidecar.closing.stop();
-            sidecar.tunnels.stop();
-        }
+        end_tunnels_and_streams(sidecar, activity).await;
     } else if sidecar.config.timeouts.total == NO_LIMIT && sidecar.options.is_injected() {
-        // The rest of the pod's grace period is the app's.
+        // The requests have no timeout of their own, and the app needs what remains of the pod's grace period.
         sleep(DEFAULT_REQUEST_TIMEOUT).await;
         tracing::warn!("requests did not finish within the drain's bound");
         sidecar.closing.stop();
@@ -47,25 +39,44 @@ pub(crate) async fn bound(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible 
     pending().await
 }
 
-/// Completes when `shutdown` drains and the quiet period after it has ended. Cancels `announced` at the start.
-pub(crate) async fn quiet(sidecar: &Sidecar, shutdown: &Shutdown, announced: &CancellationToken) {
+/// Ends an embedded sidecar's tunnels, and its event streams once no other request is left.
+///
+/// The sidecar's owner limits the length of the drain, and starts a drain early only to make room for another pod. So
+/// tunnels end even while a busy lease delays the drain. Event streams end too, because their clients reconnect.
+async fn end_tunnels_and_streams(sidecar: &Sidecar, activity: &Activity) {
+    sleep(sidecar.config.tunnel_timeout).await;
+    sidecar.tunnels.drain();
+    while activity.requests() > 0 {
+        sleep(STREAMS_POLL_INTERVAL).await;
+    }
+    sleep(tunnel::LAST_WORDS).await;
+    if activity.requests() == 0 && activity.endless() > 0 {
+        sidecar.closing.stop();
+        sidecar.tunnels.stop();
+    }
+}
+
+/// Waits until `shutdown` drains and the quiet period has ended. Cancels `drain_started` when `shutdown` begins to
+/// drain.
+pub(crate) async fn wait_for_quiet_period(sidecar: &Sidecar, shutdown: &Shutdown, drain_started: &CancellationToken) {
     let terminated = async {
         shutdown.draining().await;
-        announced.cancel();
+        drain_started.cancel();
         sidecar.drain.terminate();
     };
     tokio::join!(terminated, sidecar.drain.drive());
 }
 
-/// After the main port has closed, waits for requests, tunnels and the busy lease, each within its
-/// own timeout.
+/// Waits for the requests, the tunnels and the busy lease, each within its own timeout. The main port must have closed.
 pub(crate) async fn finish(sidecar: &Sidecar) {
     finish_connections(sidecar).await;
     sidecar.drain.released().await;
 }
 
+/// Waits for the requests and the tunnels. After their timeout the tunnels are asked to close, and a little later they
+/// are cut off.
 async fn finish_connections(sidecar: &Sidecar) {
-    // Requests first, since one may still become a tunnel.
+    // The requests are awaited first, because a request may still become a tunnel.
     let mut finished = pin!(async {
         sidecar.closing.finished().await;
         sidecar.tunnels.finished().await;
@@ -81,15 +92,15 @@ async fn finish_connections(sidecar: &Sidecar) {
     finished.await;
 }
 
-/// Closes the admin and metrics ports in order, dropping clients that stall.
-pub(crate) async fn close(ports: &[Shutdown]) {
+/// Closes the side ports in order, and drops the clients that stall.
+pub(crate) async fn close_side_ports(ports: &[Shutdown]) {
     if ports.is_empty() {
         return;
     }
-    sleep(HOOK_RESPONSES).await;
+    sleep(HOOK_RESPONSE_GRACE).await;
     for port in ports {
         port.drain();
-        let _ = tokio::time::timeout(SIDE_PORT_MAX, port.finished()).await;
+        let _ = tokio::time::timeout(SIDE_PORT_TIMEOUT, port.finished()).await;
         port.stop();
     }
 }
@@ -106,7 +117,7 @@ mod tests {
             port.spawn(pending::<()>());
         }
         let began = Instant::now();
-        close(&ports).await;
+        close_side_ports(&ports).await;
         assert_eq!(began.elapsed(), Duration::from_millis(10 + 2 * 200));
     }
 }

@@ -10,32 +10,34 @@ use http_proxy::message::headers::LEASE;
 use model::duration;
 use std::time::Duration;
 
-/// The longest lease, so that a dead app's lease expires.
+/// The longest duration of a lease. The limit ensures that a dead app's lease expires.
 pub(crate) const LEASE_MAX: Duration = Duration::from_secs(3600);
 
-/// Reads the length of a lease; zero ends it.
+/// Parses the duration of a lease. A duration of zero ends the lease.
 ///
 /// # Errors
-/// If the text is not a duration, or exceeds [`LEASE_MAX`].
-pub(crate) fn span(text: &str) -> Result<Duration, String> {
-    let span = duration::parse(text)?;
-    if span > LEASE_MAX {
+/// Fails if the text is not a duration, or exceeds [`LEASE_MAX`].
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let requested = duration::parse(text)?;
+    if requested > LEASE_MAX {
         let longest = duration::text(LEASE_MAX);
         return Err(format!("`{text}` is more than {longest}, which is the most at a time; it can be renewed"));
     }
-    Ok(span)
+    Ok(requested)
 }
 
 /// Applies and removes the lease header of an app's response.
-pub(crate) fn take_from_response(sidecar: &Sidecar, fields: &mut HeaderMap) {
-    let Some(value) = fields.remove(LEASE) else { return };
-    match span(&String::from_utf8_lossy(value.as_bytes())) {
-        Ok(span) => sidecar.lease(span),
-        // Log once, since every response is likely to repeat it.
-        Err(fault) if sidecar.invalid_lease_logged.set(()).is_ok() => {
-            tracing::warn!(fault, "the app sent an invalid lease; further ones are not logged ({LEASE})");
+pub(crate) fn take_from_response(sidecar: &Sidecar, headers: &mut HeaderMap) {
+    let Some(value) = headers.remove(LEASE) else { return };
+    match parse_duration(&String::from_utf8_lossy(value.as_bytes())) {
+        Ok(duration) => sidecar.set_lease(duration),
+        Err(fault) => {
+            // Only the first invalid lease is logged, because every response is likely to repeat it.
+            let is_first = sidecar.invalid_lease_logged.set(()).is_ok();
+            if is_first {
+                tracing::warn!(fault, "the app sent an invalid lease; further ones are not logged ({LEASE})");
+            }
         }
-        Err(_) => {}
     }
 }
 
@@ -45,11 +47,11 @@ mod tests {
 
     #[test]
     fn a_lease_is_at_most_an_hour_and_invalid_values_are_rejected() {
-        assert_eq!(span("10m"), Ok(Duration::from_secs(600)));
-        assert_eq!((span("1h"), span("0")), (Ok(LEASE_MAX), Ok(Duration::ZERO)));
+        assert_eq!(parse_duration("10m"), Ok(Duration::from_secs(600)));
+        assert_eq!((parse_duration("1h"), parse_duration("0")), (Ok(LEASE_MAX), Ok(Duration::ZERO)));
         for wrong in ["", "10", "-5s", "soon", "61m", "3600001ms"] {
-            assert!(span(wrong).unwrap_err().contains(wrong), "{wrong}");
+            assert!(parse_duration(wrong).unwrap_err().contains(wrong), "{wrong}");
         }
-        assert!(span("61m").unwrap_err().contains("more than 1h0m0s"));
+        assert!(parse_duration("61m").unwrap_err().contains("more than 1h0m0s"));
     }
 }

@@ -2,6 +2,12 @@
 //!
 //! It enforces the concurrency limit and timeouts, counts requests for the autoscaler, responds to
 //! probes, and drains. The request path starts in `proxy/mod.rs`.
+//!
+//! Besides running in a Knative pod, a sidecar can be:
+//!
+//! - *injected*: Zeroscale has added it to the pod of an ordinary Kubernetes workload.
+//! - *embedded*: it runs inside another program, its *owner*, such as `zeroscale`.
+//! - *standalone*: a person has started the program `queue-proxy`.
 
 #[doc(hidden)]
 pub mod activity;
@@ -43,32 +49,34 @@ use sidecar::Sidecar;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Longest quiet time of an injected sidecar. Its clients keep their connections
-/// until they are asked to close them, so their requests would never let it end.
+/// How long late requests may extend an injected sidecar's quiet period. Its clients keep their connections until they
+/// are asked to close them, so without a limit their requests would extend the period for ever.
 const INJECTED_QUIET_MAX: Duration = Duration::from_secs(12);
-/// On a busy node TERM can reach the sidecar seconds after the app's hook.
+/// How long an injected sidecar waits for SIGTERM after the app's preStop hook, before it cancels the drain. On a busy
+/// node the signal can arrive seconds after the hook.
 const INJECTED_HOOK_WATCH: Duration = Duration::from_secs(5);
 
 /// A sidecar's listeners. All but the first are optional.
 pub struct Sockets {
-    /// Requests and probes.
+    /// The main port, for requests and probes.
     pub serving: TcpListener,
-    /// The same under TLS.
+    /// The main port over TLS.
     pub serving_tls: Option<(TcpListener, Acceptor)>,
-    /// The stop hook.
+    /// The port for the app's preStop hook.
     pub admin: Option<TcpListener>,
-    /// Metrics of requests, for the operator.
+    /// The port with request metrics for the operator.
     pub user_metrics: Option<TcpListener>,
-    /// The stat of the last second.
+    /// The port from which the autoscaler scrapes the stat of the last second.
     pub autometric: Option<TcpListener>,
-    /// Where the app says that it is busy; it must be on loopback.
+    /// The port at which the app takes the busy lease. It must be on loopback.
     pub lease: Option<TcpListener>,
 }
 
 impl Sockets {
-    /// The main port alone.
+    /// Returns the sockets of a sidecar that has only the main port.
     pub fn serving(serving: TcpListener) -> Sockets {
         Sockets { serving, serving_tls: None, admin: None, user_metrics: None, autometric: None, lease: None }
     }
@@ -76,125 +84,165 @@ impl Sockets {
 
 /// The services that a sidecar uses.
 pub struct Links {
-    /// Where its stats go, once a second.
+    /// The sink that gets a stat every second.
     pub stats: Option<StatSink>,
     /// Metrics, traces and the request log.
     pub observer: Observer,
-    /// The worker that serves it.
+    /// The worker thread that serves the requests.
     pub worker: Worker,
 }
 
-/// Serves until `shutdown` drains, then for the quiet time, and until the last
-/// request has ended; returns then, at the latest at the second stage. Run it
-/// on the thread of `links.worker`.
+/// Runs a sidecar with the default options. See [`run_with`].
 pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutdown) {
     run_with(config, Options::default(), sockets, links, shutdown).await;
 }
 
-pub async fn run_with(mut config: Config, options: Options, sockets: Sockets, links: Links, shutdown: Shutdown) {
-    let mut plain = Port::from(sockets.serving);
+/// Runs a sidecar. Call it on the thread of `links.worker`.
+///
+/// When `shutdown` drains, the sidecar keeps serving for the quiet period, and returns after its last request has
+/// ended. When `shutdown` stops, it returns at once.
+pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets, links: Links, shutdown: Shutdown) {
     if options.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
-        plain = plain.lingering(LINGER);
     }
-    let sidecar = Arc::new(Sidecar::new(config, options.clone(), links.observer));
+    let sidecar = Arc::new(Sidecar::new(config, options, links.observer));
     let latest = Arc::new(Latest::new(&sidecar.config.pod));
-    let pushing = sidecar.config.stats_push.clone().map(|receiver| {
-        let push = Push {
-            receiver,
-            revision: sidecar.config.revision.clone(),
-            token_file: options.token_file.clone(),
-            reports: latest.follow(),
-        };
-        critical::spawn("stats push", push.run())
-    });
-    let announcing = announce::Activators::of(&options, sidecar.config.compat)
-        .map(|activators| tokio::spawn(announce::run(sidecar.clone(), links.worker.clone(), activators)));
-    let following = tokio::spawn({
+
+    let pushing = spawn_push(&sidecar, &latest);
+    let announcing = spawn_announcement(&sidecar, &links.worker);
+    let moving_to_preferred = tokio::spawn({
         let sidecar = sidecar.clone();
-        async move { sidecar.app.follow().await }
+        async move { sidecar.app.move_to_preferred().await }
     });
     let reporting = critical::spawn("report", report::run(sidecar.clone(), latest.clone(), links.stats));
-    // In the order in which they are closed.
-    let mut side_ports = Vec::new();
-    let mut side_port = || {
-        let port = Shutdown::new();
-        side_ports.push(port.clone());
-        port
-    };
-    if let Some(listener) = sockets.lease {
-        let served = ports::lease::serve(sidecar.clone(), listener, side_port());
-        // An embedded sidecar ends with its pod, while its process goes on.
-        if options.embedded {
-            tokio::spawn(served);
-        } else {
-            critical::spawn("lease port", served);
-        }
-    }
-    if let Some(listener) = sockets.admin {
-        critical::spawn("admin port", admin::serve(sidecar.clone(), listener, side_port()));
-    }
-    if let (Some(listener), Some(metrics)) = (sockets.user_metrics, sidecar.observer.metrics()) {
-        tokio::spawn(usermetric::serve(metrics, listener, side_port()));
-    }
-    if let Some(listener) = sockets.autometric {
-        critical::spawn("stat port", autometric::serve(latest, listener, side_port()));
-    }
+    let side_ports = spawn_side_ports(&sidecar, &latest, &mut sockets);
+
     let serving = async {
-        let finished = async {
-            serve_main(&sidecar, plain, sockets.serving_tls, links.worker, &shutdown).await;
+        let drained = async {
+            serve_main(&sidecar, sockets.serving, sockets.serving_tls, links.worker, &shutdown).await;
             drain::finish(&sidecar).await;
         };
         tokio::select! {
-            () = finished => {}
-            never = drain::bound(&sidecar, &shutdown) => match never {},
+            () = drained => {}
+            never = drain::end_endless_requests(&sidecar, &shutdown) => match never {},
         }
         let _ = sidecar.finished.set(());
-        drain::close(&side_ports).await;
+        drain::close_side_ports(&side_ports).await;
     };
     tokio::select! {
         () = serving => {}
         () = shutdown.stopping() => {}
     }
+
     sidecar.drain.close();
-    for stage in [&sidecar.closing, &sidecar.tunnels].into_iter().chain(&side_ports) {
-        stage.stop();
+    sidecar.closing.stop();
+    sidecar.tunnels.stop();
+    for port in &side_ports {
+        port.stop();
     }
     reporting.abort();
-    following.abort();
-    pushing.iter().chain(&announcing).for_each(|task| task.abort());
+    moving_to_preferred.abort();
+    if let Some(task) = pushing {
+        task.abort();
+    }
+    if let Some(task) = announcing {
+        task.abort();
+    }
 }
 
-/// Serves the main port, under TLS too, until the quiet time is over.
+/// Starts to push stats, if the configuration names a receiver.
+fn spawn_push(sidecar: &Sidecar, latest: &Latest) -> Option<JoinHandle<()>> {
+    let push = Push {
+        receiver: sidecar.config.stats_push.clone()?,
+        revision: sidecar.config.revision.clone(),
+        token_file: sidecar.options.token_file.clone(),
+        reports: latest.subscribe(),
+    };
+    Some(critical::spawn("stats push", push.run()))
+}
+
+/// Starts the task that announces the app's readiness, if there are activators to tell.
+fn spawn_announcement(sidecar: &Arc<Sidecar>, worker: &Worker) -> Option<JoinHandle<()>> {
+    let activators = announce::Activators::from_options(&sidecar.options, sidecar.config.compat)?;
+    Some(tokio::spawn(announce::run(sidecar.clone(), worker.clone(), activators)))
+}
+
+/// Takes the side ports' listeners out of `sockets` and serves them. Returns the ports' shutdown handles, in the order
+/// in which the ports are to close.
+fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest: &Arc<Latest>, sockets: &mut Sockets) -> Vec<Shutdown> {
+    let mut shutdowns = Vec::new();
+    if let Some(listener) = sockets.lease.take() {
+        let shutdown = Shutdown::new();
+        let serving = ports::lease::serve(sidecar.clone(), listener, shutdown.clone());
+        // An embedded sidecar ends with its pod while the process goes on, so its task must not be critical.
+        if sidecar.options.embedded {
+            tokio::spawn(serving);
+        } else {
+            critical::spawn("lease port", serving);
+        }
+        shutdowns.push(shutdown);
+    }
+    if let Some(listener) = sockets.admin.take() {
+        let shutdown = Shutdown::new();
+        critical::spawn("admin port", admin::serve(sidecar.clone(), listener, shutdown.clone()));
+        shutdowns.push(shutdown);
+    }
+    if let Some(listener) = sockets.user_metrics.take()
+        && let Some(metrics) = sidecar.observer.metrics()
+    {
+        let shutdown = Shutdown::new();
+        tokio::spawn(usermetric::serve(metrics, listener, shutdown.clone()));
+        shutdowns.push(shutdown);
+    }
+    if let Some(listener) = sockets.autometric.take() {
+        let shutdown = Shutdown::new();
+        critical::spawn("stat port", autometric::serve(latest.clone(), listener, shutdown.clone()));
+        shutdowns.push(shutdown);
+    }
+    shutdowns
+}
+
+/// Serves the main port, with and without TLS, until a drain's quiet period is over.
 async fn serve_main(
     sidecar: &Arc<Sidecar>,
-    plain: Port,
+    plain: TcpListener,
     tls: Option<(TcpListener, Acceptor)>,
     worker: Worker,
     shutdown: &Shutdown,
 ) {
     let mut settings = sidecar.config.serve.clone();
-    settings.reuse_after_early_answer &= !sidecar.config.full_duplex;
+    if sidecar.config.full_duplex {
+        settings.reuse_after_early_answer = false;
+    }
     let workers = Workers::only(worker);
-    let announced = CancellationToken::new();
-    // An embedded sidecar's only client is an activator that has stopped using it.
-    let warns_clients = sidecar.config.compat != Compat::Strict && !sidecar.options.embedded;
-    let serve_port = |port: Port| {
-        let rules = DrainRules { announced: announced.clone(), remote_linger: LINGER, finishes_handshakes: true };
-        let port = if warns_clients { port.with_drain_rules(rules) } else { port };
-        ProxyService(sidecar.clone()).serve(port, workers.clone(), settings.clone())
+    let drain_started = CancellationToken::new();
+
+    let mut plain = Port::from(plain);
+    if sidecar.options.is_injected() {
+        plain = plain.lingering(LINGER);
+    }
+    let plain = with_drain_rules(plain, sidecar, &drain_started);
+    let serving_plain = ProxyService::new(sidecar.clone()).serve(plain, workers.clone(), settings.clone());
+    let serving_tls = async {
+        let Some((listener, acceptor)) = tls else { return };
+        let port = with_drain_rules(Port::with_tls(listener, acceptor), sidecar, &drain_started);
+        ProxyService::new(sidecar.clone()).serve(port, workers.clone(), settings.clone()).await;
     };
-    let plain = serve_port(plain);
-    let tls = tls.map(|(listener, acceptor)| serve_port(Port::with_tls(listener, acceptor)));
-    let tls = async {
-        if let Some(served) = tls {
-            served.await;
-        }
-    };
-    let quiet = async {
-        drain::quiet(sidecar, shutdown, &announced).await;
+    let closing = async {
+        drain::wait_for_quiet_period(sidecar, shutdown, &drain_started).await;
         sidecar.closing.drain();
     };
-    tokio::join!(plain, tls, quiet);
+    tokio::join!(serving_plain, serving_tls, closing);
+}
+
+/// Makes the port respond with `Connection: close` once `drain_started` is cancelled. A strict or embedded sidecar
+/// leaves the port as it is.
+fn with_drain_rules(port: Port, sidecar: &Sidecar, drain_started: &CancellationToken) -> Port {
+    // An embedded sidecar's only client is an activator, which has already stopped using it.
+    if sidecar.config.compat == Compat::Strict || sidecar.options.embedded {
+        return port;
+    }
+    let rules = DrainRules { announced: drain_started.clone(), remote_linger: LINGER, finishes_handshakes: true };
+    port.with_drain_rules(rules)
 }

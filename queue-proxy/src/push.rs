@@ -14,31 +14,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// The `User-Agent` of our calls.
-pub(crate) const AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG_VERSION"));
+/// The `User-Agent` of the sidecar's gRPC calls.
+pub(crate) const USER_AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARGO_PKG_VERSION"));
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// After this long, the report in flight is stale.
+/// The timeout of one call. After this long, the report in flight is stale.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The response is empty.
+/// The size limit of the receiver's response. A valid response is empty.
 const RESPONSE_BYTES_MAX: usize = 1024;
 /// The first retry delay, which doubles with each failure.
-const PAUSE_FIRST: Duration = Duration::from_millis(500);
-const PAUSE_MAX: Duration = Duration::from_secs(16);
+const BACKOFF_FIRST: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(16);
 
-/// How often the receiver's replicas are resolved. It is below the shortest window, so a new replica gets a pod's stats
-/// before it could consider the pod idle.
-const RESOLVE_EVERY: Duration = Duration::from_secs(5);
-/// Most addresses used per name.
+/// How often the receiver's replicas are resolved. The interval is below the autoscaler's shortest window, so a new
+/// replica gets a pod's stats before it could consider the pod idle.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The most addresses that are used for one name.
 const REPLICAS_MAX: usize = 64;
 
-/// The addresses behind a headless Service, in one IP family so that each replica is there once.
+/// Returns the addresses behind a headless Service. Only the IP family of the first address is kept, so that each
+/// replica appears once.
 pub(crate) async fn resolve(name: &Target) -> std::io::Result<BTreeSet<SocketAddr>> {
-    let all: Vec<SocketAddr> = tokio::net::lookup_host((name.host.as_str(), name.port)).await?.collect();
-    Ok(all.iter().filter(|address| address.is_ipv4() == all[0].is_ipv4()).take(REPLICAS_MAX).copied().collect())
+    let addresses: Vec<SocketAddr> = tokio::net::lookup_host((name.host.as_str(), name.port)).await?.collect();
+    let Some(first) = addresses.first() else { return Ok(BTreeSet::new()) };
+    let same_family = addresses.iter().filter(|address| address.is_ipv4() == first.is_ipv4());
+    Ok(same_family.take(REPLICAS_MAX).copied().collect())
 }
 
 /// Pushes one revision's stats to a receiver.
@@ -47,102 +51,132 @@ pub(crate) struct Push {
     pub(crate) receiver: Target,
     pub(crate) revision: RevisionId,
     pub(crate) token_file: Option<PathBuf>,
-    /// Each report as it is made.
+    /// The sidecar's newest report.
     pub(crate) reports: watch::Receiver<WireReport>,
+}
+
+/// How a connection to the receiver ended.
+struct Disconnect {
+    error: String,
+    /// Whether the receiver accepted at least one report on the connection.
+    accepted_any: bool,
 }
 
 impl Push {
     /// Pushes each report, for ever.
     pub(crate) async fn run(self) {
-        if self.token_file.is_some() { self.push_to_all().await } else { self.push().await }
+        let is_injected = self.token_file.is_some();
+        if is_injected { self.push_to_all_replicas().await } else { self.push_with_retries().await }
     }
 
-    /// On Kubernetes every autoscaler replica decides, so each needs the stats.
-    async fn push_to_all(self) {
-        let mut pushes = BTreeMap::<SocketAddr, JoinSet<()>>::new();
+    /// Runs one task for each address of the receiver. On Kubernetes every autoscaler replica decides, so each needs
+    /// the stats.
+    async fn push_to_all_replicas(self) {
+        // Each task has a `JoinSet` of its own, which aborts the task when the address is removed.
+        let mut tasks = BTreeMap::<SocketAddr, JoinSet<()>>::new();
         loop {
             match resolve(&self.receiver).await {
                 Ok(replicas) => {
-                    pushes.retain(|address, _| replicas.contains(address));
+                    tasks.retain(|address, _| replicas.contains(address));
                     for address in replicas {
-                        let start = || JoinSet::from_iter([Push { receiver: address.into(), ..self.clone() }.push()]);
-                        pushes.entry(address).or_insert_with(start);
+                        tasks.entry(address).or_insert_with(|| self.spawn_push_to(address));
                     }
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot resolve ZEROSCALE_STATS_ADDR; keeping the last addresses")
                 }
             }
-            sleep(RESOLVE_EVERY).await;
+            sleep(RESOLVE_INTERVAL).await;
         }
     }
 
-    async fn push(mut self) {
+    fn spawn_push_to(&self, replica: SocketAddr) -> JoinSet<()> {
+        let push = Push { receiver: replica.into(), ..self.clone() };
+        let mut task = JoinSet::new();
+        task.spawn(push.push_with_retries());
+        task
+    }
+
+    /// Pushes to the receiver for ever, and reconnects with a backoff after each failure.
+    async fn push_with_retries(mut self) {
         let receiver = self.receiver.authority();
-        let mut failures = None;
+        let mut earlier_failures: u32 = 0;
         loop {
-            let (error, taken) = self.connection(&receiver, failures).await;
+            let is_reconnect = earlier_failures > 0;
+            let Disconnect { error, accepted_any } = self.push_until_disconnected(&receiver, is_reconnect).await;
             // A receiver that accepted stats before failing is likely to be back soon.
-            let row = if taken { 0 } else { failures.unwrap_or(0) };
-            if row == 0 {
+            if accepted_any {
+                earlier_failures = 0;
+            }
+            if earlier_failures == 0 {
                 tracing::warn!(receiver, error, "stats cannot be pushed");
             } else {
                 tracing::debug!(receiver, error, "stats cannot be pushed still");
             }
-            failures = Some(row.saturating_add(1));
             // Jitter keeps sidecars that lost the same receiver from reconnecting together.
-            sleep(pause(row).mul_f64(0.5 + fastrand::f64() / 2.0)).await;
+            let jitter = 0.5 + fastrand::f64() / 2.0;
+            sleep(backoff(earlier_failures).mul_f64(jitter)).await;
+            earlier_failures = earlier_failures.saturating_add(1);
         }
     }
 
-    /// Pushes over one connection until it fails. Returns the error, and whether any report was accepted.
-    async fn connection(&mut self, receiver: &str, failures: Option<u32>) -> (String, bool) {
-        let opened = timeout(CONNECT_TIMEOUT, async {
+    /// Opens one connection, and pushes each report over it until something fails.
+    async fn push_until_disconnected(&mut self, receiver: &str, is_reconnect: bool) -> Disconnect {
+        let mut accepted_any = false;
+        let mut link = match self.open_link().await {
+            Ok(link) => link,
+            Err(error) => return Disconnect { error, accepted_any },
+        };
+        loop {
+            tokio::select! {
+                closed = link.closed() => return Disconnect { error: closed.to_string(), accepted_any },
+                // `changed` cannot fail, because the sender lives as long as the sidecar.
+                _ = self.reports.changed() => {}
+            }
+            if let Err(error) = self.push_report(&mut link, receiver).await {
+                return Disconnect { error, accepted_any };
+            }
+            if !accepted_any {
+                accepted_any = true;
+                tracing::info!(receiver, again = is_reconnect, "stats are pushed");
+            }
+        }
+    }
+
+    async fn open_link(&self) -> Result<Link<TcpStream>, String> {
+        let opening = async {
             let stream = connect(&self.receiver).await?;
             runtime::net::keepalive::on_upstream(&stream);
             Link::open(stream).await.map_err(|error| error.to_string())
-        });
-        let mut link = match opened.await {
-            Ok(Ok(link)) => link,
-            Ok(Err(error)) => return (error, false),
-            Err(_) => return (format!("no connection within {}", duration::text(CONNECT_TIMEOUT)), false),
         };
-        let mut taken = false;
-        loop {
-            tokio::select! {
-                closed = link.closed() => return (closed.to_string(), taken),
-                // The sender lives as long as the sidecar.
-                _ = self.reports.changed() => {}
-            }
-            let message = self.message();
-            let headers = match runtime::config::token::headers(self.token_file.as_deref()) {
-                Ok(headers) => headers,
-                Err(error) => return (error, taken),
-            };
-            let call = Call {
-                authority: receiver,
-                path: PUSH,
-                user_agent: AGENT,
-                fields: &headers,
-                message: &message,
-                timeout: CALL_TIMEOUT,
-                answer_max: RESPONSE_BYTES_MAX,
-            };
-            match timeout(CALL_TIMEOUT, link.call(&call)).await {
-                Ok(Ok(_)) if taken => {}
-                Ok(Ok(_)) => {
-                    taken = true;
-                    let again = failures.is_some();
-                    tracing::info!(receiver, again, "stats are pushed");
-                }
-                Ok(Err(error)) => return (error.to_string(), taken),
-                Err(_) => return (format!("no response within {}", duration::text(CALL_TIMEOUT)), taken),
-            }
+        match timeout(CONNECT_TIMEOUT, opening).await {
+            Ok(result) => result,
+            Err(_) => Err(format!("no connection within {}", duration::text(CONNECT_TIMEOUT))),
         }
     }
 
-    /// Encodes the newest report.
-    fn message(&mut self) -> Vec<u8> {
+    /// Sends the newest report, and waits until the receiver has accepted it.
+    async fn push_report(&mut self, link: &mut Link<TcpStream>, receiver: &str) -> Result<(), String> {
+        let message = self.encode_report();
+        let headers = runtime::config::token::headers(self.token_file.as_deref())?;
+        let call = Call {
+            authority: receiver,
+            path: PUSH,
+            user_agent: USER_AGENT,
+            fields: &headers,
+            message: &message,
+            timeout: CALL_TIMEOUT,
+            answer_max: RESPONSE_BYTES_MAX,
+        };
+        match timeout(CALL_TIMEOUT, link.call(&call)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err(format!("no response within {}", duration::text(CALL_TIMEOUT))),
+        }
+    }
+
+    /// Encodes the newest report, and marks it as seen.
+    fn encode_report(&mut self) -> Vec<u8> {
         let WireReport { stat, responses } = self.reports.borrow_and_update().clone();
         let message = WireStatMessage {
             namespace: self.revision.namespace.as_bytes().to_vec(),
@@ -153,9 +187,9 @@ impl Push {
     }
 }
 
-/// The retry delay after `row` earlier consecutive failures.
-fn pause(row: u32) -> Duration {
-    PAUSE_FIRST.saturating_mul(2_u32.saturating_pow(row)).min(PAUSE_MAX)
+/// Returns the retry delay after a failure that followed `earlier_failures` consecutive others.
+fn backoff(earlier_failures: u32) -> Duration {
+    BACKOFF_FIRST.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(BACKOFF_MAX)
 }
 
 #[cfg(test)]
@@ -164,8 +198,8 @@ mod tests {
 
     #[test]
     fn the_pauses_grow_to_a_cap() {
-        let pauses: Vec<_> = (0..7).map(|row| pause(row).as_millis()).collect();
+        let pauses: Vec<_> = (0..7).map(|failures| backoff(failures).as_millis()).collect();
         assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 16_000, 16_000]);
-        assert_eq!(pause(u32::MAX), PAUSE_MAX);
+        assert_eq!(backoff(u32::MAX), BACKOFF_MAX);
     }
 }

@@ -26,8 +26,9 @@ pub(crate) struct WireReport {
 
 /// The latest report, for scrapes and pushes.
 pub(crate) struct Latest {
+    /// When the sidecar started, for the uptime in each stat.
     began: Instant,
-    /// Holds only the pod's name until the first report.
+    /// The report itself. Until the first one is made, it holds only the pod's name.
     report: watch::Sender<WireReport>,
 }
 
@@ -37,13 +38,13 @@ impl Latest {
         Latest { began: Instant::now(), report: watch::Sender::new(report) }
     }
 
-    /// The latest report. Reading does not reset it.
+    /// Returns the latest report. Reading does not reset it.
     pub(crate) fn get(&self) -> WireReport {
         self.report.borrow().clone()
     }
 
     /// Subscribes to future reports. A slow subscriber sees only the newest.
-    pub(crate) fn follow(&self) -> watch::Receiver<WireReport> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<WireReport> {
         self.report.subscribe()
     }
 
@@ -52,12 +53,12 @@ impl Latest {
     }
 }
 
-/// Reports for ever: to `latest`, and to the sink if there is one.
+/// Makes a report every second, for ever. Each report is stored in `latest`, and sent to the sink if there is one.
 pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option<StatSink>) {
-    let mut schedule = Schedule::of(&sidecar.config);
+    let mut schedule = Schedule::new(&sidecar.config);
     loop {
         schedule.tick().await;
-        let report = sidecar.report();
+        let report = sidecar.take_report();
         let stat = Stat {
             pod_name: sidecar.config.pod.clone(),
             average_concurrency: report.average_concurrency,
@@ -66,8 +67,10 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
             proxied_request_count: report.proxied_request_count,
         };
         let mut responses = sidecar.responses.as_ref().map(|counter| counter.take(report.request_count as u32));
-        if let Some((responses, took)) = responses.as_mut().zip(sidecar.abandoned.take_quickest_late()) {
-            responses.note_late_response(took);
+        if let Some(response_time) = sidecar.abandoned.take_quickest_late()
+            && let Some(responses) = &mut responses
+        {
+            responses.note_late_response(response_time);
         }
         latest.set(&stat, responses);
         if let Some(sink) = &sink {
@@ -79,10 +82,12 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
 
 /// The report schedule.
 enum Schedule {
-    /// Aligned to the wall clock's second, inside `zeroscale`, where the autoscaler is in the same process.
-    Second(Interval),
-    /// One period after the start, and then after each report.
+    /// Reports are due at the start of each wall-clock second. This is for a sidecar inside `zeroscale`, where the
+    /// autoscaler is in the same process.
+    Aligned(Interval),
+    /// The first report is due about one period after the start, and each further one a period after the previous.
     InPod {
+        /// When the previous report was due.
         previous: Moment,
         /// Computes the next report time from the previous one.
         next: fn(Moment) -> Moment,
@@ -91,14 +96,15 @@ enum Schedule {
 }
 
 impl Schedule {
-    fn of(config: &Config) -> Schedule {
+    fn new(config: &Config) -> Schedule {
         if config.in_pod {
             return Schedule::in_pod(config.compat, Alarm::new());
         }
-        Schedule::Second(clock::ticks(REPORT_PERIOD, Duration::ZERO))
+        Schedule::Aligned(clock::ticks(REPORT_PERIOD, Duration::ZERO))
     }
 
-    /// Slews towards the wall clock's second. Strict mode, like Knative, keeps the phase of the start.
+    /// Returns the schedule of a sidecar in a pod. The default mode shifts the reports gradually to the start of a
+    /// wall-clock second. Strict mode, like Knative, reports at whole seconds after the sidecar's start.
     fn in_pod(compat: Compat, alarm: Alarm) -> Schedule {
         let next = match compat {
             Compat::Better => next_report,
@@ -107,9 +113,12 @@ impl Schedule {
         Schedule::InPod { previous: clock::now(), next, alarm }
     }
 
+    /// Waits until the next report is due.
     async fn tick(&mut self) {
         match self {
-            Schedule::Second(ticks) => drop(ticks.tick().await),
+            Schedule::Aligned(ticks) => {
+                ticks.tick().await;
+            }
             Schedule::InPod { previous, next, alarm } => {
                 let due = next(*previous);
                 let now = clock::now();

@@ -1,4 +1,5 @@
-//! Counts what becomes of requests, from which the autoscaler learns the capacity of an app without a limit.
+//! Counts the requests that got a response and those that were abandoned. From these counts the autoscaler learns the
+//! capacity of an app without a concurrency limit.
 
 use model::moment::Moment;
 use policy::scaling::capacity::Responses;
@@ -8,6 +9,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 pub(crate) struct ResponseCounter {
     responded: AtomicU32,
     abandoned: AtomicU32,
+    /// The shortest response time in nanoseconds, or `u64::MAX` if there was no response.
     quickest_nanos: AtomicU64,
 }
 
@@ -18,27 +20,28 @@ impl Default for ResponseCounter {
 }
 
 impl ResponseCounter {
-    /// Counts a response head other than a server error.
+    /// Counts a response whose head has arrived. The caller leaves out server errors.
     #[inline]
-    pub(crate) fn responded(&self, arrived: Moment, now: Moment) {
+    pub(crate) fn count_response(&self, arrived: Moment, now: Moment) {
         self.responded.fetch_add(1, Ordering::Relaxed);
-        let took = now.unix_nanos().abs_diff(arrived.unix_nanos());
-        if took < self.quickest_nanos.load(Ordering::Relaxed) {
-            self.quickest_nanos.fetch_min(took, Ordering::Relaxed);
+        let nanos = now.unix_nanos().abs_diff(arrived.unix_nanos());
+        if nanos < self.quickest_nanos.load(Ordering::Relaxed) {
+            self.quickest_nanos.fetch_min(nanos, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn abandoned(&self) {
+    pub(crate) fn count_abandoned(&self) {
         self.abandoned.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The counts since the last call.
+    /// Returns the counts since the last call, and resets them. `arrived` is the number of requests in that time.
     pub(crate) fn take(&self, arrived: u32) -> Responses {
         let quickest_micros = match self.quickest_nanos.swap(u64::MAX, Ordering::Relaxed) {
             u64::MAX => 0,
             nanos => u32::try_from(nanos.div_ceil(1000)).unwrap_or(u32::MAX),
         };
         let responded = self.responded.swap(0, Ordering::Relaxed);
-        Responses { arrived, responded, abandoned: self.abandoned.swap(0, Ordering::Relaxed), quickest_micros }
+        let abandoned = self.abandoned.swap(0, Ordering::Relaxed);
+        Responses { arrived, responded, abandoned, quickest_micros }
     }
 }

@@ -1,6 +1,6 @@
 //! The state of one sidecar.
 
-use crate::activity::{Entry, Span};
+use crate::activity::{Entry, Lifespan};
 use crate::app_address::AppAddress;
 use crate::config::Config;
 use crate::options::Options;
@@ -27,19 +27,21 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::SetOnce;
 
-/// The load that background work adds to a report: it keeps the last pod, and asks for no other.
+/// The load that background work adds to a report. It is enough to keep the last pod, and too little to add another.
 const BUSY_LOAD: f64 = 0.005;
 
+/// The state that a sidecar's requests, ports and background tasks share.
 pub(crate) struct Sidecar {
     pub(crate) config: Config,
     pub(crate) options: Options,
     pub(crate) settings: ProxySettings,
-    /// Applies to requests without the peer secret.
+    /// The trust that applies to a request without the peer secret: no peer is trusted.
     pub(crate) trust_without_secret: Trust,
-    /// `None` = no limit.
+    /// The slots and their queue, or `None` without a concurrency limit.
     pub(crate) limiter: Option<Limiter>,
-    /// `None` with a limit, and in strict mode.
+    /// The response counts for the autoscaler. They are kept only in the default mode, without a concurrency limit.
     pub(crate) responses: Option<ResponseCounter>,
+    /// The requests on which the app still works although their clients have left.
     pub(crate) abandoned: Abandoned,
     pub(crate) drain: Drain,
     pub(crate) app: AppAddress,
@@ -47,12 +49,13 @@ pub(crate) struct Sidecar {
     pub(crate) app_version: AppVersion,
     /// Metrics, traces and the request log.
     pub(crate) observer: Observer,
-    /// Ends the connections of the main port.
+    /// The shutdown handle of the main port's connections.
     pub(crate) closing: Shutdown,
-    /// Ends upgraded connections: gracefully first, then by force.
+    /// The shutdown handle of upgraded connections. Draining asks them to close, and stopping cuts them off.
     pub(crate) tunnels: Shutdown,
     /// Set when the last request and tunnel of a drain have ended.
     pub(crate) finished: SetOnce<()>,
+    /// The requests in flight over time, from which the reports are made.
     timeline: Mutex<Timeline>,
     /// Set once an invalid lease has been logged.
     pub(crate) invalid_lease_logged: OnceLock<()>,
@@ -60,25 +63,19 @@ pub(crate) struct Sidecar {
 
 impl Sidecar {
     pub(crate) fn new(mut config: Config, options: Options, observer: Observer) -> Sidecar {
-        config.readiness.detect_http2 |= options.app_protocol == AppProtocol::H2c;
-        let limiter = (config.container_concurrency > 0).then(|| {
-            let limit = config.container_concurrency;
-            let places = (limit as usize).saturating_add(config.queue_depth);
-            let bounds = Bounds { waiting_max: usize::MAX, places_max: places };
-            let limiter = Limiter::new(bounds, Rule::FirstFree, None);
-            limiter.update(|admission, woken| admission.add_pod(Some(limit), woken));
-            let queue = limiter.clone();
-            observer.read_depth(move || queue.read(|admission| (admission.running() + admission.waiting()) as u64));
-            limiter
-        });
+        if options.app_protocol == AppProtocol::H2c {
+            config.readiness.detect_http2 = true;
+        }
+        let limiter = new_limiter(&config, &observer);
         let timeline = Mutex::new(Timeline::new(clock::now()));
-        let prober = Prober::new(&config.readiness, config.compat, config.in_pod).embedded(options.embedded);
+        let prober = Prober::new(&config.readiness, config.compat, config.in_pod).with_embedded(options.embedded);
         let drain = Drain::new(config.drain);
+        let counts_responses = limiter.is_none() && config.compat == Compat::Better;
         Sidecar {
             settings: ProxySettings::new(config.compat, &options, &observer),
             trust_without_secret: Trust { peers: Ranges::nobody(), ..config.trust.clone() },
             app: AppAddress::new(config.app, &options.app_fallbacks),
-            responses: (limiter.is_none() && config.compat == Compat::Better).then(ResponseCounter::default),
+            responses: if counts_responses { Some(ResponseCounter::default()) } else { None },
             config,
             options,
             limiter,
@@ -95,46 +92,55 @@ impl Sidecar {
         }
     }
 
-    /// Whether the app listens and passes its probes.
+    /// Returns whether the app listens and passes its probes.
     pub(crate) async fn probe(&self, worker: &Worker) -> bool {
         self.app.find().await && self.prober.probe(worker, &self.closing).await
     }
 
-    /// Counts a request until the guard is dropped.
-    pub(crate) fn enter(self: &Arc<Self>, proxied: bool, span: impl FnOnce() -> Span, at: Moment) -> InFlightGuard {
-        let kind = if proxied { Kind::Proxied } else { Kind::Direct };
+    /// Counts a request until the guard is dropped. `is_proxied` says that an activator counts the request too.
+    /// `lifespan` is called only if the sidecar records its activity.
+    pub(crate) fn count_request(
+        self: &Arc<Self>,
+        is_proxied: bool,
+        lifespan: impl FnOnce() -> Lifespan,
+        at: Moment,
+    ) -> InFlightGuard {
+        let kind = if is_proxied { Kind::Proxied } else { Kind::Direct };
         self.timeline.lock().enter(at, kind);
-        let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, span()));
-        InFlightGuard { sidecar: self.clone(), entry, kind, left: false }
+        let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, lifespan()));
+        InFlightGuard { sidecar: self.clone(), entry, kind, has_left_timeline: false }
     }
 
-    /// Sets the busy lease to end after `span`. Zero ends it now.
-    pub(crate) fn lease(&self, span: Duration) {
+    /// Sets the busy lease to end after `duration`. A duration of zero ends the lease now.
+    pub(crate) fn set_lease(&self, duration: Duration) {
         let now = clock::now();
-        let until = (!span.is_zero()).then(|| now + span);
+        let until = if duration.is_zero() { None } else { Some(now + duration) };
         self.timeline.lock().busy(now, until);
         self.drain.hold(until);
-        self.options.activity.iter().for_each(|activity| activity.set_lease(until));
+        if let Some(activity) = &self.options.activity {
+            activity.set_lease(until);
+        }
     }
 
-    /// The lease's remaining time.
-    pub(crate) fn leased(&self) -> Duration {
+    pub(crate) fn lease_remaining(&self) -> Duration {
         self.drain.held().map_or(Duration::ZERO, |until| until.since(clock::now()))
     }
 
-    /// The number of free slots, reported in handbacks.
+    /// Returns the number of free slots, as handbacks report it. Without a concurrency limit it is `u32::MAX`.
     pub(crate) fn free_slots(&self) -> u64 {
         let Some(limiter) = &self.limiter else { return u64::from(u32::MAX) };
         limiter.read(|admission| admission.free().unwrap_or(u64::from(u32::MAX)))
     }
 
-    pub(crate) fn report(&self) -> Report {
+    /// Returns the load since the previous report, and starts the next period.
+    pub(crate) fn take_report(&self) -> Report {
         let mut timeline = self.timeline.lock();
         let mut report = match self.config.compat {
             Compat::Better => timeline.report_measured(clock::now()),
             Compat::Strict => timeline.report(clock::now()),
         };
         if self.options.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
+            // The autoscaler subtracts the proxied load, so the busy load must come on top of it.
             report.average_concurrency = report.average_concurrency.max(report.average_proxied_concurrency + BUSY_LOAD);
             report.request_count = report.request_count.max(report.proxied_request_count + BUSY_LOAD);
         }
@@ -142,44 +148,70 @@ impl Sidecar {
     }
 }
 
+/// Builds the limiter and lets the observer read its depth. Returns `None` if there is no concurrency limit.
+fn new_limiter(config: &Config, observer: &Observer) -> Option<Limiter> {
+    let limit = config.container_concurrency;
+    if limit == 0 {
+        return None;
+    }
+    let places_max = (limit as usize).saturating_add(config.queue_depth);
+    let limiter = Limiter::new(Bounds { waiting_max: usize::MAX, places_max }, Rule::FirstFree, None);
+    // A limiter shares out the slots of several pods. Here the app is its only pod.
+    limiter.update(|admission, woken| admission.add_pod(Some(limit), woken));
+    let observed = limiter.clone();
+    observer.read_depth(move || observed.read(|admission| (admission.running() + admission.waiting()) as u64));
+    Some(limiter)
+}
+
 /// Counts a request for the autoscaler until dropped.
 pub(crate) struct InFlightGuard {
     sidecar: Arc<Sidecar>,
+    /// The request's entry in the sidecar's activity, if the sidecar records that.
     entry: Option<Entry>,
     kind: Kind,
-    left: bool,
+    has_left_timeline: bool,
 }
 
 impl InFlightGuard {
-    /// See [`Timeline::take_over`].
-    pub(crate) fn take_over(&mut self) {
-        if std::mem::replace(&mut self.kind, Kind::Direct) == Kind::Proxied {
+    /// Counts a proxied request as direct from now on, because its activator no longer counts it.
+    pub(crate) fn count_as_direct(&mut self) {
+        if self.kind == Kind::Proxied {
+            self.kind = Kind::Direct;
             self.sidecar.timeline.lock().take_over(clock::now());
         }
     }
 
-    /// Counts a GET as endless once its response shows that, and then returns what ends it.
+    /// Counts a GET as endless if its response is an event stream. In that case, returns a future that completes when
+    /// the sidecar's owner shuts down and the stream must end.
     #[inline]
-    pub(crate) fn responded(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
-        let entry = self.entry.as_mut().filter(|entry| entry.span != Span::Finite && is_event_stream())?;
+    pub(crate) fn track_event_stream(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
+        let entry = self.entry.as_mut()?;
+        if entry.lifespan == Lifespan::Finite || !is_event_stream() {
+            return None;
+        }
         let activity = self.sidecar.options.activity.as_ref()?;
-        activity.leave(std::mem::replace(entry, activity.enter(clock::now(), Span::Endless)));
-        Some(Box::pin(self.sidecar.options.owner_stops.clone()?.cancelled_owned()))
+        let endless_entry = activity.enter(clock::now(), Lifespan::Endless);
+        activity.leave(*entry);
+        *entry = endless_entry;
+        let owner_stops = self.sidecar.options.owner_stops.clone()?;
+        Some(Box::pin(owner_stops.cancelled_owned()))
     }
 
-    /// Like dropping the guard, but without reading the clock.
+    /// Stops counting the request at `at`. Dropping the guard does the same, but has to read the clock.
     pub(crate) fn leave(mut self, at: Moment) {
-        self.left = true;
+        self.has_left_timeline = true;
         self.sidecar.timeline.lock().leave(at, self.kind);
     }
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        if let Some(entry) = self.entry {
-            self.sidecar.options.activity.iter().for_each(|activity| activity.leave(entry));
+        if let Some(entry) = self.entry
+            && let Some(activity) = &self.sidecar.options.activity
+        {
+            activity.leave(entry);
         }
-        if !self.left {
+        if !self.has_left_timeline {
             self.sidecar.timeline.lock().leave(clock::now(), self.kind);
         }
     }

@@ -1,4 +1,4 @@
-//! The admin port (8022): the app's stop hook.
+//! The admin port (8022), which serves the app's preStop hook.
 
 use crate::kubelet;
 use crate::sidecar::Sidecar;
@@ -18,17 +18,19 @@ const WAIT_FOR_DRAIN: &str = "/wait-for-drain";
 
 /// Serves until `shutdown` drains.
 pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown: Shutdown) {
-    side::serve(listener, shutdown, move |request| answer(sidecar.clone(), request)).await;
+    side::serve(listener, shutdown, move |request| respond(sidecar.clone(), request)).await;
 }
 
-/// Accepts any method, as Knative does.
-async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<Body> {
+/// Starts or joins a drain, and responds when the app may stop. Any method is accepted, as in Knative.
+async fn respond(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<Body> {
     if request.uri().path() != WAIT_FOR_DRAIN {
         return side::not_found();
     }
     let peer = request.extensions().get::<SocketAddr>().map_or(UNKNOWN_PEER, |peer| peer.ip().to_canonical());
     let secret = sidecar.options.drain_secret.as_ref();
-    if !sidecar.config.trust.peers.contains(peer) && !kubelet::is_link_local_caller(peer, secret, request.headers()) {
+    let is_allowed_peer =
+        sidecar.config.trust.peers.contains(peer) || kubelet::is_link_local_caller(peer, secret, request.headers());
+    if !is_allowed_peer {
         return forbidden(peer, "caller is not in ZEROSCALE_TRUSTED_PEERS");
     }
     if secret.is_some_and(|secret| !secret.is_in(request.headers())) {
@@ -36,8 +38,8 @@ async fn answer(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<B
     }
     tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");
     sidecar.drain.hook().await;
-    // Knative expects an app to finish its requests after TERM. An arbitrary
-    // workload may not, so its hook returns only after the last one.
+    // Knative expects an app to finish its requests after SIGTERM. An arbitrary workload may not do that, so its hook
+    // returns only after the last request has ended.
     if sidecar.options.is_injected() && sidecar.drain.phase() == Phase::Closing {
         sidecar.finished.wait().await;
     }

@@ -1,4 +1,4 @@
-//! The port that the autoscaler scrapes (9090): the stat of the last second.
+//! The port from which the autoscaler scrapes the stat of the last second (9090).
 
 use crate::report::{Latest, WireReport};
 use bytes::Bytes;
@@ -11,27 +11,28 @@ use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-const METRICS: &str = "/metrics";
+const METRICS_PATH: &str = "/metrics";
 
-/// The autoscaler compares the whole value: no parameter may be added.
+/// The content type of a stat. The autoscaler compares the whole value, so no parameter may be added.
 const PROTOBUF: HeaderValue = HeaderValue::from_static("application/protobuf");
 
 /// Serves until `shutdown` drains, which is after the main port has closed.
 pub(crate) async fn serve(latest: Arc<Latest>, listener: TcpListener, shutdown: Shutdown) {
     side::serve(listener, shutdown, move |request| {
-        let answer = answer(&latest, &request);
-        async move { answer }
+        let response = respond(&latest, &request);
+        async move { response }
     })
     .await;
 }
 
-/// Accepts any method and any `Accept`, as Knative does.
-fn answer(latest: &Latest, request: &Request<Incoming>) -> Response<Body> {
-    if request.uri().path() != METRICS {
+/// Responds with the latest stat. Any method and any `Accept` header are accepted, as in Knative.
+fn respond(latest: &Latest, request: &Request<Incoming>) -> Response<Body> {
+    if request.uri().path() != METRICS_PATH {
         return side::not_found();
     }
     let WireReport { stat, responses } = latest.get();
-    let mut response = Response::new(Body::full(Bytes::from(proto::responses::encode_with(&stat, responses))));
+    let encoded = proto::responses::encode_with(&stat, responses);
+    let mut response = Response::new(Body::full(Bytes::from(encoded)));
     response.headers_mut().insert(CONTENT_TYPE, PROTOBUF);
     response
 }

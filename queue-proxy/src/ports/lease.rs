@@ -1,5 +1,4 @@
-//! The port of the busy lease (`ZEROSCALE_LEASE_PORT`): for the app alone, on
-//! loopback.
+//! The port of the busy lease (`ZEROSCALE_LEASE_PORT`). It is on loopback, because only the app may use it.
 
 use crate::lease;
 use crate::sidecar::Sidecar;
@@ -17,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-const LEASE: &str = "/v1/lease";
-const METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST");
+const LEASE_PATH: &str = "/v1/lease";
+const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, HEAD, POST");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 
@@ -29,58 +28,64 @@ const FOR: &str = "for";
 pub(crate) async fn serve(sidecar: Arc<Sidecar>, listener: TcpListener, shutdown: Shutdown) {
     let port = listener.local_addr().map_or(0, |address| address.port());
     side::serve(listener, shutdown, move |request| {
-        let head = request.into_parts().0;
-        let answer = match is_from_web_page(&head, port) {
-            true => Refusal::new(ReasonCode::InternalPort).response(),
-            false => answer(&sidecar, &head),
+        let (head, _) = request.into_parts();
+        let response = if is_from_web_page(&head, port) {
+            Refusal::new(ReasonCode::InternalPort).response()
+        } else {
+            respond(&sidecar, &head)
         };
-        async move { answer }
+        async move { response }
     })
     .await;
 }
 
-/// A browser sends `Origin` with every POST, and no app does.
+/// Returns whether a web page has made the request. A browser sends `Origin` with every POST, and no app does.
 fn is_from_web_page(head: &Parts, port: u16) -> bool {
     head.headers.contains_key(ORIGIN) || browser::is_rebound(head, port) || browser::is_cross_origin(head, port)
 }
 
-fn answer(sidecar: &Sidecar, head: &Parts) -> Response<Body> {
-    if head.uri.path() != LEASE {
+/// Sets the lease if the request is a POST, and responds with the time that is left.
+fn respond(sidecar: &Sidecar, head: &Parts) -> Response<Body> {
+    if head.uri.path() != LEASE_PATH {
         return side::not_found();
     }
     match head.method {
         Method::GET | Method::HEAD => {}
         Method::POST => match parse_duration(head.uri.query().unwrap_or_default()) {
-            Ok(span) => sidecar.lease(span),
-            Err(error) => return text(StatusCode::BAD_REQUEST, error),
+            Ok(duration) => sidecar.set_lease(duration),
+            Err(error) => return text_response(StatusCode::BAD_REQUEST, error),
         },
         _ => {
-            let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "POST sets the lease, GET shows what is left of it");
-            refused.headers_mut().insert(ALLOW, METHODS);
-            return refused;
+            let mut response =
+                text_response(StatusCode::METHOD_NOT_ALLOWED, "POST sets the lease, GET shows what is left of it");
+            response.headers_mut().insert(ALLOW, ALLOWED_METHODS);
+            return response;
         }
     }
-    let left = format!("{{\"left_ms\":{}}}\n", sidecar.leased().as_millis());
-    let mut response = Response::new(Body::full(Bytes::from(left)));
+    let json = format!("{{\"left_ms\":{}}}\n", sidecar.lease_remaining().as_millis());
+    let mut response = Response::new(Body::full(Bytes::from(json)));
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response
 }
 
 /// Parses the lease's duration from the query.
 fn parse_duration(query: &str) -> Result<Duration, String> {
-    let mut found = None;
-    for part in query.split('&').filter(|part| !part.is_empty()) {
-        match part.split_once('=').unwrap_or((part, "")) {
-            (FOR, value) if found.is_none() => found = Some(value),
-            (FOR, _) => return Err(format!("{FOR}: stands twice")),
-            (other, _) => return Err(format!("{other}: there is no such parameter; there is `{FOR}`")),
+    let mut duration = None;
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        if name != FOR {
+            return Err(format!("{name}: there is no such parameter; there is `{FOR}`"));
         }
+        if duration.is_some() {
+            return Err(format!("{FOR}: stands twice"));
+        }
+        duration = Some(value);
     }
-    let text = found.ok_or_else(|| format!("{FOR}: is missing, as in {LEASE}?{FOR}=10m"))?;
-    lease::span(text).map_err(|error| format!("{FOR}: {error}"))
+    let duration = duration.ok_or_else(|| format!("{FOR}: is missing, as in {LEASE_PATH}?{FOR}=10m"))?;
+    lease::parse_duration(duration).map_err(|error| format!("{FOR}: {error}"))
 }
 
-fn text(status: StatusCode, text: impl Into<String>) -> Response<Body> {
+fn text_response(status: StatusCode, text: impl Into<String>) -> Response<Body> {
     let mut response = Response::new(Body::full(Bytes::from(text.into() + "\n")));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, TEXT);

@@ -1,4 +1,4 @@
-//! The admin, metrics and lease ports.
+//! The side ports: all listeners other than the main port.
 
 pub(crate) mod admin;
 pub(crate) mod autometric;

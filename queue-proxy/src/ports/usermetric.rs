@@ -10,8 +10,8 @@ use tokio::net::TcpListener;
 /// Serves until `shutdown` drains, which is after the main port has closed.
 pub(crate) async fn serve(metrics: Arc<Metrics>, listener: TcpListener, shutdown: Shutdown) {
     side::serve(listener, shutdown, move |request| {
-        let answer = metrics::answer(&metrics, request.method(), request.uri().path()).map(Body::full);
-        async move { answer }
+        let response = metrics::answer(&metrics, request.method(), request.uri().path()).map(Body::full);
+        async move { response }
     })
     .await;
 }

@@ -5,32 +5,40 @@ use super::reject::Rejection;
 use http_proxy::client::delivery::Awaited;
 use http_proxy::server::abandoned::Call;
 
-/// Lends the context to a call to the app. The request is abandoned if this is dropped before [`AtApp::finish`].
-pub(super) struct AtApp<'c, 'a, T: AsMut<Awaited>> {
+/// Treats a request as abandoned if it is dropped during the call to the app, as happens when the client disconnects.
+///
+/// The guard borrows the context and the call's state, so the call reaches both through the guard's fields.
+pub(super) struct AbandonGuard<'c, 'a, T: AsMut<Awaited>> {
     pub(super) ctx: &'c mut RequestContext<'a>,
+    /// The state of the call, which still holds the connection to the app after the call has been dropped.
     pub(super) call: &'c mut T,
 }
 
-impl<T: AsMut<Awaited>> AtApp<'_, '_, T> {
-    /// The call has ended while its client was there. After a timeout the request still counts as abandoned.
+impl<T: AsMut<Awaited>> AbandonGuard<'_, '_, T> {
+    /// Disarms the guard if the call ended in time. `result` is that of [`RequestContext::within_deadlines`], so an
+    /// error is a timeout, after which the request counts as abandoned too.
     #[inline]
-    pub(super) fn finish<R>(self, within_deadlines: &Result<R, Rejection>) {
-        if within_deadlines.is_ok() {
+    pub(super) fn disarm_unless_timed_out<R>(self, result: &Result<R, Rejection>) {
+        if result.is_ok() {
             std::mem::forget(self);
         }
     }
 }
 
-impl<T: AsMut<Awaited>> Drop for AtApp<'_, '_, T> {
+impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, '_, T> {
     #[cold]
     fn drop(&mut self) {
         let RequestContext { sidecar, downstream, slot, deadlines, moment, .. } = &mut *self.ctx;
-        if slot.in_flight.is_none() || !sidecar.settings.hold_abandoned {
+        let is_counted = slot.in_flight.is_some();
+        if !is_counted || !sidecar.settings.hold_abandoned {
             return;
         }
-        sidecar.responses.iter().for_each(|responses| responses.abandoned());
+        if let Some(responses) = &sidecar.responses {
+            responses.count_abandoned();
+        }
         let (deadline, _) = deadlines.earliest();
         let call = Call { pod: &sidecar.abandoned, has_limit: slot.permit.is_some(), sent: *moment, deadline };
+        // If the app may still be working, a background task takes the permit and keeps it until the app is done.
         self.call.as_mut().abandon(&downstream.worker, call, || slot.permit.take());
     }
 }

@@ -2,31 +2,34 @@
 
 use super::context::RequestContext;
 use super::reject::Rejection;
-use crate::activity::Span;
+use crate::activity::Lifespan;
 use http::Method;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
-/// The response to a browser's `EventSource` is not meant to end.
-pub(super) fn span(method: &Method, accept: Option<&[u8]>) -> Span {
-    match accept {
-        _ if method != Method::GET => Span::Finite,
-        Some(accept) if is_event_stream(accept) => Span::Endless,
-        _ => Span::ByResponse,
+/// Returns whether a request is expected to end, judging by its method and its `Accept` header.
+pub(super) fn lifespan(method: &Method, accept: Option<&[u8]>) -> Lifespan {
+    if method != Method::GET {
+        return Lifespan::Finite;
     }
+    // A browser's `EventSource` asks for an event stream, which is not meant to end.
+    if accept.is_some_and(is_event_stream) { Lifespan::Endless } else { Lifespan::DependsOnResponse }
 }
 
 pub(super) fn is_event_stream(media_type: &[u8]) -> bool {
     media_type.starts_with(b"text/event-stream")
 }
 
-/// `proxied`: an activator has counted the request too.
+/// Accepts the request, and counts it unless `is_uncounted`. An offer also takes its slot here.
+///
+/// `is_proxied` says that an activator counts the request too. `lifespan` is a function because only an embedded
+/// sidecar needs its result.
 #[inline]
 pub(super) fn admit(
     ctx: &mut RequestContext<'_>,
-    proxied: bool,
+    is_proxied: bool,
     is_uncounted: bool,
-    span: impl FnOnce() -> Span,
+    lifespan: impl FnOnce() -> Lifespan,
 ) -> Result<(), Rejection> {
     let sidecar = ctx.sidecar;
     sidecar.drain.seen_request();
@@ -34,12 +37,14 @@ pub(super) fn admit(
         return Err(Rejection::Refused(Refusal::new(ReasonCode::FdLimit).closing()));
     }
     // An offer never queues, because the activator can try another pod.
-    if let (Some(_), Some(limiter)) = (&ctx.offer, &sidecar.limiter) {
+    if ctx.offer.is_some()
+        && let Some(limiter) = &sidecar.limiter
+    {
         let Some(permit) = limiter.try_take() else { return Err(Rejection::NoFreeSlot) };
         ctx.slot.permit = Some(permit);
     }
     if !is_uncounted {
-        ctx.slot.in_flight = Some(sidecar.enter(proxied, span, ctx.moment));
+        ctx.slot.in_flight = Some(sidecar.count_request(is_proxied, lifespan, ctx.moment));
     }
     ctx.telemetry.proxied();
     Ok(())

@@ -1,7 +1,7 @@
 //! Gives up connecting to an app that has exited.
 //!
 //! A container's address stops responding when the container ends, so a connection attempt would run until its
-//! timeout. Meanwhile the engine may give the address to another container.
+//! timeout. Meanwhile the container engine may give the address to another container.
 
 use super::version;
 use crate::sidecar::Sidecar;
@@ -13,7 +13,7 @@ use std::pin::pin;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
-type Sent = Result<Response<Received>, SendError>;
+type SendResult = Result<Response<Received>, SendError>;
 
 /// Sends the request to the app, unless the app exits before the request has a connection.
 pub(super) fn send(
@@ -21,27 +21,28 @@ pub(super) fn send(
     pool: &Pool,
     request: Request<Body>,
     delivery: &mut Delivery,
-) -> impl Future<Output = Sent> {
+) -> impl Future<Output = SendResult> {
     match &sidecar.options.app_exited {
         None => Either::Left(version::send(sidecar, pool, request, delivery)),
-        Some(exited) => Either::Right(Box::pin(send_until(exited, sidecar, pool, request, delivery))),
+        Some(exited) => Either::Right(Box::pin(send_until_exit(exited, sidecar, pool, request, delivery))),
     }
 }
 
-async fn send_until(
+async fn send_until_exit(
     exited: &CancellationToken,
     sidecar: &Sidecar,
     pool: &Pool,
     request: Request<Body>,
     delivery: &mut Delivery,
-) -> Sent {
+) -> SendResult {
+    // The pool fills this cell when the request gets a connection.
     let connected = delivery.connected.get_or_insert_default().clone();
-    let earlier = delivery.attempts;
+    let earlier_attempts = delivery.attempts;
     let mut sending = pin!(version::send(sidecar, pool, request, delivery));
     match exited.run_until_cancelled(&mut sending).await {
-        Some(sent) => sent,
+        Some(result) => result,
         // The app may have seen the request, and its response may still be on the way.
         None if connected.get().is_some() => sending.await,
-        None => Err(version::not_sent("the app has exited".into(), earlier)),
+        None => Err(version::not_sent("the app has exited".into(), earlier_attempts)),
     }
 }

@@ -7,6 +7,7 @@ use http_proxy::admission::limiter::Permit;
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::server::downstream::Downstream;
+use http_proxy::server::graceful_close::Leave;
 use model::moment::Moment;
 use observe::RequestTelemetry;
 use policy::admission::server_errors::is_server_error;
@@ -16,20 +17,20 @@ use std::sync::Arc;
 use std::task::Poll;
 use tokio::time::Instant;
 
-/// Dropping it, as happens when the client disconnects, releases the slot.
+/// The state of one request. Dropping the context, as happens when the client disconnects, releases the slot.
 pub(super) struct RequestContext<'a> {
     pub(super) sidecar: &'a Arc<Sidecar>,
     pub(super) downstream: &'a Downstream,
-    /// Set if the request had to wait for its slot. It is dropped first, so that a departure is known when the slot
-    /// is passed on.
+    /// A guard that tells the queue if the client gives up. Only a request that had to wait has one. The field comes
+    /// before `slot`, so that the queue learns of the departure before it passes the slot on.
     pub(super) waiting_client: Option<Box<WaitingClient>>,
     pub(super) slot: Slot,
-    /// They start on arrival, so time in the queue counts.
+    /// The request's timeouts. They start on arrival, so time in the queue counts.
     pub(super) deadlines: Deadlines,
     pub(super) telemetry: RequestTelemetry,
-    /// The nonce of an activator's offer: serve at once or hand back.
+    /// The nonce, if the request is an activator's offer. An offer must be served at once or handed back.
     pub(super) offer: Option<Box<HeaderValue>>,
-    /// The latest clock reading: on arrival, or on leaving the queue.
+    /// The latest clock reading, taken on arrival and again on leaving the queue.
     pub(super) now: Instant,
     /// `now` on the clock that stats use.
     pub(super) moment: Moment,
@@ -38,18 +39,27 @@ pub(super) struct RequestContext<'a> {
 /// What a request holds until the last byte of its response.
 #[derive(Default)]
 pub(super) struct Slot {
+    /// The guard that counts the request for the autoscaler, or `None` if the request is not counted.
     pub(super) in_flight: Option<InFlightGuard>,
-    /// `None` without a concurrency limit.
+    /// The permit for a slot at the app, or `None` without a concurrency limit.
     pub(super) permit: Option<Permit>,
 }
 
 impl Slot {
-    /// Counts the request as our own, because its client has left the activator that counted it.
-    pub(super) fn take_over(&mut self) {
-        self.in_flight.iter_mut().for_each(InFlightGuard::take_over);
+    /// Counts the request as direct, because its client has left the activator that counted it.
+    pub(super) fn count_as_direct(&mut self) {
+        if let Some(in_flight) = &mut self.in_flight {
+            in_flight.count_as_direct();
+        }
     }
 
-    /// Like dropping the slot, but without reading the clock.
+    /// Calls [`InFlightGuard::track_event_stream`] if the request is counted.
+    #[inline]
+    pub(super) fn track_event_stream(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
+        self.in_flight.as_mut()?.track_event_stream(is_event_stream)
+    }
+
+    /// Releases the slot at `at`. Dropping the slot does the same, but has to read the clock.
     pub(super) fn release(self, at: Moment) {
         drop(self.permit);
         if let Some(in_flight) = self.in_flight {
@@ -59,16 +69,18 @@ impl Slot {
 }
 
 impl RequestContext<'_> {
-    /// The request ends with an error of ours, and not because its client has given up.
-    pub(super) fn client_stayed(&mut self) {
+    /// Records that the request ends with an error from the sidecar, so that the queue does not conclude that the
+    /// client gave up.
+    pub(super) fn note_client_stayed(&mut self) {
         if let Some(client) = &mut self.waiting_client {
             client.dismiss();
         }
     }
 
-    /// The head of the app's response has arrived. `grpc_status` reads that of a call which failed in its head.
+    /// Records that the head of the app's response has arrived. `grpc_status` returns the gRPC status in that head,
+    /// which is there if a call has failed at once.
     #[inline]
-    pub(super) fn responded(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
+    pub(super) fn note_response(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
         self.telemetry.answered_at(status, at);
         if self.slot.in_flight.is_none() {
             return;
@@ -77,11 +89,11 @@ impl RequestContext<'_> {
         if let Some(responses) = &self.sidecar.responses
             && !is_server_error(status, grpc_status())
         {
-            responses.responded(self.moment, at);
+            responses.count_response(self.moment, at);
         }
     }
 
-    /// Awaits `future` until one of the request's deadlines passes.
+    /// Awaits `future`, but fails as soon as one of the request's deadlines passes.
     pub(super) fn within_deadlines<F: Future + Unpin>(
         &mut self,
         mut future: F,

@@ -4,10 +4,11 @@
 //! Every request allocates this future, and glibc's thread cache serves only up
 //! to 1,032 bytes, so the rare branches are boxed.
 
-use super::abandon::AtApp;
+use super::abandon::AbandonGuard;
 use super::reject::Rejection;
 use super::respond::Expected;
 use super::{admit, queue, receive, reject, respond, upstream};
+use crate::activity::Lifespan;
 use crate::sidecar::Sidecar;
 use http_proxy::body::Body;
 use http_proxy::client::FastOutcome;
@@ -19,6 +20,7 @@ use policy::admission::retry::Attempts;
 use std::pin::pin;
 use std::sync::Arc;
 
+/// Proxies one request. If no pooled connection can take the request, the general path's client sends it.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
 pub(super) fn proxy(
     sidecar: &Arc<Sidecar>,
@@ -27,9 +29,10 @@ pub(super) fn proxy(
 ) -> impl Future<Output = Option<Answered<Body>>> {
     async move {
         let mut ctx = receive::receive_fast(sidecar, downstream, &mut request);
+        // A response on the fast path returns from inside this block. Every other outcome becomes the block's value.
         let outcome = 'fast: {
-            let span = || admit::span(request.method(), request.header("accept"));
-            if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), false, span) {
+            let is_uncounted = false;
+            if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), is_uncounted, || lifespan(&request)) {
                 break 'fast Err(rejection);
             }
             if let Err(rejection) = queue::acquire(&mut ctx, &request).await {
@@ -40,27 +43,33 @@ pub(super) fn proxy(
             let unsent = {
                 let now = ctx.now;
                 let mut awaited = Awaited::default();
-                let at_app = AtApp { ctx: &mut ctx, call: &mut awaited };
+                let guard = AbandonGuard { ctx: &mut ctx, call: &mut awaited };
                 let result = {
                     let pool = downstream.worker.pool();
-                    let call = pin!(pool.send_fast(sidecar.app.get(), request, &mut attempts, at_app.call, now));
-                    at_app.ctx.within_deadlines(call).await
+                    let call = pin!(pool.send_fast(sidecar.app.get(), request, &mut attempts, guard.call, now));
+                    guard.ctx.within_deadlines(call).await
                 };
-                at_app.finish(&result);
+                guard.disarm_unless_timed_out(&result);
                 match result {
                     Ok(FastOutcome::Fast(response, home)) => {
                         return Some(Answered::Relay(respond::relay(ctx, response, home)));
                     }
-                    Ok(FastOutcome::General(sent, _)) => break 'fast sent.map_err(Rejection::Upstream),
+                    Ok(FastOutcome::General(result, _)) => break 'fast result.map_err(Rejection::Upstream),
                     Ok(FastOutcome::NotSent(request)) => request,
                     Err(rejection) => break 'fast Err(rejection),
                 }
             };
             Box::pin(upstream::send_unpooled(&mut ctx, unsent, attempts)).await
         };
-        Some(Answered::Whole(Box::new(match outcome {
+        let response = match outcome {
             Ok(response) => respond::respond(ctx, Expected::default(), response),
             Err(rejection) => reject::reject(ctx, rejection),
-        })))
+        };
+        Some(Answered::Whole(Box::new(response)))
     }
+}
+
+#[inline]
+fn lifespan(request: &FastRequest) -> Lifespan {
+    admit::lifespan(request.method(), request.header("accept"))
 }

@@ -23,24 +23,25 @@ pub(crate) use service::ProxyService;
 pub(crate) use settings::ProxySettings;
 pub(crate) use version::AppVersion;
 
-use crate::activity::Span;
+use crate::activity::Lifespan;
 use crate::sidecar::Sidecar;
 use http::header::ACCEPT;
-use http::{HeaderValue, Request, Response};
+use http::{HeaderValue, Request, Response, request};
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
-use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::refusal::Refusal;
 use observe::End;
+use receive::Arrival;
+use respond::Expected;
 use std::sync::Arc;
 
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {
     if receive::bypasses_activator(sidecar, request.headers()) {
         return Refusal::new(ReasonCode::InternalPort).closing().response();
     }
-    let (mut ctx, mut request, expected) = receive::receive(sidecar, downstream, request);
+    let Arrival { mut ctx, mut request, expected } = receive::receive(sidecar, downstream, request);
     if let Some(probe) = &request.head.probe {
         let response = probes::respond(sidecar, downstream, probe, &request.parts.headers).await;
         return ctx.telemetry.answers(response, End::Whole);
@@ -52,11 +53,9 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
         {
             break 'sent Err(rejection);
         }
-        let span = || {
-            let accept = request.parts.headers.get(ACCEPT).map(HeaderValue::as_bytes);
-            if expected.upgrade.is_some() { Span::Endless } else { admit::span(&request.parts.method, accept) }
-        };
-        if let Err(rejection) = admit::admit(&mut ctx, request.head.proxied, request.is_uncounted, span) {
+        if let Err(rejection) =
+            admit::admit(&mut ctx, request.head.proxied, request.is_uncounted, || lifespan(&request.parts, &expected))
+        {
             break 'sent Err(rejection);
         }
         if let Err(rejection) = queue::acquire(&mut ctx, &request.parts).await {
@@ -66,14 +65,24 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
     };
     match outcome {
         Ok(response) => {
-            upload.iter().for_each(Upload::response_began);
+            if let Some(upload) = &upload {
+                upload.response_began();
+            }
             respond::respond(ctx, expected, response)
         }
-        // A body timeout is the cause of whatever failure followed it.
+        // If the request's body has timed out, that has caused the failure, so the client is told of the timeout.
         Err(_) if upload.is_some_and(|upload| upload.has_timed_out()) => {
-            ctx.client_stayed();
+            ctx.note_client_stayed();
             ctx.telemetry.answers(Refusal::new(ReasonCode::BodyTimeout).closing().response(), End::Whole)
         }
         Err(rejection) => reject::reject(ctx, rejection),
     }
+}
+
+#[inline]
+fn lifespan(parts: &request::Parts, expected: &Expected) -> Lifespan {
+    if expected.upgrade.is_some() {
+        return Lifespan::Endless;
+    }
+    admit::lifespan(&parts.method, parts.headers.get(ACCEPT).map(HeaderValue::as_bytes))
 }

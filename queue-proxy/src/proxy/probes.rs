@@ -16,20 +16,20 @@ use std::time::Duration;
 /// The longest that a probe may wait for a free slot.
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Probes are neither limited nor counted, and do not extend a drain.
+/// Responds to a probe. Probes are neither limited nor counted, and do not extend a drain.
 pub(super) async fn respond(
     sidecar: &Sidecar,
     downstream: &Downstream,
     kind: &Probe,
-    fields: &HeaderMap,
+    probe_headers: &HeaderMap,
 ) -> Response<Body> {
     if sidecar.drain.is_draining() {
-        // Makes the prober stop sending traffic here.
+        // A failed probe makes the prober stop sending traffic to this pod.
         return Refusal::new(ReasonCode::Draining).response();
     }
     match kind {
-        Probe::Readiness => match slot_wait(sidecar, fields) {
-            Some(timeout) => free_slot(sidecar, downstream, timeout).await,
+        Probe::Readiness => match requested_slot_wait(sidecar, probe_headers) {
+            Some(timeout) => wait_for_free_slot(sidecar, downstream, timeout).await,
             None => readiness(sidecar, downstream).await,
         },
         Probe::Ingress { hash } => probe::ingress(hash.as_ref()),
@@ -38,18 +38,18 @@ pub(super) async fn respond(
     }
 }
 
-/// How long an activator that found this pod full will wait for a slot.
-fn slot_wait(sidecar: &Sidecar, fields: &HeaderMap) -> Option<Duration> {
+/// Returns how long the probe asks to wait for a free slot. An activator asks for that after it found this pod full.
+fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &HeaderMap) -> Option<Duration> {
     if !sidecar.settings.offers {
         return None;
     }
-    let millis = fields.get(headers::AWAIT_SLOT)?.to_str().ok()?.parse().ok()?;
+    let millis = probe_headers.get(headers::AWAIT_SLOT)?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_millis(millis).min(SLOT_WAIT_MAX))
 }
 
-/// A long poll that responds when a slot is free. The app is not probed, since the next offer tests
-/// it.
-async fn free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration) -> Response<Body> {
+/// Responds with the number of free slots as soon as there is one, or when the timeout or a drain ends the wait. The
+/// app is not probed, because the next offer tests it.
+async fn wait_for_free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration) -> Response<Body> {
     if let Some(limiter) = &sidecar.limiter {
         tokio::select! {
             _ = limiter.some_free() => {}
@@ -58,16 +58,19 @@ async fn free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration
         }
     }
     let mut response = Response::new(Body::full(Bytes::from_static(b"queue")));
-    let fields = response.headers_mut();
-    fields.insert(headers::PROXY, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
-    fields.insert(headers::FREE, HeaderValue::from(sidecar.free_slots()));
+    response.headers_mut().insert(headers::PROXY, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
+    response.headers_mut().insert(headers::FREE, HeaderValue::from(sidecar.free_slots()));
     response
 }
 
+/// Probes the app, and responds with 200 if it is ready and 503 otherwise.
 async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     let probing = sidecar.probe(&downstream.worker);
-    if Box::pin(downstream.worker.pool().unblocking(sidecar.app.get(), probing, |_| false)).await {
+    // Pooled connections may keep the app from accepting the probe's connection, so the pool closes them if the probe
+    // stalls. A passed probe does not prove that the app has accepted a connection, hence the `false`.
+    let is_ready = Box::pin(downstream.worker.pool().unblocking(sidecar.app.get(), probing, |_| false)).await;
+    if is_ready {
         *response.body_mut() = Body::full(Bytes::from_static(b"queue"));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         response.headers_mut().insert(CONTENT_TYPE, plain);
@@ -75,7 +78,7 @@ async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body>
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
     if sidecar.settings.offers {
-        // Tells the activator that it may make offers.
+        // This header tells the activator that it may make offers.
         let version = HeaderValue::from_static(env!("CARGO_PKG_VERSION"));
         response.headers_mut().insert(headers::PROXY, version);
     }

@@ -8,6 +8,7 @@ use http_proxy::message::view::RequestHead;
 use runtime::clock;
 use tokio::time::Instant;
 
+/// Waits for a slot if the request needs one, and stores its permit in `ctx`.
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
     // An offer has its permit already, and an uncounted probe needs none.
     let needs_permit = ctx.slot.permit.is_none() && ctx.slot.in_flight.is_some();
@@ -17,23 +18,27 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
     let Some(limiter) = ctx.sidecar.limiter.as_ref() else { return Ok(()) };
     ctx.telemetry.queued();
     let reorders = ctx.sidecar.settings.reorder_queue;
-    let asked = match reorders {
-        true => limiter.ask_for(ctx.moment, || ctx.sidecar.config.trust.client(ctx.downstream.ip(), head)),
-        false => limiter.ask_at(ctx.moment),
+    let acquisition = if reorders {
+        // The queue is fair among clients, so it needs the client's address if the request has to wait.
+        limiter.ask_for(ctx.moment, || ctx.sidecar.config.trust.client(ctx.downstream.ip(), head))
+    } else {
+        limiter.ask_at(ctx.moment)
     };
-    let waiting = match asked {
+    let waiting = match acquisition {
         Acquisition::Go(permit) => {
             ctx.slot.permit = Some(permit);
             return Ok(());
         }
-        Acquisition::Refuse(why) => return Err(Rejection::Refused(why.into())),
+        Acquisition::Refuse(reason) => return Err(Rejection::Refused(reason.into())),
         Acquisition::Wait(waiting) => waiting,
     };
-    let permit = ctx.within_deadlines(waiting).await?.map_err(|why| Rejection::Refused(why.into()))?;
+    let permit = ctx.within_deadlines(waiting).await?.map_err(|reason| Rejection::Refused(reason.into()))?;
     let arrived = ctx.moment;
     ctx.now = Instant::now();
     ctx.moment = clock::at(ctx.now);
-    ctx.waiting_client = reorders.then(|| WaitingClient::new(&permit, arrived, ctx.moment));
+    if reorders {
+        ctx.waiting_client = Some(WaitingClient::new(&permit, arrived, ctx.moment));
+    }
     ctx.slot.permit = Some(permit);
     Ok(())
 }

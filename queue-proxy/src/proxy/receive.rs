@@ -2,7 +2,7 @@
 //! the head for the app.
 
 use super::context::{RequestContext, Slot};
-use super::respond::Expected;
+use super::respond::{Expected, RequestedUpgrade};
 use crate::kubelet;
 use crate::sidecar::Sidecar;
 use http::header::{CONTENT_LENGTH, COOKIE, EXPECT, HeaderValue};
@@ -15,6 +15,7 @@ use http_proxy::client::warm_up::WARM_UP;
 use http_proxy::message::flags::HeaderFlags;
 use http_proxy::message::head::{Head, Probe};
 use http_proxy::message::target::{self, AsItCame};
+use http_proxy::message::trust::Trust;
 use http_proxy::message::upgrade::decline_http2;
 use http_proxy::message::{headers, scrape};
 use http_proxy::protocol::h1::{FastRequest, Interim};
@@ -25,53 +26,65 @@ use runtime::clock;
 use std::sync::Arc;
 use tokio::time::Instant;
 
+/// What [`receive`] hands to the later phases.
+pub(super) struct Arrival<'a> {
+    pub(super) ctx: RequestContext<'a>,
+    pub(super) request: InboundRequest,
+    pub(super) expected: Expected,
+}
+
 /// A request on the general path.
 pub(super) struct InboundRequest {
     pub(super) arrived: Instant,
     pub(super) head: Head,
-    /// It is not load, so the autoscaler must not learn of it.
+    /// Whether the request is hidden from the autoscaler, because it is not real load.
     pub(super) is_uncounted: bool,
-    /// Describes the headers before they were rewritten.
+    /// The kinds of headers that the request had before it was rewritten.
     pub(super) flags: HeaderFlags,
     pub(super) parts: request::Parts,
     pub(super) body: Body,
-    /// `None` without a body.
+    /// The progress of the request's body, or `None` if there is no body.
     pub(super) upload: Option<Upload>,
-    /// Sends 1xx responses to the client.
+    /// The handle that sends 1xx responses to the client.
     pub(super) interim: Option<Interim>,
 }
 
-/// An embedded sidecar's port is open to the whole machine, and a request that came straight to it has met no guard.
+/// Returns whether a request has reached an embedded sidecar without passing its activator. The sidecar's port is open
+/// to the whole machine, and such a request has passed no guard.
 #[inline]
-pub(super) fn bypasses_activator(sidecar: &Sidecar, fields: &HeaderMap) -> bool {
-    sidecar.options.embedded && sidecar.options.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(fields))
+pub(super) fn bypasses_activator(sidecar: &Sidecar, request_headers: &HeaderMap) -> bool {
+    sidecar.options.embedded && lacks_peer_secret(sidecar, request_headers)
 }
 
+/// Returns whether the sidecar has a peer secret that the request does not carry.
+#[inline]
+fn lacks_peer_secret(sidecar: &Sidecar, request_headers: &HeaderMap) -> bool {
+    sidecar.options.peer_secret.as_ref().is_some_and(|secret| !secret.is_in(request_headers))
+}
+
+/// Receives a request on the general path.
 pub(super) fn receive<'a>(
     sidecar: &'a Arc<Sidecar>,
     downstream: &'a Downstream,
     request: Request<Incoming>,
-) -> (RequestContext<'a>, InboundRequest, Expected) {
-    let config = &sidecar.config;
+) -> Arrival<'a> {
     let now = Instant::now();
     let moment = clock::at(now);
     let (mut parts, body) = request.into_parts();
-    let trust = match &sidecar.options.peer_secret {
-        Some(secret) if !secret.is_in(&parts.headers) => &sidecar.trust_without_secret,
-        _ => &config.trust,
-    };
+
+    let trust = trust_for(sidecar, &parts.headers);
     let is_startup_probe = is_link_local_probe(sidecar, downstream, &parts.headers);
     let flags = headers::receive(&mut parts.headers, downstream.ip(), trust);
     if flags.have(HeaderFlags::HOP) && !sidecar.settings.forward_h2c_upgrade {
         decline_http2(&mut parts.headers);
     }
-    let protocol = if flags.have(HeaderFlags::CONNECTION) { headers::upgrade_protocol(&parts.headers) } else { None };
-    let upgrade = protocol.and_then(|protocol| Some(Box::new((body.on_upgrade()?, protocol))));
+    let upgrade = requested_upgrade(&parts.headers, flags, &body);
     let expected = Expected { upgrade, head_only: parts.method == Method::HEAD };
-    // An untrusted client cannot pose as a prober by its user agent.
-    let by_agent = config.in_pod && trust.peers.contains(downstream.ip());
+
+    // Only a trusted peer's user agent can mark a probe, so that other clients cannot pose as the kubelet.
+    let trusts_user_agent = sidecar.config.in_pod && trust.peers.contains(downstream.ip());
     let facts = RequestFacts {
-        by_agent,
+        by_agent: trusts_user_agent,
         parts: &parts,
         target: AsItCame::of(&parts),
         peer: downstream.peer,
@@ -79,20 +92,19 @@ pub(super) fn receive<'a>(
         body_length: body.size_hint().exact(),
     };
     let telemetry = sidecar.observer.begin_at(&facts, flags, moment);
-    let mut head = Head::at_sidecar(&parts, flags, by_agent);
+    let mut head = Head::at_sidecar(&parts, flags, trusts_user_agent);
     if is_startup_probe {
         head.probe = Some(Probe::Readiness);
     }
-    let is_warm_up = || !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&WARM_UP);
-    let is_exempt_probe = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up());
-    // Prometheus finds this port in the Service's EndpointSlices, and would keep the service awake.
-    let is_scrape = scrape::discovered_target(&parts, flags).is_some() && sidecar.options.is_injected();
-    let is_uncounted = is_exempt_probe || is_scrape;
+    let is_uncounted = is_uncounted(sidecar, &head, &parts, flags);
     let offer = match head.offer.take() {
         Some(nonce) if sidecar.settings.offers => Some(Box::new(nonce)),
         _ => None,
     };
-    leave_timeouts_to_activator(downstream, offer.is_some());
+    if offer.is_some() {
+        leave_client_timeouts_to_activator(downstream);
+    }
+
     let interim = body.interim();
     let (body, upload) = Upload::watch(body, &parts.headers, downstream);
     let deadlines = deadlines(sidecar, downstream, now, upload.as_ref());
@@ -100,26 +112,65 @@ pub(super) fn receive<'a>(
     let ctx =
         RequestContext { sidecar, downstream, waiting_client: None, slot, deadlines, telemetry, offer, now, moment };
     if head.probe.is_none() {
-        rewrite(&ctx, &mut parts, flags, &body);
+        rewrite_for_app(&ctx, &mut parts, flags, &body);
     }
-    (ctx, InboundRequest { arrived: now, head, is_uncounted, flags, parts, body, upload, interim }, expected)
+    Arrival {
+        ctx,
+        request: InboundRequest { arrived: now, head, is_uncounted, flags, parts, body, upload, interim },
+        expected,
+    }
 }
 
-/// It must be asked before the internal headers of an untrusted peer are removed.
 #[inline]
-fn is_link_local_probe(sidecar: &Sidecar, downstream: &Downstream, fields: &HeaderMap) -> bool {
-    kubelet::is_link_local_caller(downstream.ip(), sidecar.options.peer_secret.as_ref(), fields)
-        && fields.get(headers::NETWORK_PROBE).is_some_and(|value| value == "queue")
+fn trust_for<'a>(sidecar: &'a Sidecar, request_headers: &HeaderMap) -> &'a Trust {
+    if lacks_peer_secret(sidecar, request_headers) { &sidecar.trust_without_secret } else { &sidecar.config.trust }
 }
 
+/// Returns whether the request is a probe from a kubelet with a link-local address. Call it before the internal headers
+/// of an untrusted peer are removed, because it reads them.
+#[inline]
+fn is_link_local_probe(sidecar: &Sidecar, downstream: &Downstream, request_headers: &HeaderMap) -> bool {
+    kubelet::is_link_local_caller(downstream.ip(), sidecar.options.peer_secret.as_ref(), request_headers)
+        && request_headers.get(headers::NETWORK_PROBE).is_some_and(|value| value == "queue")
+}
+
+#[inline]
+fn requested_upgrade(
+    request_headers: &HeaderMap,
+    flags: HeaderFlags,
+    body: &Incoming,
+) -> Option<Box<RequestedUpgrade>> {
+    if !flags.have(HeaderFlags::CONNECTION) {
+        return None;
+    }
+    let protocols = headers::upgrade_protocol(request_headers)?;
+    let client = body.on_upgrade()?;
+    Some(Box::new(RequestedUpgrade { client, protocols }))
+}
+
+/// Returns whether the request is for the app, but is no real load: an exempt probe, a warm-up or a metrics scrape.
+#[inline]
+fn is_uncounted(sidecar: &Sidecar, head: &Head, parts: &request::Parts, flags: HeaderFlags) -> bool {
+    let is_exempt_probe = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up(head, parts));
+    // Prometheus finds this port in the Service's EndpointSlices, and its scrapes would keep the service awake.
+    let is_scrape = scrape::discovered_target(parts, flags).is_some() && sidecar.options.is_injected();
+    is_exempt_probe || is_scrape
+}
+
+#[inline]
+fn is_warm_up(head: &Head, parts: &request::Parts) -> bool {
+    !head.proxied && parts.headers.get(headers::KUBELET_PROBE) == Some(&WARM_UP)
+}
+
+/// Returns the deadlines of a request on the general path, counted from `arrived`.
 #[inline]
 pub(super) fn deadlines(
     sidecar: &Sidecar,
-    client: &Downstream,
+    downstream: &Downstream,
     arrived: Instant,
     upload: Option<&Upload>,
 ) -> Deadlines {
-    let mut deadlines = Deadlines::since(client.worker.wheel(), &sidecar.config.timeouts, arrived);
+    let mut deadlines = Deadlines::since(downstream.worker.wheel(), &sidecar.config.timeouts, arrived);
     deadlines.require_progress(sidecar.options.progress_timeout);
     if let Some(upload) = upload
         && sidecar.settings.upload_resets_idle
@@ -129,15 +180,14 @@ pub(super) fn deadlines(
     deadlines
 }
 
-/// Behind the activator's buffers a slow client looks like a stalled one, so only the activator can tell.
+/// Turns the client timeouts off on an activator's connection. Behind the activator's buffers a slow client looks like
+/// a stalled one, so only the activator can tell them apart.
 #[inline]
-fn leave_timeouts_to_activator(downstream: &Downstream, is_offer: bool) {
-    if is_offer {
-        downstream.disable_client_timeouts();
-    }
+fn leave_client_timeouts_to_activator(downstream: &Downstream) {
+    downstream.disable_client_timeouts();
 }
 
-/// The codec has already rewritten a fast request's head.
+/// Receives a request on the fast path. The codec has already rewritten its head.
 #[inline]
 pub(super) fn receive_fast<'a>(
     sidecar: &'a Arc<Sidecar>,
@@ -150,13 +200,16 @@ pub(super) fn receive_fast<'a>(
     let mut deadlines = request.limits(downstream.worker.wheel(), &sidecar.config.timeouts, now);
     deadlines.require_progress(sidecar.options.progress_timeout);
     let offer = request.take_offer();
-    leave_timeouts_to_activator(downstream, offer.is_some());
+    if offer.is_some() {
+        leave_client_timeouts_to_activator(downstream);
+    }
     let slot = Slot::default();
     RequestContext { sidecar, downstream, waiting_client: None, slot, deadlines, telemetry, offer, now, moment }
 }
 
-fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Body) {
+fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Body) {
     let config = &ctx.sidecar.config;
+    // The extensions that belong to the client's connection must not travel with the request.
     AsItCame::alone(parts);
     target::to_app(parts, config.app);
     headers::to_app_without_peer(&mut parts.headers, flags, config.compat, ctx.sidecar.settings.repeated_host);
@@ -169,12 +222,12 @@ fn rewrite(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFl
         parts.headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
     }
     if ctx.offer.is_some() {
-        // The activator added it. Our own 100 tells it that the offer is accepted.
+        // The activator added `Expect`, and the sidecar's own `100 Continue` tells it that the offer is accepted.
         parts.headers.remove(EXPECT);
     }
 }
 
-/// HTTP/2 clients may split `Cookie`, but apps expect one header.
+/// Joins all `Cookie` headers into one. HTTP/2 clients may split the header, but apps expect a single one.
 fn join_cookies(headers: &mut HeaderMap) {
     let crumbs: Vec<&[u8]> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
     if crumbs.len() > 1

@@ -14,7 +14,9 @@ use observe::End;
 pub(super) enum Rejection {
     /// The app is at its limit and the request may not queue.
     NoFreeSlot,
+    /// The call to the app has failed.
     Upstream(SendError),
+    /// The sidecar itself has refused the request, or a timeout has ended it.
     Refused(Refusal),
 }
 
@@ -24,8 +26,9 @@ impl From<ReasonCode> for Rejection {
     }
 }
 
+/// Returns the response to a rejected request. An offer that never reached the app is handed back to its activator.
 pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
-    ctx.client_stayed();
+    ctx.note_client_stayed();
     let sidecar = ctx.sidecar;
     let refusal = match (rejection, &ctx.offer) {
         (Rejection::NoFreeSlot, Some(nonce)) => {
@@ -40,20 +43,24 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
         (Rejection::Refused(refusal), _) => refusal,
     };
     tracing::debug!(pod = %sidecar.config.pod, reason = %refusal.reason, "refused a request");
-    ctx.telemetry.answers(refusal.response(), if refusal.is_timeout() { End::TimedOut } else { End::Whole })
+    let end = if refusal.is_timeout() { End::TimedOut } else { End::Whole };
+    ctx.telemetry.answers(refusal.response(), end)
 }
 
-/// Tells the activator that its offer never reached the app, so any request may be retried.
+/// Returns the response that tells the activator that its offer never reached the app. The activator may then retry the
+/// request, whatever its method.
 fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: ReasonCode, cause: &str) -> Response<Body> {
     let mut response = Refusal::new(reason).response();
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    let value = [nonce.as_bytes(), format!(" {cause} free={}", sidecar.free_slots()).as_bytes()].concat();
+    let details = format!(" {cause} free={}", sidecar.free_slots());
+    let value = [nonce.as_bytes(), details.as_bytes()].concat();
     if let Ok(value) = HeaderValue::from_bytes(&value) {
         response.headers_mut().insert(headers::HANDBACK, value);
     }
     response
 }
 
+/// Logs a failed call to the app, and returns the refusal for the client.
 fn upstream_failure(sidecar: &Sidecar, error: SendError) -> Refusal {
     let pod = &sidecar.config.pod;
     if let Some(refusal) = Refusal::for_request_error(&error) {

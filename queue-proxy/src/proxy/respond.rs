@@ -5,8 +5,9 @@ use super::admit;
 use super::context::RequestContext;
 use super::reject::{Rejection, reject};
 use crate::lease;
+use crate::sidecar::Sidecar;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
-use http::{Response, StatusCode, Version};
+use http::{HeaderMap, Response, StatusCode, Version};
 use http_proxy::body::{Body, Origin};
 use http_proxy::client::{Home, Received};
 use http_proxy::message::flags::HeaderFlags;
@@ -20,16 +21,26 @@ use http_proxy::server::tunnel;
 use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
 use hyper::body::Body as _;
 use runtime::clock;
+use std::borrow::Cow;
 use tokio::time::Instant;
 
 /// What the client expects of the response.
 #[derive(Default)]
 pub(super) struct Expected {
-    /// The client's side of a requested upgrade, and the protocols that it offers.
-    pub(super) upgrade: Option<Box<(OnUpgrade, HeaderValue)>>,
+    pub(super) upgrade: Option<Box<RequestedUpgrade>>,
+    /// Whether the request is a HEAD, whose response has no body.
     pub(super) head_only: bool,
 }
 
+/// A client's request to switch protocols.
+pub(super) struct RequestedUpgrade {
+    /// The client's side of the connection, which becomes available after the switch.
+    pub(super) client: OnUpgrade,
+    /// The protocols that the client offers in its `Upgrade` header.
+    pub(super) protocols: HeaderValue,
+}
+
+/// Turns the app's response into the client's, and opens a tunnel if the app has switched protocols.
 pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response: Response<Received>) -> Response<Body> {
     let sidecar = ctx.sidecar;
     let now = Instant::now();
@@ -38,79 +49,114 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
         lease::take_from_response(sidecar, &mut parts.headers);
     }
-    let grpc_status = || if parts.version == Version::HTTP_2 { grpc_status::code(&parts.headers) } else { None };
-    ctx.responded(parts.status.as_u16(), grpc_status, clock::at(now));
-    let is_event_stream = || parts.headers.get(CONTENT_TYPE).is_some_and(|it| admit::is_event_stream(it.as_bytes()));
-    let leave = ctx.slot.in_flight.as_mut().and_then(|in_flight| in_flight.responded(is_event_stream));
-    let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
-    if switching && let Err(refusal) = check_upgrade(&expected, headers::upgrade_protocol(&parts.headers).as_ref()) {
+    ctx.note_response(parts.status.as_u16(), || grpc_status_in_head(parts.version, &parts.headers), clock::at(now));
+    let end_of_stream = ctx.slot.track_event_stream(|| is_event_stream(&parts.headers));
+
+    let is_switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
+    if is_switching && let Err(refusal) = check_upgrade(&expected, &parts.headers) {
         return reject(ctx, Rejection::Refused(refusal));
     }
-    headers::marked_to_client(&mut parts.headers, flags, true, switching);
+    let is_from_app = true;
+    headers::marked_to_client(&mut parts.headers, flags, is_from_app, is_switching);
     // The client's HTTP version does not depend on the app's.
     parts.version = Version::HTTP_11;
-    if switching && let Some((upgrade, app)) = expected.upgrade.zip(body.take_upgraded()) {
-        let (client, _) = *upgrade;
+    if is_switching && let Some((upgrade, app)) = expected.upgrade.zip(body.take_upgraded()) {
         if let Some(waiting_client) = &mut ctx.waiting_client {
             waiting_client.served();
         }
-        let limits = tunnel::Limits { life: sidecar.config.timeouts.upgrade, idle: sidecar.config.timeouts.idle };
-        let protocol = headers::upgrade_protocol(&parts.headers);
-        let close_frame = sidecar.settings.websocket_close_frame
-            && protocol.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
+        let options = tunnel_options(sidecar, &parts.headers);
+        // The tunnel keeps the slot and the telemetry until both of its ends have closed.
         let guard = Box::new((ctx.slot, ctx.telemetry.tunnels()));
-        let revision = Some(sidecar.config.revision.clone());
-        let options = TunnelOptions { is_websocket: close_frame, limits, first_byte: None, stream: None, revision };
-        open_tunnel((client, app), options, &ctx.downstream.worker, &sidecar.tunnels, guard);
+        open_tunnel((upgrade.client, app), options, &ctx.downstream.worker, &sidecar.tunnels, guard);
         return Response::from_parts(parts, Body::empty());
     }
-    let bodiless = expected.head_only || matches!(parts.status.as_u16(), 101 | 204 | 304);
-    if !bodiless && body.is_end_stream() {
+
+    let forbids_body = expected.head_only || matches!(parts.status.as_u16(), 101 | 204 | 304);
+    if !forbids_body && body.is_end_stream() {
         parts.headers.entry(CONTENT_LENGTH).or_insert(HeaderValue::from_static("0"));
     }
     if sidecar.settings.buffer_response_start && Withheld::is_due(&parts.headers) {
+        // This marker makes the server buffer the start of the response.
         parts.extensions.insert(Withheld);
     }
     let grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
     ctx.deadlines.answered_at(now);
     let mut body = Body::carried(body, Origin::App { grpc }, ctx.deadlines, Box::new(ctx.slot));
-    if let Some(leave) = leave {
-        body.end_when(leave);
+    if let Some(end_of_stream) = end_of_stream {
+        body.end_when(end_of_stream);
     }
     let response = ctx.telemetry.passes_on(Response::from_parts(parts, body));
-    let Some(client) = ctx.waiting_client else { return response };
-    response.map(|body| body.also_metered(client))
+    let Some(waiting_client) = ctx.waiting_client else { return response };
+    // The queue learns from the body's end whether the client has stayed.
+    response.map(|body| body.also_metered(waiting_client))
 }
 
-/// Passes on a response whose head the codec has already rewritten.
+/// Passes on a response on the fast path. The codec has already rewritten its head. `home` returns the app's
+/// connection to its pool afterwards.
 #[inline]
 pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
     let status = response.status().as_u16();
     let now = response.came_at();
-    ctx.responded(status, || None, clock::at(now));
-    let leave = ctx.slot.in_flight.as_mut().and_then(|in_flight| in_flight.responded(|| response.is_event_stream()));
+    ctx.note_response(status, || None, clock::at(now));
+    let end_of_stream = ctx.slot.track_event_stream(|| response.is_event_stream());
     let RequestContext { waiting_client, slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
+    // The meter is told when the response ends, and then releases the slot. A waiting client is told too.
     let meter = telemetry.meter(status, |at| slot.release(at));
     let mut relay: Box<Relay> = match waiting_client {
         None => Box::new(Relay::new(response, home, deadlines, meter)),
         Some(client) => Box::new(Relay::new(response, home, deadlines, (client, Some(Box::new(meter))))),
     };
-    if let Some(leave) = leave {
-        relay.end_when(leave);
+    if let Some(end_of_stream) = end_of_stream {
+        relay.end_when(end_of_stream);
     }
     relay
 }
 
-/// The app may switch only to protocols that the client offered. The message is Knative's.
-fn check_upgrade(expected: &Expected, got: Option<&HeaderValue>) -> Result<(), Refusal> {
-    let wanted = expected.upgrade.as_deref().map(|(_, protocol)| protocol);
-    let is_offered = |name: &[u8]| wanted.into_iter().flat_map(upgrade_offers).any(|it| it.eq_ignore_ascii_case(name));
-    if !got.is_some_and(|got| !got.is_empty() && upgrade_offers(got).all(is_offered)) {
-        let [got, wanted] =
-            [got, wanted].map(|name| String::from_utf8_lossy(name.map_or(&[][..], HeaderValue::as_bytes)));
-        let text = format!("backend tried to switch protocol \"{got}\" when \"{wanted}\" was requested");
-        return Err(Refusal::because(ReasonCode::BadAnswer, text));
+#[inline]
+fn grpc_status_in_head(version: Version, response_headers: &HeaderMap) -> Option<u8> {
+    if version == Version::HTTP_2 { grpc_status::code(response_headers) } else { None }
+}
+
+#[inline]
+fn is_event_stream(response_headers: &HeaderMap) -> bool {
+    response_headers.get(CONTENT_TYPE).is_some_and(|media_type| admit::is_event_stream(media_type.as_bytes()))
+}
+
+fn tunnel_options(sidecar: &Sidecar, response_headers: &HeaderMap) -> TunnelOptions {
+    let protocol = headers::upgrade_protocol(response_headers);
+    let is_websocket = protocol.is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    TunnelOptions {
+        // A tunnel sends a close frame only if it is marked as a WebSocket.
+        is_websocket: is_websocket && sidecar.settings.websocket_close_frame,
+        limits: tunnel::Limits { life: sidecar.config.timeouts.upgrade, idle: sidecar.config.timeouts.idle },
+        first_byte: None,
+        stream: None,
+        revision: Some(sidecar.config.revision.clone()),
     }
-    Ok(())
+}
+
+/// Checks that the app switches only to protocols that the client offered. The error's message is Knative's.
+fn check_upgrade(expected: &Expected, response_headers: &HeaderMap) -> Result<(), Refusal> {
+    let offered = expected.upgrade.as_deref().map(|upgrade| &upgrade.protocols);
+    let chosen = headers::upgrade_protocol(response_headers);
+    if let Some(chosen) = &chosen
+        && !chosen.is_empty()
+        && upgrade_offers(chosen).all(|protocol| is_offered(protocol, offered))
+    {
+        return Ok(());
+    }
+    let chosen = text_or_empty(chosen.as_ref());
+    let offered = text_or_empty(offered);
+    let text = format!("backend tried to switch protocol \"{chosen}\" when \"{offered}\" was requested");
+    Err(Refusal::because(ReasonCode::BadAnswer, text))
+}
+
+fn is_offered(protocol: &[u8], offered: Option<&HeaderValue>) -> bool {
+    let Some(offered) = offered else { return false };
+    upgrade_offers(offered).any(|offer| offer.eq_ignore_ascii_case(protocol))
+}
+
+fn text_or_empty(value: Option<&HeaderValue>) -> Cow<'_, str> {
+    String::from_utf8_lossy(value.map(HeaderValue::as_bytes).unwrap_or_default())
 }

@@ -17,11 +17,17 @@ use std::sync::Arc;
 
 /// Serves the main port.
 #[derive(Clone)]
-pub(crate) struct ProxyService(pub(crate) Arc<Sidecar>);
+pub(crate) struct ProxyService {
+    sidecar: Arc<Sidecar>,
+}
 
 impl ProxyService {
-    /// Serves a port. The box makes this crate compile the request path, once and fully optimised;
-    /// an unboxed future is compiled by each crate that polls it.
+    pub(crate) fn new(sidecar: Arc<Sidecar>) -> ProxyService {
+        ProxyService { sidecar }
+    }
+
+    /// Serves a port. The future is boxed so that this crate compiles the request path, once and fully optimised. An
+    /// unboxed future would be compiled by each crate that polls it.
     #[inline(never)]
     pub(crate) fn serve(
         self,
@@ -29,7 +35,7 @@ impl ProxyService {
         workers: Workers,
         settings: Settings,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(serve::serve_port(port, workers, settings, self.0.closing.clone(), self))
+        Box::pin(serve::serve_port(port, workers, settings, self.sidecar.closing.clone(), self))
     }
 }
 
@@ -39,7 +45,7 @@ impl HttpService for ProxyService {
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send + 'static + use<> {
-        let sidecar = self.0.clone();
+        let sidecar = self.sidecar.clone();
         async move {
             let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(request.headers());
             let response = proxy(&sidecar, &downstream, request).await;
@@ -48,23 +54,27 @@ impl HttpService for ProxyService {
     }
 
     fn is_strict(&self) -> bool {
-        self.0.settings.respond_to_malformed_http2
+        self.sidecar.settings.respond_to_malformed_http2
     }
 
     fn client_timeouts(&self) -> ClientTimeouts {
-        self.0.options.client_timeouts.in_mode(self.0.config.compat)
+        self.sidecar.options.client_timeouts.in_mode(self.sidecar.config.compat)
     }
 
+    /// Returns the rules by which the fast path rewrites this connection's requests, or `None` if the fast path is off.
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
-        let rules = self.0.settings.fast_path.then(|| Rules::of(downstream.ip(), &self.0.config.trust))?;
-        let rules = rules.with_repeated_host(self.0.settings.repeated_host);
-        let is_embedded = self.0.options.embedded;
-        let rules = if is_embedded { rules.without_peer() } else { rules };
-        Some(match &self.0.options.peer_secret {
-            Some(secret) if is_embedded => rules.only_with_secret(secret),
-            Some(secret) => rules.with_secret(secret),
-            None => rules,
-        })
+        let Sidecar { config, options, settings, .. } = &*self.sidecar;
+        if !settings.fast_path {
+            return None;
+        }
+        let mut rules = Rules::of(downstream.ip(), &config.trust).with_repeated_host(settings.repeated_host);
+        if options.embedded {
+            rules = rules.without_peer();
+        }
+        if let Some(secret) = &options.peer_secret {
+            rules = if options.embedded { rules.only_with_secret(secret) } else { rules.with_secret(secret) };
+        }
+        Some(rules)
     }
 
     fn fast(
@@ -72,6 +82,6 @@ impl HttpService for ProxyService {
         downstream: &Arc<Downstream>,
         request: FastRequest,
     ) -> impl Future<Output = Option<Answered<Body>>> + Send {
-        fast::proxy(&self.0, downstream, request)
+        fast::proxy(&self.sidecar, downstream, request)
     }
 }

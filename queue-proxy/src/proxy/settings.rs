@@ -1,5 +1,5 @@
-//! Where the request path differs between the default and strict mode, resolved
-//! once at startup.
+//! The switches in which the request path differs between the default mode and strict mode. They are resolved once, at
+//! startup.
 
 use crate::options::Options;
 use http_proxy::message::forwarded::RepeatedHost;
@@ -8,12 +8,13 @@ use observe::Observer;
 use std::time::Duration;
 
 pub(crate) struct ProxySettings {
+    /// Use the fast path for the requests that allow it.
     pub(super) fast_path: bool,
     /// Take offers from activators, and advertise that in probe responses.
     pub(super) offers: bool,
-    /// The queue is fair among clients, and serves the newest first while clients give up.
+    /// Share the queue fairly among clients, and serve the newest request first while clients are giving up.
     pub(super) reorder_queue: bool,
-    /// An abandoned request keeps its slot while the app works on it.
+    /// Keep an abandoned request's slot while the app works on the request.
     pub(super) hold_abandoned: bool,
     /// Read the busy lease from response headers.
     pub(super) leases: bool,
@@ -25,20 +26,21 @@ pub(crate) struct ProxySettings {
     pub(super) probe_version_after_close: bool,
     /// Pass `Upgrade: h2c` on, although its tunnel carries many requests in one slot.
     pub(super) forward_h2c_upgrade: bool,
-    /// A request marked as a kubelet probe is neither limited nor counted.
+    /// Neither limit nor count a request that is marked as a kubelet probe.
     pub(super) exempt_kubelet_probes: bool,
     /// Send non-retryable requests on idle connections that the app may be closing.
     pub(super) reuse_unproven_connections: bool,
-    /// A full listen backlog holds a request until its own timeout.
+    /// While the app's listen backlog is full, let a request wait until its own timeout.
     pub(super) wait_for_backlog: bool,
     /// Buffer the start of a response as Go's server does.
     pub(super) buffer_response_start: bool,
     /// Respond 400 to a connection-specific header in HTTP/2 instead of resetting the stream.
     pub(super) respond_to_malformed_http2: bool,
-    /// A small body must arrive before its request takes a limited slot.
+    /// Wait for a small body before its request takes a limited slot.
     pub(super) await_small_bodies: bool,
-    /// A request body's progress restarts the idle timeout.
+    /// Restart the idle timeout whenever more of the request's body arrives.
     pub(super) upload_resets_idle: bool,
+    /// Whether `Forwarded` gets a quoted `host` parameter that only repeats the `Host` header.
     pub(super) repeated_host: RepeatedHost,
     /// How long to wait for the app's `100 Continue`. Some apps never send one.
     pub(super) continue_timeout: Duration,

@@ -1,5 +1,5 @@
-//! Before admission: a small body must arrive before its request takes a limited slot. Otherwise a
-//! client could occupy the app by sending a head and nothing more.
+//! Waits for a small body before its request is admitted and takes a limited slot. Otherwise a client could occupy the
+//! app by sending a head and nothing more.
 
 use super::context::RequestContext;
 use super::receive::InboundRequest;
@@ -11,22 +11,30 @@ use http_proxy::message::reason_code::ReasonCode;
 use hyper::body::Body as _;
 use std::future::poll_fn;
 
-/// A longer body, or one of unknown length, may be a stream that waits for the response. With
-/// `Expect`, the app decides whether it is sent. An activator has waited for an offer's.
+/// Returns whether the request's body must arrive before the request is admitted.
 #[inline]
 pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> bool {
-    request.upload.is_some()
-        && ctx.sidecar.limiter.is_some()
-        && ctx.sidecar.settings.await_small_bodies
-        && !(ctx.offer.is_some() || ctx.downstream.fds_scarce || request.flags.have(HeaderFlags::EXPECT))
-        && request.body.size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64)
+    if request.upload.is_none() || ctx.sidecar.limiter.is_none() || !ctx.sidecar.settings.await_small_bodies {
+        return false;
+    }
+    // The activator has already waited for an offer's body, and a request is refused at once if descriptors are scarce.
+    if ctx.offer.is_some() || ctx.downstream.fds_scarce {
+        return false;
+    }
+    // With `Expect`, the app decides whether the body is sent.
+    if request.flags.have(HeaderFlags::EXPECT) {
+        return false;
+    }
+    // A longer body, or a body of unknown length, may be a stream that waits for the response.
+    request.body.size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64)
 }
 
-/// Buffers the body. If there is no memory for that, the request goes on without it.
+/// Reads the body into a buffer. If there is no memory for the buffer, the request goes on unbuffered.
 pub(super) async fn wait(ctx: &mut RequestContext<'_>, request: &mut InboundRequest) -> Result<(), Rejection> {
     let body = std::mem::replace(&mut request.body, Body::empty());
     let Some(body) = ReplayBody::for_retry(body, PREFIX_BYTES_MAX) else { return Ok(()) };
-    ctx.within_deadlines(poll_fn(|cx| body.poll_fill(cx))).await?.map_err(|_| ReasonCode::Malformed)?;
+    let filled = ctx.within_deadlines(poll_fn(|cx| body.poll_fill(cx))).await?;
+    filled.map_err(|_| ReasonCode::Malformed)?;
     request.body = Body::rewound(Some(&body));
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Phase 4: send the request to the app and wait for the response head.
 
-use super::abandon::AtApp;
+use super::abandon::AbandonGuard;
 use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
@@ -24,33 +24,38 @@ use tokio_util::either::Either;
 
 type Outcome = Result<Response<Received>, Rejection>;
 
+/// Sends a request from the general path to the app.
 pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> impl Future<Output = Outcome> {
     let InboundRequest { arrived, head, is_uncounted: _, flags, mut parts, body, upload, interim } = request;
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
-    let mut delivery = delivery(ctx, &parts, head.idempotent, &body, interim);
+    let mut delivery = new_delivery(ctx, &parts, head.idempotent, &body, interim);
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
-        delivery.hold =
-            Hold::UntilContinueOr(ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout));
+        // The body is held back until the app sends `100 Continue`, or until the timeout.
+        let timeout = ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout);
+        delivery.hold = Hold::UntilContinueOr(timeout);
     }
     let request = Request::from_parts(parts, ctx.telemetry.reads(body));
     if ctx.sidecar.options.hold_slot {
+        // The detached task may outlive the context, so it needs deadlines of its own.
         let deadlines = receive::deadlines(ctx.sidecar, ctx.downstream, arrived, upload.as_ref());
         return Either::Left(Box::pin(send_detached(ctx, request, delivery, deadlines)));
     }
     Either::Right(deliver(ctx, request, delivery))
 }
 
-/// Sends a fast request that no idle connection has served. Only the general client
-/// connects and chooses the HTTP version.
+/// Sends a request from the fast path that no pooled connection could take. The request is converted, because only the
+/// general path's client opens connections and chooses the HTTP version.
 pub(super) async fn send_unpooled(ctx: &mut RequestContext<'_>, request: FastRequest, attempts: Attempts) -> Outcome {
     let interim = request.interim();
     let (parts, body) = request.into_general();
     let body = if body.is_empty() { Body::empty() } else { Body::full(body) };
-    let delivery = Delivery { attempts, ..delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
+    let delivery =
+        Delivery { attempts, ..new_delivery(ctx, &parts, head::is_idempotent(&parts), &body, Some(interim)) };
     let request = Request::from_parts(parts, body);
     deliver(ctx, request, delivery).await
 }
 
+/// Sends the request within its deadlines. If the future is dropped, the request counts as abandoned.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
 fn deliver(
     ctx: &mut RequestContext<'_>,
@@ -59,17 +64,18 @@ fn deliver(
 ) -> impl Future<Output = Outcome> {
     async move {
         let RequestContext { sidecar, downstream, .. } = *ctx;
-        let at_app = AtApp { ctx, call: &mut delivery };
+        let guard = AbandonGuard { ctx, call: &mut delivery };
         let result = {
-            let sending = pin!(app_exit::send(sidecar, downstream.worker.pool(), request, at_app.call));
-            at_app.ctx.within_deadlines(sending).await
+            let sending = pin!(app_exit::send(sidecar, downstream.worker.pool(), request, guard.call));
+            guard.ctx.within_deadlines(sending).await
         };
-        at_app.finish(&result);
+        guard.disarm_unless_timed_out(&result);
         result?.map_err(Rejection::Upstream)
     }
 }
 
-fn delivery(
+/// Returns the rules for connecting to the app and for retrying this request.
+fn new_delivery(
     ctx: &RequestContext<'_>,
     parts: &request::Parts,
     idempotent: bool,
@@ -80,19 +86,20 @@ fn delivery(
     let has_body = !body.is_end_stream();
     let repeat = head::repeat(&parts.method, idempotent, has_body, sidecar.config.compat);
     // An offer is handed back instead of waiting for the app, because another pod may be free.
-    let waits = ctx.offer.is_none();
+    let waits_for_app = ctx.offer.is_none();
     Delivery {
         reuses_unproven: sidecar.settings.reuse_unproven_connections,
-        connect_retry: if waits { sidecar.config.connect_retry } else { Duration::ZERO },
-        waits_for_backlog: waits && sidecar.settings.wait_for_backlog,
+        connect_retry: if waits_for_app { sidecar.config.connect_retry } else { Duration::ZERO },
+        waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,
         is_to_app: true,
         interim,
         ..Delivery::new(repeat)
     }
 }
 
-/// Sends the request in a task of its own, which hides a disconnect from the app, and keeps
-/// the slot until the app responds or a deadline passes.
+/// Sends the request from a task of its own, so that the app does not notice if the client disconnects.
+///
+/// The task keeps the slot until the app responds or a deadline passes, and then hands the slot back with the outcome.
 async fn send_detached(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
@@ -103,7 +110,7 @@ async fn send_detached(
     let worker = &ctx.downstream.worker;
     let pool = worker.pool().clone();
     let mut slot = std::mem::take(&mut ctx.slot);
-    let (mut done, finished) = oneshot::channel();
+    let (mut outcome_sender, outcome_receiver) = oneshot::channel();
     worker.spawn(ctx.sidecar.closing.track(async move {
         let mut sending = pin!(async {
             tokio::select! {
@@ -114,15 +121,18 @@ async fn send_detached(
         });
         let outcome = tokio::select! {
             outcome = &mut sending => outcome,
-            () = done.closed() => {
-                sidecar.responses.iter().for_each(|responses| responses.abandoned());
-                slot.take_over();
+            // The receiver is dropped when the client disconnects.
+            () = outcome_sender.closed() => {
+                if let Some(responses) = &sidecar.responses {
+                    responses.count_abandoned();
+                }
+                slot.count_as_direct();
                 sending.await
             }
         };
-        let _ = done.send((outcome, slot));
+        let _ = outcome_sender.send((outcome, slot));
     }));
-    let (outcome, slot) = finished.await.map_err(|_| ReasonCode::Draining)?;
+    let (outcome, slot) = outcome_receiver.await.map_err(|_| ReasonCode::Draining)?;
     ctx.slot = slot;
     outcome
 }

@@ -1,7 +1,12 @@
 //! Sends a request in an HTTP version that the app speaks.
 //!
-//! A request keeps its client's version unless there is evidence against it.
-//! Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
+//! Unless the app's protocol is configured, the sidecar learns it, and a request keeps its client's version while there
+//! is no evidence against that. Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
+//!
+//! - Before the first HTTP/2 request, the sidecar probes whether the app speaks HTTP/2.
+//! - While HTTP/1 is unproven, a request in HTTP/1 is a guess. Its body is buffered, so that the request can be sent
+//!   again in HTTP/2.
+//! - The evidence is forgotten when the app cannot be reached or contradicts it.
 
 use crate::sidecar::Sidecar;
 use http::header::UPGRADE;
@@ -19,29 +24,31 @@ use policy::admission::retry::Attempts;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Bytes of a body buffered while HTTP/1 is unproven. Linux's default socket
-/// buffers take a little over 4 MiB before the app has read anything.
+/// The most bytes of a body that are buffered while HTTP/1 is unproven. Linux's default socket buffers take a little
+/// over 4 MiB before the app has read anything.
 const UNPROVEN_BYTES_MAX: usize = 6 << 20;
-/// Pause after an inconclusive probe. Doubles each time, up to 64 s.
-const REPROBE: Duration = Duration::from_secs(1);
-const REPROBE_DOUBLINGS_MAX: u32 = 6;
-/// How much longer than a request the app may take to send SETTINGS unprompted.
+/// The pause after the first inconclusive probe. It doubles with each further one, up to 64 s.
+const PROBE_BACKOFF: Duration = Duration::from_secs(1);
+const PROBE_BACKOFF_DOUBLINGS_MAX: u32 = 6;
+/// The extra time that an app gets to send SETTINGS unprompted, beyond the time that it took to cut off a request.
 const REJECTION_MARGIN: Duration = Duration::from_millis(200);
 
-/// What has been learned about one app.
+/// What the sidecar has learned about the HTTP versions of its app.
 #[derive(Debug, Default)]
 pub(crate) struct AppVersion {
     evidence: Mutex<Evidence>,
-    /// Held during a probe, so that concurrent requests share it.
+    /// A lock that is held during a probe, so that concurrent requests share the probe's result.
     probing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Evidence {
-    /// Whether the app speaks each version; `None` while unproven.
+    /// Whether the app speaks HTTP/1, or `None` while that is unproven.
     http1: Option<bool>,
+    /// Whether the app speaks HTTP/2, or `None` while that is unproven.
     http2: Option<bool>,
     inconclusive_probes: u32,
+    /// The earliest time for another probe after an inconclusive one.
     next_probe: Option<Instant>,
 }
 
@@ -61,76 +68,96 @@ pub(crate) async fn send(
     let (mut parts, body) = request.into_parts();
     let evidence = &sidecar.app_version.evidence;
     let known = *evidence.lock();
-    let upgrades = is_upgrade(&parts);
+    let is_upgrade = is_upgrade(&parts);
     let came_by_http2 = parts.version == Version::HTTP_2;
-    let http2 = match (sidecar.options.app_protocol, known.http2) {
-        // HTTP/2 has no upgrades.
-        _ if upgrades => false,
-        (AppProtocol::Http1, _) => false,
-        (AppProtocol::H2c, _) => true,
-        (AppProtocol::Auto, _) if !came_by_http2 => known.http1 == Some(false),
-        (AppProtocol::Auto, Some(speaks)) => speaks,
-        // Without evidence, HTTP/1 is the safe guess, since a wrong one is noticed
-        // and retried. A gRPC call has no use for it.
-        (AppProtocol::Auto, None) => {
-            Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(&parts.headers))
-        }
+    let use_http2 = match should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, came_by_http2) {
+        Some(use_http2) => use_http2,
+        // If the probe is inconclusive, HTTP/1 is the safe guess, because a wrong guess is noticed and retried. A gRPC
+        // call is the exception, since it cannot work over HTTP/1.
+        None => Box::pin(probe_http2(sidecar, pool)).await.unwrap_or_else(|| grpc_status::is_call(&parts.headers)),
     };
-    if http2 != came_by_http2 {
-        target::in_version(&mut parts, if http2 { Version::HTTP_2 } else { Version::HTTP_11 });
+    if use_http2 != came_by_http2 {
+        target::in_version(&mut parts, if use_http2 { Version::HTTP_2 } else { Version::HTTP_11 });
     }
-    let may_switch = !http2 && !upgrades && sidecar.options.app_protocol == AppProtocol::Auto;
-    let is_guess = may_switch && known.http1.is_none();
-    let sent = match is_guess {
-        true => Box::pin(try_http1(sidecar, pool, parts, body, delivery)).await,
-        false => pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await,
+
+    let may_switch_to_http2 = !use_http2 && !is_upgrade && sidecar.options.app_protocol == AppProtocol::Auto;
+    let is_guess = may_switch_to_http2 && known.http1.is_none();
+    let result = if is_guess {
+        Box::pin(try_http1(sidecar, pool, parts, body, delivery)).await
+    } else {
+        pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
     };
-    let sent = match sent {
-        // An HTTP/2 app has replaced one that spoke HTTP/1.
-        Err(SendError::OtherVersion { mut head }) if may_switch => {
+    let result = match result {
+        // An HTTP/2 app has replaced an app that spoke HTTP/1.
+        Err(SendError::OtherVersion { mut head }) if may_switch_to_http2 => {
             *evidence.lock() = Evidence::http2_only();
             target::in_version(&mut head, Version::HTTP_2);
             Box::pin(pool.deliver(sidecar.app.get(), Request::from_parts(*head, Body::empty()), delivery)).await
         }
-        sent => sent,
+        result => result,
     };
-    // The app is gone or has been replaced, and the next may speak another version.
-    if matches!(sent, Err(SendError::NotSent { .. })) || (!is_guess && !upgrades && is_wrong_version(&sent)) {
+
+    let is_unreachable = matches!(result, Err(SendError::NotSent { .. }));
+    let contradicts_evidence = !is_guess && !is_upgrade && is_wrong_version(&result);
+    if is_unreachable || contradicts_evidence {
+        // The app is gone or has been replaced, and its successor may speak another version.
         *evidence.lock() = Evidence::default();
     }
-    match sent {
+    match result {
         Err(SendError::NotSent { cause }) => Err(not_sent(cause, delivery.attempts)),
-        sent => sent,
+        result => result,
     }
 }
 
-/// The error of an attempt that did not reach the app. A client or an activator retries any request that was not
-/// sent, so that must hold for the earlier attempts too.
-pub(super) fn not_sent(cause: Cause, earlier: Attempts) -> SendError {
-    if earlier.may_have_been_read() {
+/// Returns whether to send a request in HTTP/2, or `None` if the app must be probed first.
+#[inline]
+fn should_use_http2(configured: AppProtocol, known: &Evidence, is_upgrade: bool, came_by_http2: bool) -> Option<bool> {
+    // HTTP/2 has no upgrades.
+    if is_upgrade {
+        return Some(false);
+    }
+    match configured {
+        AppProtocol::Http1 => Some(false),
+        AppProtocol::H2c => Some(true),
+        AppProtocol::Auto if came_by_http2 => known.http2,
+        AppProtocol::Auto => Some(known.http1 == Some(false)),
+    }
+}
+
+/// Returns the error for an attempt that did not reach the app.
+///
+/// Clients and activators retry any request that was not sent. The error is therefore `NotSent` only if the app cannot
+/// have read an earlier attempt either.
+pub(super) fn not_sent(cause: Cause, earlier_attempts: Attempts) -> SendError {
+    if earlier_attempts.may_have_been_read() {
         SendError::Broken { cause, at: Break::BeforeAnswer }
     } else {
         SendError::NotSent { cause }
     }
 }
 
-/// True if the request upgrades to another protocol, such as a websocket. An offer of `h2c`, which
+/// Returns whether the request upgrades to another protocol, such as a websocket. An offer of `h2c`, which
 /// only strict mode forwards, does not count.
 fn is_upgrade(parts: &request::Parts) -> bool {
     parts.headers.get(UPGRADE).is_some_and(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"h2c"))
 }
 
-fn is_wrong_version(sent: &Result<Response<Received>, SendError>) -> bool {
-    matches!(sent, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
+fn is_wrong_version(result: &Result<Response<Received>, SendError>) -> bool {
+    matches!(result, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
 }
 
-/// Whether the app speaks HTTP/2; `None` without evidence.
+/// Probes whether the app speaks HTTP/2. Returns `None` if the probe is inconclusive, or if it is too early for
+/// another.
 async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
     let AppVersion { evidence, probing } = &sidecar.app_version;
     let _probing = probing.lock().await;
     let known = *evidence.lock();
-    if known.http2.is_some() || known.next_probe.is_some_and(|due| Instant::now() < due) {
+    // Another request may have probed while this request waited for the lock.
+    if known.http2.is_some() {
         return known.http2;
+    }
+    if known.next_probe.is_some_and(|due| Instant::now() < due) {
+        return None;
     }
     let greeting = pool.probe_protocol(sidecar.app.get(), Version::HTTP_2).await;
     let mut known = evidence.lock();
@@ -141,14 +168,14 @@ async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
             known.http2 = Some(false);
         }
         Greeting::Rejected | Greeting::Silent => {
-            known.next_probe = Some(Instant::now() + REPROBE * (1 << known.inconclusive_probes));
-            known.inconclusive_probes = (known.inconclusive_probes + 1).min(REPROBE_DOUBLINGS_MAX);
+            known.next_probe = Some(Instant::now() + PROBE_BACKOFF * (1 << known.inconclusive_probes));
+            known.inconclusive_probes = (known.inconclusive_probes + 1).min(PROBE_BACKOFF_DOUBLINGS_MAX);
         }
     }
     known.http2
 }
 
-/// Sends by HTTP/1, and again by HTTP/2 if the app turns out to speak only that.
+/// Sends the request in HTTP/1, and again in HTTP/2 if the app turns out to speak only HTTP/2.
 async fn try_http1(
     sidecar: &Sidecar,
     pool: &Pool,
@@ -159,32 +186,40 @@ async fn try_http1(
     let app = sidecar.app.get();
     let evidence = &sidecar.app_version.evidence;
     let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
-    let earlier = delivery.attempts;
+    let earlier_attempts = delivery.attempts;
     let began = Instant::now();
-    let mut sent = pool.deliver(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), delivery).await;
-    let was_cut_off = matches!(sent, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
-    if sent.is_ok() {
+    let mut result =
+        pool.deliver(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), delivery).await;
+    let was_cut_off = matches!(result, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
+    if result.is_ok() {
         evidence.lock().http1 = Some(true);
-    } else if is_wrong_version(&sent) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
+    } else if is_wrong_version(&result) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
         *evidence.lock() = Evidence::http2_only();
-        if !body.as_ref().is_none_or(ReplayBody::can_be_sent_again) {
+        if body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
             return Err(SendError::unprocessed());
         }
         target::in_version(&mut parts, Version::HTTP_2);
-        // The app cannot have read the attempts in HTTP/1.
-        delivery.attempts = earlier;
-        sent = pool.deliver(app, Request::from_parts(parts, Body::rewound(body.as_ref())), delivery).await;
+        // The attempts in HTTP/1 do not count, because the app cannot have read them.
+        delivery.attempts = earlier_attempts;
+        result = pool.deliver(app, Request::from_parts(parts, Body::rewound(body.as_ref())), delivery).await;
     }
-    body.iter().for_each(ReplayBody::commit);
-    sent
+    // No retry follows, so the body need not be buffered any longer.
+    if let Some(body) = &body {
+        body.commit();
+    }
+    result
 }
 
-/// An HTTP/2 server may close an HTTP/1 connection before its SETTINGS arrive. If
-/// it sends them unprompted, it speaks nothing else and has not processed the
-/// request. `took` is how long the close took.
-async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, took: Duration) -> bool {
-    let listen = pool.probe_protocol(sidecar.app.get(), Version::HTTP_11);
-    sidecar.settings.probe_version_after_close
-        && timeout(took + REJECTION_MARGIN, listen).await == Ok(Greeting::Http2)
-        && sidecar.app_version.evidence.lock().http1 != Some(true)
+/// Returns whether the app cut off an HTTP/1 request because it speaks only HTTP/2.
+///
+/// An HTTP/2 server may close an HTTP/1 connection before its SETTINGS arrive, so this opens a new connection and sends
+/// nothing. An app that then sends SETTINGS unprompted speaks nothing else, and has not processed the request.
+async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, time_to_close: Duration) -> bool {
+    if !sidecar.settings.probe_version_after_close {
+        return false;
+    }
+    let greeting = pool.probe_protocol(sidecar.app.get(), Version::HTTP_11);
+    let sends_settings = timeout(time_to_close + REJECTION_MARGIN, greeting).await == Ok(Greeting::Http2);
+    // Another request may have proven HTTP/1 in the meantime.
+    sends_settings && sidecar.app_version.evidence.lock().http1 != Some(true)
 }

@@ -26,36 +26,38 @@ impl ProbeError {
 }
 
 /// The settings of an attempt, besides the probe itself.
-pub(crate) struct Terms<'a> {
-    /// Strict: HTTP probes have Knative's flaws.
+pub(crate) struct AttemptSettings<'a> {
+    /// The mode. In strict mode HTTP probes have Knative's flaws.
     pub(crate) compat: Compat,
-    /// HTTP probes try HTTP/2 first.
+    /// Whether HTTP probes try HTTP/2 first.
     pub(crate) detect_http2: bool,
-    /// As kubelet does. Inside `zeroscale` a redirect passes, as it does for the probes of a start.
+    /// Whether HTTP probes follow redirects, as the kubelet does. Inside `zeroscale` a redirect passes instead, as it
+    /// does when the platform probes a starting app.
     pub(crate) follows_redirects: bool,
-    /// True once the app has shown that it speaks HTTP/1 only.
+    /// Whether the app has shown that it speaks only HTTP/1.
     pub(crate) http1_only: &'a AtomicBool,
-    /// Sent as `grpc-timeout`. The caller enforces it by dropping the attempt.
-    pub(crate) limit: Duration,
-    /// When to stop reading a response body: before `limit`, so that a slow body cannot fail the probe.
+    /// The attempt's timeout, which a gRPC probe sends as `grpc-timeout`. The caller enforces it by dropping the
+    /// attempt.
+    pub(crate) timeout: Duration,
+    /// When to stop reading a response body. This comes before the timeout, so that a slow body cannot fail the probe.
     pub(crate) body_deadline: tokio::time::Instant,
 }
 
 /// Probes once.
-pub(crate) async fn attempt(check: &Check, terms: &Terms<'_>) -> Result<(), ProbeError> {
+pub(crate) async fn attempt(check: &Check, settings: &AttemptSettings<'_>) -> Result<(), ProbeError> {
     match check {
         Check::Tcp(target) => connect(target).await.map(drop).map_err(ProbeError::Connect),
-        Check::Http(probe) => get::ask(probe, terms).await,
-        Check::Grpc { target, service } => grpc::check(target, service, terms.limit).await,
+        Check::Http(probe) => get::check(probe, settings).await,
+        Check::Grpc { target, service } => grpc::check(target, service, settings.timeout).await,
         Check::Exec => Err(ProbeError::Failed("exec probe not supported".to_owned())),
         Check::Nothing => Err(ProbeError::Failed("no probe found".to_owned())),
     }
 }
 
-/// Connects; addresses of a name are tried in their order.
+/// Connects to `target`. If its host is a name, the addresses are tried in order.
 pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
-    let stream = match literal(&target.host) {
+    let stream = match ip_without_lookup(&target.host) {
         Some(ip) => http_proxy::client::dial(SocketAddr::new(ip, target.port)).await,
         // Name resolution costs a blocking thread, so IP addresses skip it.
         None => TcpStream::connect(authority.as_str()).await,
@@ -65,10 +67,11 @@ pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     Ok(stream)
 }
 
-fn literal(host: &str) -> Option<IpAddr> {
+fn ip_without_lookup(host: &str) -> Option<IpAddr> {
     if host == "localhost" { Some(IpAddr::from([127, 0, 0, 1])) } else { host.parse().ok() }
 }
 
+/// Describes a connection error in the words that Go, and so Knative, uses.
 fn describe(error: &Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused".to_owned(),

@@ -5,7 +5,7 @@ use hyper::body::{Body, Incoming};
 use std::future::poll_fn;
 use std::pin::Pin;
 
-/// Bytes read before the connection is closed anyway.
+/// The most bytes that are read before the connection is closed anyway.
 const BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn discard_http1(mut body: Incoming) {

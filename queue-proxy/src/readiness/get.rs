@@ -1,12 +1,12 @@
 //! HTTP and HTTPS probes: one GET per connection, evaluated by its status.
 
-use super::attempt::{ProbeError, Terms, connect};
+use super::attempt::{AttemptSettings, ProbeError, connect};
 use super::body;
-use super::spec::{HttpGet, Target};
+use super::spec::{HttpGet, Target, normalize_path};
 use bytes::Bytes;
 use http::header::{
     ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, LOCATION, TRAILER, TRANSFER_ENCODING,
-    USER_AGENT as AGENT,
+    USER_AGENT,
 };
 use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
@@ -14,37 +14,45 @@ use http_proxy::client::simple::{escaped, send_probe};
 use model::compat::Compat;
 use runtime::tls::client::{Connector, Stream, Verify};
 use std::error::Error;
+use std::fmt::Display;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, timeout_at};
 
-/// Knative's value. Apps match on `kube-probe/`.
-pub(super) const USER_AGENT: &str = "kube-probe//";
+/// The user agent of Knative's probes. Apps recognize a probe by the prefix `kube-probe/`.
+pub(super) const PROBE_USER_AGENT: &str = "kube-probe//";
 /// The most redirects that are followed, as in Knative.
 const REDIRECTS_MAX: usize = 10;
 
 /// Probes once. A status from 200 to 399 passes.
-pub(super) async fn ask(probe: &HttpGet, terms: &Terms<'_>) -> Result<(), ProbeError> {
-    if probe.https || !terms.detect_http2 {
-        return http1(probe, terms, true).await;
+pub(super) async fn check(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Result<(), ProbeError> {
+    if probe.https || !settings.detect_http2 {
+        return check_http1(probe, settings).await;
     }
-    let strict = terms.compat == Compat::Strict;
-    if !strict && terms.http1_only.load(Ordering::Relaxed) {
-        // An HTTP/1 app would log the HTTP/2 preface as a bad request, so
-        // detection is repeated only after a probe fails.
-        let passed = http1(probe, terms, true).await;
-        terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
-        return passed;
+    if settings.compat == Compat::Strict {
+        return detect_and_check_like_knative(probe, settings).await;
     }
-    // Knative detects HTTP/2 with one request and probes with another.
-    if http2(probe, terms, !strict).await.and_then(passes).is_ok() {
-        return if strict { http2(probe, terms, true).await.and_then(passes) } else { Ok(()) };
+    // An HTTP/1 app would log the HTTP/2 preface as a bad request, so HTTP/2 is tried again only after a probe fails.
+    let is_http1_only = settings.http1_only.load(Ordering::Relaxed);
+    if !is_http1_only && check_http2(probe, settings).await.is_ok() {
+        return Ok(());
     }
-    let passed = http1(probe, terms, !strict).await;
-    terms.http1_only.store(passed.is_ok(), Ordering::Relaxed);
-    passed
+    let result = check_http1(probe, settings).await;
+    settings.http1_only.store(result.is_ok(), Ordering::Relaxed);
+    result
 }
 
-fn passes(status: u16) -> Result<(), ProbeError> {
+/// Detects HTTP/2 with one request and probes with another, as Knative does. Only a probe over HTTP/2 carries the
+/// configured headers.
+async fn detect_and_check_like_knative(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Result<(), ProbeError> {
+    let without_headers = HttpGet { headers: Vec::new(), ..probe.clone() };
+    if check_http2(&without_headers, settings).await.is_ok() {
+        check_http2(probe, settings).await
+    } else {
+        check_http1(&without_headers, settings).await
+    }
+}
+
+fn check_status(status: u16) -> Result<(), ProbeError> {
     if policy::sidecar::probe::passes(status) {
         return Ok(());
     }
@@ -52,20 +60,18 @@ fn passes(status: u16) -> Result<(), ProbeError> {
 }
 
 /// Probes over HTTP/1.1 and follows redirects.
-async fn http1(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<(), ProbeError> {
+async fn check_http1(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Result<(), ProbeError> {
     let mut probe = probe.clone();
-    if !configured {
-        probe.headers.clear();
-    }
     for _ in 0..=REDIRECTS_MAX {
-        let ResponseHead { status, location } = exchange(&probe, terms).await?;
-        let location = match (status, location) {
-            (301 | 302 | 303 | 307 | 308, Some(location)) if terms.follows_redirects => location,
-            _ => return passes(status),
+        let ResponseHead { status, location } = exchange(&probe, settings).await?;
+        let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308);
+        let location = match location {
+            Some(location) if is_redirect && settings.follows_redirects => location,
+            _ => return check_status(status),
         };
-        let next = redirected(&probe, &location).map_err(ProbeError::Failed)?;
-        // Like kubelet, pass a redirect to another host, such as a login page, without following it.
-        if terms.compat == Compat::Better && next.target.host != probe.target.host {
+        let next = follow_redirect(&probe, &location).map_err(|error| request_failed(&probe, error))?;
+        // As with the kubelet, a redirect to another host, such as a login page, passes without being followed.
+        if settings.compat == Compat::Better && next.target.host != probe.target.host {
             return Ok(());
         }
         probe = next;
@@ -79,24 +85,23 @@ struct ResponseHead {
     location: Option<String>,
 }
 
+/// Connects to the probe's target, over TLS if the probe asks for HTTPS.
 async fn open(probe: &HttpGet, compat: Compat) -> Result<Box<dyn Stream>, ProbeError> {
     let stream = connect(&probe.target).await.map_err(ProbeError::Connect)?;
     if !probe.https {
         return Ok(Box::new(stream));
     }
-    // Knative verifies the certificate; kubelet does not.
+    // Knative verifies the certificate, but the kubelet does not.
     let verify = if compat == Compat::Strict { Verify::SystemRoots } else { Verify::Never };
     let connector = Connector { verify, identity: None, alpn: "http/1.1" };
-    Box::pin(connector.connect(&probe.target.host, stream))
-        .await
-        .map_err(|error| ProbeError::Failed(format!("Get {}: {error}", url(probe))))
+    Box::pin(connector.connect(&probe.target.host, stream)).await.map_err(|error| request_failed(probe, error))
 }
 
-/// Sends one request and reads its response.
-async fn exchange(probe: &HttpGet, terms: &Terms<'_>) -> Result<ResponseHead, ProbeError> {
-    let stream = open(probe, terms.compat).await?;
-    let head = exchange_on(stream, probe, terms.compat, terms.body_deadline).await;
-    head.map_err(|error| ProbeError::Failed(format!("Get {}: {error}", url(probe))))
+/// Sends one HTTP/1.1 request on a new connection, and reads its response.
+async fn exchange(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Result<ResponseHead, ProbeError> {
+    let stream = open(probe, settings.compat).await?;
+    let head = exchange_on(stream, probe, settings.compat, settings.body_deadline).await;
+    head.map_err(|error| request_failed(probe, error))
 }
 
 async fn exchange_on(
@@ -114,113 +119,142 @@ async fn exchange_on(
 
 fn describe(error: &hyper::Error) -> String {
     if error.is_incomplete_message() {
-        // Knative's word for an app that closes the connection without a response.
+        // Knative reports this word when an app closes the connection without a response.
         return "EOF".to_owned();
     }
-    error.source().map_or_else(|| error.to_string(), ToString::to_string)
+    match error.source() {
+        Some(source) => source.to_string(),
+        None => error.to_string(),
+    }
+}
+
+/// Returns the error of a failed request, in Knative's wording.
+fn request_failed(probe: &HttpGet, error: impl Display) -> ProbeError {
+    let scheme = if probe.https { "https" } else { "http" };
+    ProbeError::Failed(format!("Get \"{scheme}://{}{}\": {error}", probe.target.authority(), probe.path))
 }
 
 fn http1_request(probe: &HttpGet, compat: Compat) -> Result<Request<()>, http::Error> {
     let target = probe.path.parse::<PathAndQuery>().or_else(|_| escaped(&probe.path).parse())?;
     let mut request = Request::get(target);
-    for (name, value) in fields(probe, compat) {
+    for (name, value) in request_headers(probe, compat) {
         request = request.header(name, value);
     }
     request.header(CONNECTION, "close").body(())
 }
 
-/// The request's end-to-end headers. A configured one replaces ours;
-/// Knative ignores a configured `Host` and `User-Agent`.
-fn fields(probe: &HttpGet, compat: Compat) -> Vec<(HeaderName, HeaderValue)> {
-    let ignored = |name: &HeaderName| {
-        let strict = compat == Compat::Strict && (name == HOST || name == AGENT);
-        strict || [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER].contains(name)
-    };
-    let configured: Vec<_> = probe.headers.iter().filter(|(name, _)| !ignored(name)).cloned().collect();
+/// Returns the request's end-to-end headers: the defaults, followed by the configured headers. A configured header
+/// replaces the default of the same name.
+fn request_headers(probe: &HttpGet, compat: Compat) -> Vec<(HeaderName, HeaderValue)> {
+    let configured: Vec<_> = probe.headers.iter().filter(|(name, _)| is_configurable(name, compat)).cloned().collect();
     let host = HeaderValue::from_str(&probe.target.authority()).unwrap_or(HeaderValue::from_static("localhost"));
-    let ours = [
+    let mut headers = vec![
         (HOST, host),
-        (AGENT, HeaderValue::from_static(USER_AGENT)),
+        (USER_AGENT, HeaderValue::from_static(PROBE_USER_AGENT)),
         (ACCEPT_ENCODING, HeaderValue::from_static("gzip")),
     ];
-    let ours = ours.into_iter().filter(|(name, _)| configured.iter().all(|(other, _)| other != name));
-    ours.chain(configured.iter().cloned()).collect()
+    headers.retain(|(default, _)| configured.iter().all(|(name, _)| name != default));
+    headers.extend(configured);
+    headers
 }
 
-/// The probe for a redirect's target. Configured headers may hold credentials, so they
-/// are sent only to the same server.
-fn redirected(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
+fn is_configurable(name: &HeaderName, compat: Compat) -> bool {
+    // Knative ignores a configured `Host` and `User-Agent`.
+    if compat == Compat::Strict && (name == HOST || name == USER_AGENT) {
+        return false;
+    }
+    ![CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER].contains(name)
+}
+
+/// Returns the probe for a redirect's target. Configured headers may hold credentials, so they are sent only to the
+/// same server.
+fn follow_redirect(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
     let location = location.split('#').next().unwrap_or_default();
-    let fault = || format!("Get {}: redirected to `{location}`", url(from));
-    let mut https = from.https;
-    let (authority, path) = match location.split_once("//") {
-        Some((scheme, rest)) if ["", "http:", "https:"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) => {
-            if !scheme.is_empty() {
-                https = scheme.eq_ignore_ascii_case("https:");
-            }
-            let end = rest.find(['/', '?']).unwrap_or(rest.len());
-            (Some(&rest[..end]), rest[end..].to_owned())
-        }
-        _ if location.starts_with('/') => (None, location.to_owned()),
-        _ => {
-            let path = from.path.split('?').next().unwrap_or_default();
-            let folder = &path[..path.rfind('/').map_or(0, |slash| slash + 1)];
-            let base = if location.starts_with('?') { path } else { folder };
-            (None, format!("{base}{location}"))
-        }
+    let Some((scheme, after_scheme)) = split_scheme(location) else {
+        return Ok(HttpGet { path: normalize_path(&resolve_path(&from.path, location)), ..from.clone() });
     };
-    let target = authority.map_or_else(|| Ok(from.target.clone()), |text| target(text, https).ok_or_else(fault))?;
+    let https = if scheme.is_empty() { from.https } else { scheme.eq_ignore_ascii_case("https:") };
+    let authority_end = after_scheme.find(['/', '?']).unwrap_or(after_scheme.len());
+    let (authority, path) = after_scheme.split_at(authority_end);
+    let target = parse_authority(authority, https).ok_or_else(|| format!("redirected to `{location}`"))?;
     let headers = if target == from.target { from.headers.clone() } else { Vec::new() };
-    Ok(HttpGet { target, path: super::spec::rooted(&path), https, headers })
+    Ok(HttpGet { target, path: normalize_path(path), https, headers })
 }
 
-fn target(authority: &str, https: bool) -> Option<Target> {
+/// Splits a location that names a server at its `//`. The first part is `http:`, `https:` or empty.
+fn split_scheme(location: &str) -> Option<(&str, &str)> {
+    let (scheme, after_scheme) = location.split_once("//")?;
+    let is_known = ["", "http:", "https:"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
+    if is_known { Some((scheme, after_scheme)) } else { None }
+}
+
+/// Resolves a location that names no server against the path and query of the current request.
+fn resolve_path(current: &str, location: &str) -> String {
+    if location.starts_with('/') {
+        return location.to_owned();
+    }
+    let path = current.split('?').next().unwrap_or_default();
+    if location.starts_with('?') {
+        return format!("{path}{location}");
+    }
+    let folder_end = path.rfind('/').map_or(0, |slash| slash + 1);
+    format!("{}{location}", &path[..folder_end])
+}
+
+fn parse_authority(authority: &str, https: bool) -> Option<Target> {
     let authority: http::uri::Authority = authority.parse().ok()?;
     let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-    (!host.is_empty()).then(|| Target { host, port: authority.port_u16().unwrap_or(if https { 443 } else { 80 }) })
-}
-
-fn url(probe: &HttpGet) -> String {
-    let scheme = if probe.https { "https" } else { "http" };
-    format!("\"{scheme}://{}{}\"", probe.target.authority(), probe.path)
+    if host.is_empty() {
+        return None;
+    }
+    let default_port = if https { 443 } else { 80 };
+    Some(Target { host, port: authority.port_u16().unwrap_or(default_port) })
 }
 
 /// Probes over HTTP/2 with prior knowledge. Redirects are not followed.
-async fn http2(probe: &HttpGet, terms: &Terms<'_>, configured: bool) -> Result<u16, ProbeError> {
-    let failed = |error: h2::Error| ProbeError::Failed(format!("Get {}: {error}", url(probe)));
+async fn check_http2(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Result<(), ProbeError> {
     let stream = connect(&probe.target).await.map_err(ProbeError::Connect)?;
-    let (sender, connection) = h2::client::handshake(stream).await.map_err(failed)?;
-    let exchange = async {
-        let mut sender: h2::client::SendRequest<Bytes> = sender.ready().await.map_err(failed)?;
-        let request = http2_request(probe, terms.compat, configured).map_err(ProbeError::Failed)?;
-        let (answer, _) = sender.send_request(request, true).map_err(failed)?;
-        let (head, body) = answer.await.map_err(failed)?.into_parts();
-        let _ = timeout_at(terms.body_deadline, body::discard_http2(body)).await;
-        Ok(head.status.as_u16())
-    };
-    let mut exchange = std::pin::pin!(exchange);
+    let (sender, connection) = h2::client::handshake(stream).await.map_err(|error| request_failed(probe, error))?;
+    let mut exchange = std::pin::pin!(exchange_http2(sender, probe, settings));
+    // The connection makes progress only while it is polled.
     tokio::select! {
-        status = &mut exchange => return status,
+        status = &mut exchange => return check_status(status?),
         _ = connection => {}
     }
     // The response may have arrived before the connection closed.
-    exchange.await
+    check_status(exchange.await?)
 }
 
-fn http2_request(probe: &HttpGet, compat: Compat, configured: bool) -> Result<Request<()>, String> {
-    let mut probe = probe.clone();
-    if !configured {
-        probe.headers.clear();
+/// Sends one HTTP/2 request, reads its response, and returns the status.
+async fn exchange_http2(
+    sender: h2::client::SendRequest<Bytes>,
+    probe: &HttpGet,
+    settings: &AttemptSettings<'_>,
+) -> Result<u16, ProbeError> {
+    let mut sender = sender.ready().await.map_err(|error| request_failed(probe, error))?;
+    let request = http2_request(probe, settings.compat).map_err(|error| request_failed(probe, error))?;
+    let (response, _) = sender.send_request(request, true).map_err(|error| request_failed(probe, error))?;
+    let (head, body) = response.await.map_err(|error| request_failed(probe, error))?.into_parts();
+    let _ = timeout_at(settings.body_deadline, body::discard_http2(body)).await;
+    Ok(head.status.as_u16())
+}
+
+fn http2_request(probe: &HttpGet, compat: Compat) -> Result<Request<()>, http::Error> {
+    let mut headers = request_headers(probe, compat);
+    // HTTP/2 carries the host in the URI instead of in a header.
+    let mut authority = String::new();
+    if let Some(index) = headers.iter().position(|(name, _)| *name == HOST) {
+        let (_, host) = headers.remove(index);
+        authority = host.to_str().unwrap_or_default().to_owned();
     }
-    let mut fields = fields(&probe, compat);
-    let host = fields.iter().position(|(name, _)| *name == HOST).map(|at| fields.remove(at).1);
-    let authority = host.and_then(|host| host.to_str().ok().map(str::to_owned)).unwrap_or_default();
-    let request = Request::builder()
+    let mut request = Request::builder()
         .method(Method::GET)
         .version(Version::HTTP_2)
         .uri(format!("http://{authority}{}", probe.path));
-    let request = fields.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-    request.body(()).map_err(|error| format!("Get {}: {error}", url(&probe)))
+    for (name, value) in headers {
+        request = request.header(name, value);
+    }
+    request.body(())
 }
 
 #[cfg(test)]
@@ -291,8 +325,9 @@ mod tests {
     #[test]
     fn redirects_are_resolved_and_other_servers_get_no_configured_headers() {
         let from = probe(&[("authorization", "secret")]);
-        let to =
-            |location: &str| redirected(&from, location).map(|to| (to.target.authority(), to.path, to.headers.len()));
+        let to = |location: &str| {
+            follow_redirect(&from, location).map(|to| (to.target.authority(), to.path, to.headers.len()))
+        };
         let here = |path: &str| Ok(("127.0.0.1:8080".to_owned(), path.to_owned(), 1));
         assert_eq!(to("/b?y#z"), here("/b?y"));
         assert_eq!(to("b"), here("/a/b"));

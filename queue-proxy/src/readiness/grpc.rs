@@ -1,14 +1,14 @@
 //! gRPC's health check.
 
 use super::attempt::{ProbeError, connect};
-use super::get::USER_AGENT;
+use super::get::PROBE_USER_AGENT;
 use super::spec::Target;
 use http_proxy::protocol::grpc::{self, Call, CallError};
 use proto::health::{CHECK, HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// A valid response has two bytes.
+/// The size limit of a response. A valid response has two bytes.
 const RESPONSE_BYTES_MAX: usize = 4096;
 /// The gRPC status of a server without a health service.
 const UNIMPLEMENTED: u32 = 12;
@@ -24,7 +24,7 @@ async fn call(stream: TcpStream, target: &Target, service: &str, timeout: Durati
     let call = Call {
         authority: &target.authority(),
         path: CHECK,
-        user_agent: USER_AGENT,
+        user_agent: PROBE_USER_AGENT,
         fields: &[],
         message: &message,
         timeout,

@@ -1,4 +1,7 @@
-//! Probes the app's readiness on behalf of kubelet and activators.
+//! Probes the app's readiness on behalf of the kubelet and the activators.
+//!
+//! The pod is ready if the probe of each container passes. A probe either makes one attempt, or is eager and retries
+//! rapidly until enough attempts pass. Callers that ask at the same time share one check.
 
 mod attempt;
 mod body;
@@ -10,7 +13,7 @@ mod spec;
 pub use spec::{Check, HttpGet, Probe, Readiness, Target};
 
 pub(crate) use attempt::connect;
-use attempt::{ProbeError, Terms, attempt};
+use attempt::{AttemptSettings, ProbeError, attempt};
 use http_proxy::scheduling::wheel::Wheel;
 use http_proxy::server::worker::Worker;
 use model::compat::Compat;
@@ -19,7 +22,7 @@ use parking_lot::Mutex;
 use policy::sidecar::probe::{EAGER_ATTEMPT_MAX, Eager, Manner, Streak, backoff};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
-use share::Share;
+use share::SharedCheck;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -33,174 +36,204 @@ pub(crate) struct Prober {
     containers: Arc<[Container]>,
     detect_http2: bool,
     compat: Compat,
-    /// Whether failures are logged. Inside `zeroscale` they are not, because the platform probes every millisecond
-    /// until the app is up.
+    /// Whether the sidecar runs in a pod. Elsewhere failures are logged only at the debug level, because the platform
+    /// inside `zeroscale` probes every millisecond until the app is up.
     in_pod: bool,
     is_embedded: bool,
-    share: Share,
+    shared_check: SharedCheck,
 }
 
+/// One container's probe, and what its earlier attempts have shown.
 struct Container {
     probe: Probe,
+    /// The consecutive attempts that have passed, for an eager probe.
     streak: Mutex<Streak>,
+    /// Whether the app has shown that it speaks only HTTP/1.
     http1_only: AtomicBool,
+    /// The error of the previous check, or `None` if that check passed.
     last_error: Mutex<Option<String>>,
-    /// First and last of the consecutive failures that reached the app.
-    unready: Mutex<Option<(Moment, Moment)>>,
+    unready: Mutex<Option<UnreadyPeriod>>,
 }
 
-impl Prober {
-    pub(crate) fn new(readiness: &Readiness, compat: Compat, in_pod: bool) -> Prober {
-        let container = |probe: &Probe| Container {
+/// A run of consecutive attempts that reached the app and failed.
+#[derive(Clone, Copy)]
+struct UnreadyPeriod {
+    first_failure: Moment,
+    last_failure: Moment,
+}
+
+impl Container {
+    fn new(probe: &Probe) -> Container {
+        Container {
             probe: probe.clone(),
             streak: Mutex::default(),
             http1_only: AtomicBool::new(false),
             last_error: Mutex::default(),
             unready: Mutex::default(),
-        };
-        let containers = readiness.probes.iter().map(container).collect();
+        }
+    }
+}
+
+impl UnreadyPeriod {
+    /// Returns how long the next attempt must still wait, or `None` if its backoff is over.
+    fn remaining_backoff(self, now: Moment) -> Option<Duration> {
+        let pause = backoff(self.last_failure.since(self.first_failure));
+        pause.checked_sub(now.since(self.last_failure))
+    }
+}
+
+impl Prober {
+    pub(crate) fn new(readiness: &Readiness, compat: Compat, in_pod: bool) -> Prober {
         Prober {
-            containers,
+            containers: readiness.probes.iter().map(Container::new).collect(),
             detect_http2: readiness.detect_http2,
             compat,
             in_pod,
             is_embedded: false,
-            share: Share::default(),
+            shared_check: SharedCheck::default(),
         }
     }
 
-    /// For a sidecar inside `zeroscale`.
-    pub(crate) fn embedded(self, is_embedded: bool) -> Prober {
+    /// Sets whether the sidecar is embedded. An embedded sidecar's probes do not follow redirects.
+    pub(crate) fn with_embedded(self, is_embedded: bool) -> Prober {
         Prober { is_embedded, ..self }
     }
 
-    /// True when all containers are ready.
-    pub(crate) async fn probe(&self, worker: &Worker, end: &Shutdown) -> bool {
+    /// Returns whether all containers are ready. The check fails when `shutdown` drains.
+    pub(crate) async fn probe(&self, worker: &Worker, shutdown: &Shutdown) -> bool {
         if self.containers.is_empty() {
             return true;
         }
-        let check = || {
-            let prober = self.clone();
-            let wheel = worker.wheel().clone();
-            async move { prober.check(&wheel).await }
-        };
-        self.share.run(worker, end, check).await
+        self.shared_check.run(worker, shutdown, || self.clone().check_all(worker.wheel().clone())).await
     }
 
-    /// Probes all containers concurrently, and waits for all, so that every failure is logged.
-    async fn check(&self, wheel: &Wheel) -> bool {
+    /// Probes all containers concurrently. It waits for all of them, so that every failure is logged.
+    async fn check_all(self, wheel: Wheel) -> bool {
         let mut running: Vec<Pin<Box<dyn Future<Output = bool> + Send + '_>>> = Vec::new();
         for container in self.containers.iter() {
-            running.push(Box::pin(self.check_one(container, wheel)));
+            running.push(Box::pin(self.check_container(container, &wheel)));
         }
-        let mut passed = true;
+        let mut all_passed = true;
         std::future::poll_fn(|cx| {
-            running.retain_mut(|check| match check.as_mut().poll(cx) {
-                Poll::Ready(one) => {
-                    passed &= one;
-                    false
-                }
-                Poll::Pending => true,
+            // Each check is polled, and is removed once it has finished.
+            running.retain_mut(|check| {
+                let Poll::Ready(passed) = check.as_mut().poll(cx) else { return true };
+                all_passed &= passed;
+                false
             });
             if running.is_empty() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
-        passed
+        all_passed
     }
 
-    async fn check_one(&self, container: &Container, wheel: &Wheel) -> bool {
+    async fn check_container(&self, container: &Container, wheel: &Wheel) -> bool {
         let manner = match container.probe.check {
-            // Retrying these cannot succeed.
+            // These checks always fail, so retrying them is useless.
             Check::Exec | Check::Nothing => Manner::Once { limit: EAGER_ATTEMPT_MAX },
             _ => container.probe.manner,
         };
         match manner {
-            Manner::Once { limit } => match self.attempt_with_backoff(container, limit, wheel).await {
-                Ok(()) => self.recovered(container),
-                Err(reason) => self.failed(container, &reason, &reason),
-            },
-            Manner::Eager { threshold } => self.eagerly(container, threshold, wheel).await,
+            Manner::Once { limit } => self.check_once(container, limit, wheel).await,
+            Manner::Eager { threshold } => self.check_eagerly(container, threshold, wheel).await,
         }
     }
 
-    /// During a cold start our activator probes every millisecond. That is cheap
-    /// while the port is closed, but must not reach an app that is warming up.
-    async fn attempt_with_backoff(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), String> {
+    /// Makes one attempt, after a backoff if the app has been responding that it is not ready.
+    ///
+    /// During a cold start the activator probes every millisecond. That is cheap while the app's port is closed, but it
+    /// would burden an app that is warming up.
+    async fn check_once(&self, container: &Container, timeout: Duration, wheel: &Wheel) -> bool {
         let unready = *container.unready.lock();
-        if let (Some((first, last)), Compat::Better) = (unready, self.compat)
-            && let Some(pause) = backoff(last.since(first)).checked_sub(clock::now().since(last))
+        if self.compat == Compat::Better
+            && let Some(period) = unready
+            && let Some(pause) = period.remaining_backoff(clock::now())
         {
             wheel.sleep(pause).await;
         }
-        let outcome = self.attempt(container, limit, wheel).await;
-        let rejected = matches!(outcome, Err(ProbeError::Failed(_)));
+        let result = self.attempt(container, timeout, wheel).await;
         let now = clock::now();
-        *container.unready.lock() = rejected.then(|| (unready.map_or(now, |(first, _)| first), now));
-        outcome.map_err(ProbeError::into_text)
+        *container.unready.lock() = match result {
+            Err(ProbeError::Failed(_)) => {
+                let first_failure = unready.map_or(now, |period| period.first_failure);
+                Some(UnreadyPeriod { first_failure, last_failure: now })
+            }
+            Ok(()) | Err(ProbeError::Connect(_)) => None,
+        };
+        if let Err(error) = result {
+            let reason = error.into_text();
+            self.record_failure(container, &reason, &reason);
+            return false;
+        }
+        self.record_success(container);
+        true
     }
 
-    async fn eagerly(&self, container: &Container, threshold: u32, wheel: &Wheel) -> bool {
-        let mut check = Eager::new(clock::now());
+    /// Retries until `threshold` consecutive attempts have passed, or until the time for an eager check is up.
+    async fn check_eagerly(&self, container: &Container, threshold: u32, wheel: &Wheel) -> bool {
+        let mut retries = Eager::new(clock::now());
         let mut reason = "not enough attempts passed".to_owned();
         loop {
             let began = clock::now();
-            let outcome = self.attempt(container, EAGER_ATTEMPT_MAX, wheel).await;
-            if container.streak.lock().note(outcome.is_ok(), threshold) {
-                return self.recovered(container);
+            let result = self.attempt(container, EAGER_ATTEMPT_MAX, wheel).await;
+            let has_reached_threshold = container.streak.lock().note(result.is_ok(), threshold);
+            if has_reached_threshold {
+                self.record_success(container);
+                return true;
             }
-            if let Err(error) = outcome {
-                check.failed();
+            if let Err(error) = result {
+                retries.failed();
                 reason = error.into_text();
             }
             let now = clock::now();
-            let Some(next) = check.next(began, now) else {
-                let message = format!("aggressive probe error (failed {} times): {reason}", check.failures());
-                return self.failed(container, &reason, &message);
+            let Some(next_attempt) = retries.next(began, now) else {
+                let message = format!("aggressive probe error (failed {} times): {reason}", retries.failures());
+                self.record_failure(container, &reason, &message);
+                return false;
             };
-            if next > now {
-                wheel.sleep(next.since(now)).await;
+            if next_attempt > now {
+                wheel.sleep(next_attempt.since(now)).await;
             }
         }
     }
 
-    async fn attempt(&self, container: &Container, limit: Duration, wheel: &Wheel) -> Result<(), ProbeError> {
-        let Container { probe, http1_only, .. } = container;
-        let body_deadline = tokio::time::Instant::now() + limit.mul_f64(0.8);
-        let terms = Terms {
+    async fn attempt(&self, container: &Container, timeout: Duration, wheel: &Wheel) -> Result<(), ProbeError> {
+        let settings = AttemptSettings {
             compat: self.compat,
             detect_http2: self.detect_http2,
             follows_redirects: !self.is_embedded,
-            http1_only,
-            limit,
-            body_deadline,
+            http1_only: &container.http1_only,
+            timeout,
+            body_deadline: tokio::time::Instant::now() + timeout.mul_f64(0.8),
         };
         tokio::select! {
             biased;
-            outcome = attempt(&probe.check, &terms) => outcome,
-            () = wheel.sleep(limit) => {
-                Err(ProbeError::Failed(format!("no response within {}", model::duration::text(limit))))
+            result = attempt(&container.probe.check, &settings) => result,
+            () = wheel.sleep(timeout) => {
+                Err(ProbeError::Failed(format!("no response within {}", model::duration::text(timeout))))
             }
         }
     }
 
-    /// Records a failure. The default mode logs only a changed error, since probes repeat every second or so.
-    fn failed(&self, container: &Container, reason: &str, message: &str) -> bool {
-        let new = container.last_error.lock().replace(reason.to_owned()).is_none_or(|before| before != reason);
-        match (self.in_pod, self.compat) {
+    /// Records a failed check, and logs `message`. The default mode warns only if `reason` has changed, because probes
+    /// repeat about every second.
+    fn record_failure(&self, container: &Container, reason: &str, message: &str) {
+        let previous_reason = container.last_error.lock().replace(reason.to_owned());
+        if !self.in_pod {
+            tracing::debug!(error = message, "the app is not ready");
+        } else if self.compat == Compat::Strict {
             // Like Knative, strict mode writes a plain line each time, even into a JSON log.
-            (true, Compat::Strict) => runtime::telemetry::log_writer::stderr().push(format!("{message}\n").as_bytes()),
-            (true, Compat::Better) if new => tracing::warn!(error = message, "the app is not ready"),
-            (true, Compat::Better) => {}
-            (false, _) => tracing::debug!(error = message, "the app is not ready"),
+            runtime::telemetry::log_writer::stderr().push(format!("{message}\n").as_bytes());
+        } else if previous_reason.as_deref() != Some(reason) {
+            tracing::warn!(error = message, "the app is not ready");
         }
-        false
     }
 
-    fn recovered(&self, container: &Container) -> bool {
-        if container.last_error.lock().take().is_some() && self.in_pod && self.compat == Compat::Better {
+    fn record_success(&self, container: &Container) {
+        let was_failing = container.last_error.lock().take().is_some();
+        if was_failing && self.in_pod && self.compat == Compat::Better {
             tracing::info!("the app is ready again");
         }
-        true
     }
 }
 

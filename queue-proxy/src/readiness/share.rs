@@ -7,54 +7,66 @@ use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+/// Receives whether a check has passed. The value is `None` while the check runs.
+type ResultReceiver = watch::Receiver<Option<bool>>;
+
 /// The check in progress, if any. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Share {
-    running: Arc<Mutex<Option<watch::Receiver<Option<bool>>>>>,
+pub(crate) struct SharedCheck {
+    running: Arc<Mutex<Option<ResultReceiver>>>,
 }
 
-impl Share {
-    /// Joins the check in progress, or starts one on `worker`. It outlives a cancelled caller, so that the next can use
-    /// its result, and fails when `end` drains.
-    pub(crate) async fn run<F>(&self, worker: &Worker, end: &Shutdown, check: impl FnOnce() -> F) -> bool
+impl SharedCheck {
+    /// Joins the check in progress, or starts `check` on `worker`. Returns whether the check has passed.
+    ///
+    /// A check outlives a caller that is cancelled, so that the next caller can use its result. It fails when
+    /// `shutdown` drains.
+    pub(crate) async fn run<F>(&self, worker: &Worker, shutdown: &Shutdown, check: impl FnOnce() -> F) -> bool
     where
         F: Future<Output = bool> + Send + 'static,
     {
-        let mut result = self.join(worker, end, check);
-        // A check that was dropped has not passed.
-        let passed = result.wait_for(Option::is_some).await;
-        passed.is_ok_and(|passed| *passed == Some(true))
+        let mut receiver = self.join_or_start(worker, shutdown, check);
+        match receiver.wait_for(Option::is_some).await {
+            Ok(passed) => *passed == Some(true),
+            // The check's task was dropped before it had a result.
+            Err(_) => false,
+        }
     }
 
-    fn join<F>(&self, worker: &Worker, end: &Shutdown, check: impl FnOnce() -> F) -> watch::Receiver<Option<bool>>
+    fn join_or_start<F>(&self, worker: &Worker, shutdown: &Shutdown, check: impl FnOnce() -> F) -> ResultReceiver
     where
         F: Future<Output = bool> + Send + 'static,
     {
         let mut running = self.running.lock();
-        if let Some(result) = &*running {
-            return result.clone();
+        if let Some(receiver) = &*running {
+            return receiver.clone();
         }
-        let (tell, result) = watch::channel(None);
-        *running = Some(result.clone());
+        let (sender, receiver) = watch::channel(None);
+        *running = Some(receiver.clone());
         drop(running);
         let check = check();
-        let end = end.clone();
-        let done = Done(self.clone());
+        let shutdown = shutdown.clone();
+        let guard = ClearOnDrop { shared: self.clone() };
         worker.spawn(async move {
-            let passed = tokio::select! { passed = check => passed, () = end.draining() => false };
-            drop(done);
-            let _ = tell.send(Some(passed));
+            let passed = tokio::select! {
+                passed = check => passed,
+                () = shutdown.draining() => false,
+            };
+            drop(guard);
+            let _ = sender.send(Some(passed));
         });
-        result
+        receiver
     }
 }
 
-/// Clears the check however it ends, so that the next caller starts a new one.
-struct Done(Share);
+/// Clears the check in progress however it ends, so that the next caller starts a new one.
+struct ClearOnDrop {
+    shared: SharedCheck,
+}
 
-impl Drop for Done {
+impl Drop for ClearOnDrop {
     fn drop(&mut self) {
-        *self.0.running.lock() = None;
+        *self.shared.running.lock() = None;
     }
 }
 
@@ -69,7 +81,7 @@ mod tests {
     async fn callers_share_one_check_and_cancelled_ones_do_not_end_it() {
         let end = Shutdown::new();
         let worker = Worker::here(&end, Budget::unlimited());
-        let share = Share::default();
+        let share = SharedCheck::default();
         let checks = Arc::new(AtomicUsize::new(0));
         let check = || {
             checks.fetch_add(1, Ordering::SeqCst);
@@ -90,7 +102,7 @@ mod tests {
     async fn a_drain_or_a_panic_fails_a_check_and_the_next_starts_afresh() {
         let end = Shutdown::new();
         let worker = Worker::here(&end, Budget::unlimited());
-        let share = Share::default();
+        let share = SharedCheck::default();
         assert!(!share.run(&worker, &end, || async { panic!("a check that fails of itself") }).await);
         assert!(share.run(&worker, &end, || async { true }).await);
         end.drain();

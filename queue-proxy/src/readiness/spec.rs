@@ -5,14 +5,16 @@ use model::compat::Compat;
 use policy::sidecar::probe::{ATTEMPT_MAX, Manner};
 use serde::Deserialize;
 use serde_json::Value;
+use std::fmt::Display;
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 
 /// The probes that must all pass for the pod to be ready.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Readiness {
-    /// One per container with a probe. Without any, the pod is always ready.
+    /// The probes, one for each container that has one. Without any, the pod is always ready.
     pub probes: Vec<Probe>,
-    /// HTTP probes try HTTP/2 first (`ENABLE_HTTP2_AUTO_DETECTION`).
+    /// Whether HTTP probes try HTTP/2 first (`ENABLE_HTTP2_AUTO_DETECTION`).
     pub detect_http2: bool,
 }
 
@@ -21,7 +23,7 @@ pub struct Readiness {
 pub struct Probe {
     /// The probe's handler.
     pub check: Check,
-    /// Whether it is retried, and its timeout.
+    /// Whether the probe makes one attempt with a timeout, or retries eagerly.
     pub manner: Manner,
 }
 
@@ -39,16 +41,16 @@ pub enum Check {
         /// The service name; empty for the whole server.
         service: String,
     },
-    /// A command: only the kubelet can run it, in the app's container.
+    /// A command. It always fails here, because only the kubelet can run it in the app's container.
     Exec,
     /// A probe without a handler, which always fails.
     Nothing,
 }
 
-/// Where an app listens.
+/// The host and port of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Address or name.
+    /// An IP address or a DNS name.
     pub host: String,
     pub port: u16,
 }
@@ -58,15 +60,15 @@ pub struct Target {
 pub struct HttpGet {
     /// The server to probe.
     pub target: Target,
-    /// Path and query, with its leading slash.
+    /// The path with its leading slash, and the query.
     pub path: String,
     pub https: bool,
-    /// Configured headers.
+    /// The headers from the probe's `httpHeaders`.
     pub headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Target {
-    /// `host:port`, with an IPv6 address in brackets.
+    /// Returns `host:port`, with an IPv6 address in brackets.
     pub fn authority(&self) -> String {
         let Target { host, port } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -80,19 +82,19 @@ impl From<SocketAddr> for Target {
 }
 
 impl Readiness {
-    /// Always ready.
+    /// Returns a readiness without probes, which is always ready.
     pub fn none() -> Readiness {
         Readiness::default()
     }
 
-    /// One attempt to connect.
+    /// Returns a readiness whose probe makes one attempt to connect.
     pub fn tcp(app: SocketAddr) -> Readiness {
         Readiness::once(Check::Tcp(app.into()))
     }
 
-    /// One GET of `path`.
+    /// Returns a readiness whose probe makes one GET of `path`.
     pub fn http(app: SocketAddr, path: &str) -> Readiness {
-        let get = HttpGet { target: app.into(), path: rooted(path), https: false, headers: Vec::new() };
+        let get = HttpGet { target: app.into(), path: normalize_path(path), https: false, headers: Vec::new() };
         Readiness::once(Check::Http(get))
     }
 
@@ -101,26 +103,36 @@ impl Readiness {
         Readiness { probes: vec![probe], detect_http2: false }
     }
 
-    /// Parses one probe, or a list if `several`. Empty JSON means always ready. Loopback and omitted hosts mean `app`.
-    pub fn parse(json: &str, several: bool, app: SocketAddr, compat: Compat) -> Result<Readiness, String> {
+    /// Parses one probe, or a list of probes if `is_list`. An empty text means that the pod is always ready. A probe
+    /// whose host is loopback or omitted goes to the address of `app`.
+    pub fn parse(json: &str, is_list: bool, app: SocketAddr, compat: Compat) -> Result<Readiness, String> {
         if json.trim().is_empty() {
             return Ok(Readiness::none());
         }
         let value: Value = serde_json::from_str(json).map_err(|error| format!("is not JSON: {error}"))?;
-        let forms = match (value, several) {
-            (Value::Null, true) => Vec::new(),
-            (Value::Array(list), true) => list,
-            (Value::Array(_), false) => return Err("is an array where one Kubernetes probe is expected".to_owned()),
-            (_, true) => return Err("is not an array of Kubernetes probes (ENABLE_MULTI_CONTAINER_PROBES)".to_owned()),
-            (one, false) => vec![one],
-        };
-        let forms = forms.into_iter().map(Form::read).collect::<Result<Vec<Form>, _>>()?;
-        let probes = forms.into_iter().map(|form| form.probe(app, compat)).collect::<Result<_, _>>()?;
+        let values = split_probes(value, is_list)?;
+        let forms = values.into_iter().map(Form::from_json).collect::<Result<Vec<Form>, _>>()?;
+        let probes = forms.into_iter().map(|form| form.into_probe(app, compat)).collect::<Result<_, _>>()?;
         Ok(Readiness { probes, detect_http2: false })
     }
 }
 
-/// The fields of a Kubernetes probe that are used. Others are ignored.
+/// Returns the JSON value of each probe.
+fn split_probes(value: Value, is_list: bool) -> Result<Vec<Value>, String> {
+    if is_list {
+        return match value {
+            Value::Null => Ok(Vec::new()),
+            Value::Array(probes) => Ok(probes),
+            _ => Err("is not an array of Kubernetes probes (ENABLE_MULTI_CONTAINER_PROBES)".to_owned()),
+        };
+    }
+    if value.is_array() {
+        return Err("is an array where one Kubernetes probe is expected".to_owned());
+    }
+    Ok(vec![value])
+}
+
+/// A Kubernetes probe in its JSON form, before it is validated. Fields that the sidecar does not use are ignored.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Form {
@@ -165,7 +177,7 @@ struct GrpcForm {
     service: Option<String>,
 }
 
-/// Kubernetes writes ports as numbers or as text.
+/// A port, which Kubernetes writes as a number or as text.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum PortForm {
@@ -180,7 +192,7 @@ impl Default for PortForm {
 }
 
 impl Form {
-    fn read(value: Value) -> Result<Form, String> {
+    fn from_json(value: Value) -> Result<Form, String> {
         match value {
             Value::Null => Ok(Form::default()),
             Value::Object(_) => {
@@ -190,22 +202,23 @@ impl Form {
         }
     }
 
-    fn probe(self, app: SocketAddr, compat: Compat) -> Result<Probe, String> {
-        let period = whole("periodSeconds", self.period_seconds, compat)?;
-        let timeout = whole("timeoutSeconds", self.timeout_seconds, compat)?;
-        let threshold = whole("successThreshold", self.success_threshold, compat)?;
-        Ok(Probe { manner: Manner::new(period, timeout, threshold), check: self.check(app)? })
+    fn into_probe(self, app: SocketAddr, compat: Compat) -> Result<Probe, String> {
+        let period = non_negative("periodSeconds", self.period_seconds, compat)?;
+        let timeout = non_negative("timeoutSeconds", self.timeout_seconds, compat)?;
+        let threshold = non_negative("successThreshold", self.success_threshold, compat)?;
+        Ok(Probe { manner: Manner::new(period, timeout, threshold), check: self.into_check(app)? })
     }
 
-    fn check(self, app: SocketAddr) -> Result<Check, String> {
+    /// Returns the first handler that is present, in the order HTTP, TCP, gRPC, exec.
+    fn into_check(self, app: SocketAddr) -> Result<Check, String> {
         if let Some(get) = self.http_get {
-            return Ok(Check::Http(get.read(app)?));
+            return Ok(Check::Http(get.into_http_get(app)?));
         }
         if let Some(TcpForm { port, host }) = self.tcp_socket {
-            return Ok(Check::Tcp(target(&host, &port, app)?));
+            return Ok(Check::Tcp(resolve_target(&host, &port, app)?));
         }
         if let Some(GrpcForm { port, service }) = self.grpc {
-            let target = target("", &PortForm::Number(port), app)?;
+            let target = resolve_target("", &PortForm::Number(port), app)?;
             return Ok(Check::Grpc { target, service: service.unwrap_or_default() });
         }
         Ok(if self.exec.is_some() { Check::Exec } else { Check::Nothing })
@@ -213,46 +226,46 @@ impl Form {
 }
 
 impl HttpGetForm {
-    fn read(self, app: SocketAddr) -> Result<HttpGet, String> {
+    fn into_http_get(self, app: SocketAddr) -> Result<HttpGet, String> {
         let https = match self.scheme.to_ascii_uppercase().as_str() {
             "" | "HTTP" => false,
             "HTTPS" => true,
             _ => return Err(format!("has the scheme `{}`, which is neither HTTP nor HTTPS", self.scheme)),
         };
-        let headers = self.headers.unwrap_or_default().into_iter().map(HeaderForm::read).collect::<Result<_, _>>()?;
-        let target = target(&self.host, &self.port, app)?;
-        Ok(HttpGet { target, path: rooted(&self.path), https, headers })
+        let headers =
+            self.headers.unwrap_or_default().into_iter().map(HeaderForm::into_header).collect::<Result<_, _>>()?;
+        let target = resolve_target(&self.host, &self.port, app)?;
+        Ok(HttpGet { target, path: normalize_path(&self.path), https, headers })
     }
 }
 
 impl HeaderForm {
-    fn read(self) -> Result<(HeaderName, HeaderValue), String> {
-        let fault = || format!("has the header `{}: {}`, which is not valid HTTP", self.name, self.value);
-        let name = self.name.parse().map_err(|_| fault())?;
-        let value = HeaderValue::from_str(&self.value).map_err(|_| fault())?;
-        Ok((name, value))
+    fn into_header(self) -> Result<(HeaderName, HeaderValue), String> {
+        match (self.name.parse(), HeaderValue::from_str(&self.value)) {
+            (Ok(name), Ok(value)) => Ok((name, value)),
+            _ => Err(format!("has the header `{}: {}`, which is not valid HTTP", self.name, self.value)),
+        }
     }
 }
 
-/// A setting of the probe that cannot be negative.
-fn whole(name: &str, value: i32, compat: Compat) -> Result<u32, String> {
-    match (u32::try_from(value), compat) {
-        (Ok(value), _) => Ok(value),
-        (Err(_), Compat::Strict) => Ok(0),
-        (Err(_), Compat::Better) => Err(format!("has a negative {name}: {value}")),
+/// Checks a setting of the probe that must not be negative. Strict mode takes a negative value as 0.
+fn non_negative(name: &str, value: i32, compat: Compat) -> Result<u32, String> {
+    if value < 0 && compat == Compat::Better {
+        return Err(format!("has a negative {name}: {value}"));
     }
+    Ok(u32::try_from(value).unwrap_or(0))
 }
 
-fn target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target, String> {
-    let fault = |port: &dyn std::fmt::Display| format!("has the port `{port}`, which is not a number from 1 to 65535");
+/// Returns the server that a probe names. An omitted host or port is the app's.
+fn resolve_target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target, String> {
     let port = match port {
         PortForm::Number(0) => app.port(),
-        PortForm::Number(port) => u16::try_from(*port).map_err(|_| fault(port))?,
+        PortForm::Number(port) => u16::try_from(*port).map_err(|_| invalid_port(port))?,
         PortForm::Text(text) if text.is_empty() => app.port(),
-        PortForm::Text(text) => text.parse().ok().filter(|port| *port != 0).ok_or_else(|| fault(text))?,
+        PortForm::Text(text) => text.parse::<NonZeroU16>().map_err(|_| invalid_port(text))?.get(),
     };
-    // The app shares our network: by loopback the probe means the app, which
-    // may listen elsewhere when many sidecars share a machine.
+    // In a pod the app shares the sidecar's network, so a probe of loopback means the app. The app may listen on
+    // another address when many sidecars share a machine.
     let host = match host {
         "" | "127.0.0.1" | "localhost" => app.ip().to_string(),
         other => other.trim_start_matches('[').trim_end_matches(']').to_owned(),
@@ -260,17 +273,21 @@ fn target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target, String
     Ok(Target { host, port })
 }
 
+fn invalid_port(port: impl Display) -> String {
+    format!("has the port `{port}`, which is not a number from 1 to 65535")
+}
+
 /// Normalizes a path for the request line: adds a leading slash, and escapes characters that would end the line.
-pub(super) fn rooted(path: &str) -> String {
-    let mut rooted = String::from("/");
+pub(super) fn normalize_path(path: &str) -> String {
+    let mut normalized = String::from("/");
     for byte in path.strip_prefix('/').unwrap_or(path).bytes() {
         if byte.is_ascii_graphic() {
-            rooted.push(char::from(byte));
+            normalized.push(char::from(byte));
         } else {
-            rooted.push_str(&format!("%{byte:02X}"));
+            normalized.push_str(&format!("%{byte:02X}"));
         }
     }
-    rooted
+    normalized
 }
 
 #[cfg(test)]
@@ -344,9 +361,9 @@ mod tests {
 
     #[test]
     fn a_path_cannot_end_the_request_line() {
-        assert_eq!(rooted("/a b\r\nX: y/é?q=1%20"), "/a%20b%0D%0AX:%20y/%C3%A9?q=1%20");
-        assert_eq!(rooted(""), "/");
-        assert_eq!(rooted("//x"), "//x");
+        assert_eq!(normalize_path("/a b\r\nX: y/é?q=1%20"), "/a%20b%0D%0AX:%20y/%C3%A9?q=1%20");
+        assert_eq!(normalize_path(""), "/");
+        assert_eq!(normalize_path("//x"), "//x");
     }
 
     #[test]
