@@ -6,30 +6,31 @@ use http::{Request, Response};
 use http_body_util::Empty;
 use hyper::body::Incoming;
 use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use runtime::tls::client::InMemory;
 use std::error::Error;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
-/// No request pays for an idle connection's buffers, so few are kept.
+/// Few idle connections are kept, because their buffers do not count towards any request's memory.
 const IDLE_CONNECTIONS_MAX: usize = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Also how long a name's old address stays in use without requests.
+/// How long an idle connection is kept. Without requests, a name's old address stays in use for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Connector = HttpConnector<BoxCloneSyncService<Name, std::vec::IntoIter<SocketAddr>, io::Error>>;
 
 #[derive(Default)]
 pub(crate) struct AuthClient {
+    /// The connections to the server. The pool is created at the first request.
     pool: OnceCell<Box<Pool>>,
 }
 
@@ -39,48 +40,41 @@ enum Pool {
 }
 
 impl AuthClient {
-    /// The caller sets the timeout.
+    /// Sends `request`, if the routes of `namespace` are `allowed` to call the server's address. The caller must apply
+    /// a timeout.
     pub(crate) async fn send(
         &self,
         request: Request<Empty<Bytes>>,
         allowed: &AuthServers,
         namespace: &Arc<str>,
     ) -> Result<Response<Incoming>, String> {
-        let allowed = allowed.clone();
-        let namespace = namespace.clone();
-        let refusal = move |ip| allowed.refusal(&namespace, ip);
-        // The connector does not ask the resolver about an address.
-        let literal = request.uri().host().and_then(|host| host.trim_matches(['[', ']']).parse().ok());
-        if let Some(cause) = literal.and_then(&refusal) {
+        // The pool's resolver checks the addresses of a name, but a host that is an IP address bypasses the resolver.
+        if let Some(host) = request.uri().host()
+            && let Ok(address) = host.trim_matches(['[', ']']).parse()
+            && let Some(cause) = allowed.refusal(namespace, address)
+        {
             return Err(cause.to_owned());
         }
         let is_tls = request.uri().scheme_str() == Some("https");
-        let pool = self.pool.get_or_try_init(|| Pool::new(is_tls, refusal)).await?;
-        let send = |request| match &**pool {
-            Pool::Plain(client) => client.request(request),
-            Pool::Tls(client) => client.request(request),
-        };
-        let result = match send(request.clone()).await {
-            // The server may have closed an idle connection just then.
-            Err(error) if !error.is_connect() => send(request).await,
+        let pool = self.pool.get_or_try_init(|| Pool::new(is_tls, allowed.clone(), namespace.clone())).await?;
+        let result = match pool.send(request.clone()).await {
+            // The request is retried once, because the server may have just closed an idle connection.
+            Err(error) if !error.is_connect() => pool.send(request).await,
             result => result,
         };
-        result.map_err(|error| {
-            let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-            causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-        })
+        result.map_err(|error| describe_with_causes(&error))
     }
 }
 
 impl Pool {
-    async fn new(
-        is_tls: bool,
-        refusal: impl Fn(IpAddr) -> Option<&'static str> + Clone + Send + Sync + 'static,
-    ) -> Result<Box<Pool>, String> {
-        let resolver = GaiResolver::new().map_result(move |found| {
-            let addresses: Vec<_> = found?.collect();
-            let refused = addresses.iter().find_map(|address| refusal(address.ip()));
-            refused.map_or(Ok(addresses.into_iter()), |cause| Err(io::Error::other(cause)))
+    /// Creates a pool whose resolver refuses a name unless all of its addresses are allowed.
+    async fn new(is_tls: bool, allowed: AuthServers, namespace: Arc<str>) -> Result<Box<Pool>, String> {
+        let resolver = GaiResolver::new().map_result(move |resolved| {
+            let addresses: Vec<_> = resolved?.collect();
+            match addresses.iter().find_map(|address| allowed.refusal(&namespace, address.ip())) {
+                Some(cause) => Err(io::Error::other(cause)),
+                None => Ok(addresses.into_iter()),
+            }
         });
         let mut connector = HttpConnector::new_with_resolver(BoxCloneSyncService::new(resolver));
         connector.set_nodelay(true);
@@ -94,7 +88,21 @@ impl Pool {
         if !is_tls {
             return Ok(Box::new(Pool::Plain(builder.build(connector))));
         }
-        let tls = tokio::task::spawn_blocking(|| InMemory::default().config()).await.map_err(|it| it.to_string())??;
-        Ok(Box::new(Pool::Tls(builder.build(HttpsConnector::from((connector, tls))))))
+        let loading = tokio::task::spawn_blocking(|| InMemory::default().config());
+        let tls_config = loading.await.map_err(|error| error.to_string())??;
+        Ok(Box::new(Pool::Tls(builder.build(HttpsConnector::from((connector, tls_config))))))
     }
+
+    fn send(&self, request: Request<Empty<Bytes>>) -> ResponseFuture {
+        match self {
+            Pool::Plain(client) => client.request(request),
+            Pool::Tls(client) => client.request(request),
+        }
+    }
+}
+
+/// Joins the messages of `error` and of all its sources.
+fn describe_with_causes(error: &dyn Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| (*error).source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -1,6 +1,10 @@
-//! Request rates per client: a leaky bucket each, as in nginx's `limit_req`.
+//! Limits each client's request rate with a leaky bucket, as nginx's `limit_req` does.
 //!
-//! All routes share one table of fixed size, so that neither strangers nor routes make it grow.
+//! A bucket is stored as the time at which it will be empty. Each request moves that time one interval later, and is
+//! refused if the time would then be more than `burst` intervals away.
+//!
+//! All routes share one table of fixed size, so that neither clients nor routes can make it grow. The table is
+//! set-associative: a bucket's key selects a small set, and the bucket may be anywhere in that set.
 
 use parking_lot::Mutex;
 use routes::guards::RateLimit;
@@ -9,11 +13,11 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Instant;
 
-/// 131,072 buckets in 2 MiB.
+/// The table has 131,072 buckets, which take 2 MiB.
 const SETS: usize = 16_384;
 const BUCKETS_PER_SET: usize = 8;
 
-/// One client is an IPv4 address or an IPv6 /64, which a host commonly has to itself.
+/// Returns what identifies a client: its IPv4 address, or its IPv6 /64, because one host often has a whole /64.
 pub(crate) fn client_key(client: IpAddr) -> u128 {
     match client {
         IpAddr::V4(address) => address.to_bits().into(),
@@ -25,30 +29,32 @@ pub(crate) fn client_key(client: IpAddr) -> u128 {
 struct Bucket {
     /// A hash of the limit and the client.
     key: u64,
-    /// When it will be empty, in nanoseconds since [`Rates::began`].
+    /// When the bucket will be empty, in nanoseconds since [`Rates::began`].
     empty_at: u64,
 }
 
 type Set = Mutex<[Bucket; BUCKETS_PER_SET]>;
 
+/// The table of all buckets.
 pub(crate) struct Rates {
     began: Instant,
-    /// Keyed, so that a client cannot choose whose bucket it displaces.
+    /// The hasher has a random key, so that a client cannot choose whose bucket it displaces.
     hasher: RandomState,
-    /// Allocated at the first request that has a limit.
+    /// The sets are allocated at the first request that has a limit.
     sets: OnceLock<Box<[Set]>>,
 }
 
-/// A limit, and which requests count together for it.
+/// One rate limit of a route or a rule.
 pub(crate) struct Rate {
     pub(crate) limit: RateLimit,
+    /// A hash that tells the buckets of this limit from those of other limits.
     scope: u64,
-    /// The nanoseconds in which one request drains.
+    /// The time in which one request leaks out of a bucket, in nanoseconds.
     interval: u64,
 }
 
 impl Rate {
-    /// Equal limits of equal `scope` share their buckets, also across changes of the routes.
+    /// Creates a rate. Rates with the same `limit` and `scope` share their buckets, even after the routes change.
     pub(super) fn new(limit: RateLimit, scope: impl Hash) -> Rate {
         let scope = foldhash::quality::FixedState::default().hash_one((limit, scope));
         let interval = (limit.period.as_nanos() as u64 / u64::from(limit.requests)).max(1);
@@ -63,23 +69,15 @@ impl Default for Rates {
 }
 
 impl Rates {
-    /// Counts a request, or returns the limit that it exceeds. A refused request does not count,
-    /// so a flood does not prolong its own refusal.
+    /// Counts a request against all `rates`, or returns the first rate that it exceeds. A refused request counts
+    /// against none of them, so a flood does not prolong its own refusal.
     pub(crate) fn count<'r>(&self, rates: &'r [Rate], client: u128, now: Instant) -> Result<(), &'r Rate> {
         let now = now.saturating_duration_since(self.began).as_nanos() as u64;
         for (index, rate) in rates.iter().enumerate() {
-            let capacity = rate.interval.saturating_mul(rate.limit.burst.into());
-            let fits = self.with_bucket(rate, client, |empty_at| {
-                let after = (*empty_at).max(now).saturating_add(rate.interval);
-                let fits = after - now <= capacity;
-                if fits {
-                    *empty_at = after;
-                }
-                fits
-            });
-            if !fits {
+            let is_admitted = self.with_bucket(rate, client, |bucket| bucket.try_add_request(rate, now));
+            if !is_admitted {
                 for counted in &rates[..index] {
-                    self.with_bucket(counted, client, |empty_at| *empty_at = empty_at.saturating_sub(counted.interval));
+                    self.with_bucket(counted, client, |bucket| bucket.remove_request(counted));
                 }
                 return Err(rate);
             }
@@ -87,17 +85,38 @@ impl Rates {
         Ok(())
     }
 
-    /// A new client replaces the bucket that is nearest to empty, so a full table refuses nobody wrongly.
-    fn with_bucket<T>(&self, rate: &Rate, client: u128, change: impl FnOnce(&mut u64) -> T) -> T {
+    /// Calls `update` on the client's bucket for `rate`. A new client takes over the emptiest bucket of its set and
+    /// starts empty, so a full table refuses nobody wrongly.
+    fn with_bucket<T>(&self, rate: &Rate, client: u128, update: impl FnOnce(&mut Bucket) -> T) -> T {
         let key = self.hasher.hash_one((rate.scope, client));
         let sets = self.sets.get_or_init(|| (0..SETS).map(|_| Set::default()).collect());
         let mut set = sets[key as usize % SETS].lock();
-        let index = set.iter().position(|bucket| bucket.key == key).unwrap_or_else(|| {
-            let emptiest = (0..BUCKETS_PER_SET).min_by_key(|index| set[*index].empty_at).unwrap_or_default();
-            set[emptiest] = Bucket { key, empty_at: 0 };
-            emptiest
-        });
-        change(&mut set[index].empty_at)
+        let index = match set.iter().position(|bucket| bucket.key == key) {
+            Some(index) => index,
+            None => {
+                let emptiest = (0..BUCKETS_PER_SET).min_by_key(|index| set[*index].empty_at).unwrap_or_default();
+                set[emptiest] = Bucket { key, empty_at: 0 };
+                emptiest
+            }
+        };
+        update(&mut set[index])
+    }
+}
+
+impl Bucket {
+    /// Adds a request, or returns false if the bucket has no room for it.
+    fn try_add_request(&mut self, rate: &Rate, now: u64) -> bool {
+        let capacity = rate.interval.saturating_mul(rate.limit.burst.into());
+        let empty_at = self.empty_at.max(now).saturating_add(rate.interval);
+        if empty_at - now > capacity {
+            return false;
+        }
+        self.empty_at = empty_at;
+        true
+    }
+
+    fn remove_request(&mut self, rate: &Rate) {
+        self.empty_at = self.empty_at.saturating_sub(rate.interval);
     }
 }
 

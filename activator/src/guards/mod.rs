@@ -1,4 +1,4 @@
-//! What a rule's guards keep between requests. `proxy::guard` runs them.
+//! The state that a rule's guards keep between requests. `proxy::guard` runs the guards.
 
 pub(crate) mod auth_client;
 pub(crate) mod limits;
@@ -15,82 +15,99 @@ use runtime::quota::Quota;
 use std::sync::Arc;
 use weak_map::WeakMap;
 
-/// What the requests for one auth server may hold although others have used up the total.
+/// The memory that the requests for one [`Authority`] may hold even when others have used up the total.
 const RESERVED_BYTES: Reserve = Reserve { min: 256 << 10, max: usize::MAX, divisor: 4 };
 
-/// Guards with their state, which survives changes to other routes.
+/// A rule's guards with their state, which survives changes to other routes.
 pub(crate) struct LiveGuards {
     pub(crate) spec: Arc<Guards>,
     pub(crate) rates: Box<[Rate]>,
-    /// Set with `max_connections`.
+    /// The count for each client, if the guards have `max_connections`.
     pub(crate) connections: Option<Arc<Quota<u128>>>,
+    /// The credentials that have passed basic auth.
     pub(crate) verified: Verified,
-    /// Set with basic or external auth.
+    /// It is set if the guards have basic or external auth.
     pub(crate) authority: Option<Arc<Authority>>,
 }
 
-/// What decides about a request. Routes with the same auth server share it, so a slow server
-/// takes one part of the memory however many routes it has.
+/// The resources for authenticating requests. Routes with the same auth server share one authority, so that a slow
+/// server takes only one part of the memory, however many routes use it.
 pub(crate) struct Authority {
     pub(crate) client: AuthClient,
-    /// For the requests that wait for the decision.
+    /// The memory of the requests that wait to be authenticated.
     pub(crate) memory: Arc<Budget>,
 }
 
-#[derive(Clone, PartialEq, Eq, Hash)]
-enum AuthorityKey {
-    /// Namespaces differ in the addresses that they may call.
-    Server { origin: Box<str>, namespace: Arc<str> },
-    /// Passwords, or a server behind the route's own host.
-    Route(Arc<str>),
-}
-
-/// The state in use, so that rules, hosts and ports share it.
+/// The guards' state that is in use. Rules, hosts and ports with the same guards get the same state from it.
 #[derive(Clone, Default)]
 pub(crate) struct Registry {
-    /// By the address of their spec.
+    /// The guards by the memory address of their spec.
     guards: WeakMap<usize, LiveGuards>,
-    /// By route, owning rule and limit.
-    connections: WeakMap<(Arc<str>, Option<usize>, u32), Quota<u128>>,
-    authorities: WeakMap<AuthorityKey, Authority>,
-    /// For all requests that wait for auth.
+    connections: WeakMap<ConnectionsKey, Quota<u128>>,
+    authorities: Authorities,
+}
+
+/// Guards with the same key count their connections together.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct ConnectionsKey {
+    route: Arc<str>,
+    /// The position of the rule that has set its own limit, or `None` for the route's limit.
+    owner: Option<usize>,
+    max: u32,
+}
+
+#[derive(Clone, Default)]
+struct Authorities {
+    by_key: WeakMap<AuthorityKey, Authority>,
+    /// The memory of all requests that wait to be authenticated. Each authority has a part of it.
     memory: Option<Arc<Budget>>,
 }
 
+/// Guards with the same key share an [`Authority`].
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum AuthorityKey {
+    /// A remote auth server. The key has the namespace, because namespaces differ in the addresses that they may call.
+    Server { origin: Box<str>, namespace: Arc<str> },
+    /// A route that checks passwords, or whose auth server is behind the route's own host.
+    Route(Arc<str>),
+}
+
 impl Registry {
-    pub(crate) fn get(&mut self, route: &Arc<str>, spec: &Arc<Guards>) -> Arc<LiveGuards> {
-        let Registry { guards, connections, authorities, memory } = self;
-        guards.get(Arc::as_ptr(spec).addr(), || {
-            let quota =
-                |max| connections.get((route.clone(), spec.connections_owner, max), || Quota::new(max as usize));
-            let authority = |key| {
-                let total = || Arc::new(Budget::of_memory(memory::limit() / 4, RESERVED_BYTES));
-                let memory = memory.get_or_insert_with(total);
-                authorities.get(key, || Authority { client: AuthClient::default(), memory: memory.part(usize::MAX) })
-            };
-            LiveGuards {
-                spec: spec.clone(),
-                rates: spec.rate_limits.iter().map(|limit| Rate::new(*limit, (route, spec.rate_owner))).collect(),
-                connections: spec.max_connections.map(quota),
-                verified: Verified::default(),
-                authority: authority_key(route, spec).map(authority),
-            }
+    /// Returns the state of the guards `spec`, which belong to a rule of `route`.
+    pub(crate) fn get_or_create(&mut self, route: &Arc<str>, spec: &Arc<Guards>) -> Arc<LiveGuards> {
+        self.guards.get_or_create(Arc::as_ptr(spec).addr(), || {
+            let rates = spec.rate_limits.iter().map(|limit| Rate::new(*limit, (route, spec.rate_owner))).collect();
+            let connections = spec.max_connections.map(|max| {
+                let key = ConnectionsKey { route: route.clone(), owner: spec.connections_owner, max };
+                self.connections.get_or_create(key, || Quota::new(max as usize))
+            });
+            let authority = authority_key(route, spec).map(|key| self.authorities.get_or_create(key));
+            LiveGuards { spec: spec.clone(), rates, connections, verified: Verified::default(), authority }
         })
     }
 
+    /// Removes the entries that no rule uses any more.
     pub(crate) fn forget_unused(&mut self) {
         self.guards.forget_unused();
         self.connections.forget_unused();
-        self.authorities.forget_unused();
+        self.authorities.by_key.forget_unused();
     }
 }
 
-fn authority_key(route: &Arc<str>, spec: &Guards) -> Option<AuthorityKey> {
-    match &spec.external_auth {
-        Some(ExternalAuth { server: AuthServer::Remote(origin), namespace, .. }) => {
-            Some(AuthorityKey::Server { origin: origin.clone(), namespace: namespace.clone() })
-        }
-        None if spec.basic_auth.is_none() => None,
-        _ => Some(AuthorityKey::Route(route.clone())),
+impl Authorities {
+    fn get_or_create(&mut self, key: AuthorityKey) -> Arc<Authority> {
+        let total = self.memory.get_or_insert_with(|| Arc::new(Budget::of_memory(memory::limit() / 4, RESERVED_BYTES)));
+        self.by_key.get_or_create(key, || Authority { client: AuthClient::default(), memory: total.part(usize::MAX) })
     }
+}
+
+/// Returns the key of the guards' authority, or `None` if the guards authenticate nobody.
+fn authority_key(route: &Arc<str>, spec: &Guards) -> Option<AuthorityKey> {
+    if let Some(ExternalAuth { server: AuthServer::Remote(origin), namespace, .. }) = &spec.external_auth {
+        return Some(AuthorityKey::Server { origin: origin.clone(), namespace: namespace.clone() });
+    }
+    if spec.external_auth.is_none() && spec.basic_auth.is_none() {
+        return None;
+    }
+    Some(AuthorityKey::Route(route.clone()))
 }

@@ -1,4 +1,9 @@
-//! Checks passwords on one thread beside the workers, and remembers the right ones.
+//! Checks the passwords of basic auth, and remembers the credentials that were right.
+//!
+//! A password hash is slow to compute, so only one check runs at a time, outside the worker threads. A check passes
+//! four queues in order: those of its user name, its client, its route and the hashing thread. Only the first check in
+//! a queue enters the next queue. So whoever guesses passwords delays each other user by just one check, even if they
+//! share an address.
 
 use super::weak_map::WeakMap;
 use parking_lot::{Mutex, RwLock};
@@ -8,27 +13,30 @@ use routes::guards::users::Users;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use tokio::sync::Mutex as Turn;
+use tokio::sync::OwnedMutexGuard;
 
-/// Requests that wait for a check on one route. One user may have as many as an HTTP/2 connection has streams.
+/// The most checks in one route's queue.
 const WAITING_PER_ROUTE_MAX: usize = 2048;
+/// The most checks in one client's queue.
 const WAITING_PER_CLIENT_MAX: usize = 512;
+/// The most checks in one user's queue, which is as many as an HTTP/2 connection has streams.
 const WAITING_PER_USER_MAX: usize = 256;
+/// How long a check may wait in all of its queues together.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// Credentials remembered for one route. Beyond that, all are checked again.
+/// The most credentials that one route remembers. At this number it forgets them all, and checks them again.
 const VERIFIED_MAX: usize = 16_384;
 
-/// `USER:PASSWORD`.
+/// The decoded credentials of basic auth, in the form `USER:PASSWORD`.
 pub(crate) struct Credentials(pub(crate) Vec<u8>);
 
 impl Credentials {
-    /// User and password; `None` without a colon.
-    fn parts(&self) -> Option<(&[u8], &[u8])> {
+    /// Returns the user name and the password, or `None` if there is no colon.
+    fn user_and_password(&self) -> Option<(&[u8], &[u8])> {
         let mut parts = self.0.splitn(2, |byte| *byte == b':');
         parts.next().zip(parts.next())
     }
 
-    /// Keyed, so that neither memory nor the time of a lookup gives a password away.
+    /// Returns an HMAC under a random key, so that neither a memory dump nor a lookup's timing reveals a password.
     fn digest(&self) -> Box<[u8]> {
         static KEY: LazyLock<hmac::Key> = LazyLock::new(|| {
             hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the kernel has random bytes")
@@ -37,49 +45,56 @@ impl Credentials {
     }
 }
 
-/// The credentials that have passed. New users come with new guards, and so with an empty set.
+/// The credentials that have passed a check. A change to the users creates new guards, which start with an empty set.
 #[derive(Default)]
-pub(crate) struct Verified(RwLock<HashSet<Box<[u8]>>>);
+pub(crate) struct Verified {
+    digests: RwLock<HashSet<Box<[u8]>>>,
+}
 
 impl Verified {
     pub(crate) fn contains(&self, credentials: &Credentials) -> bool {
         let digest = credentials.digest();
-        self.0.read().contains(&digest)
+        self.digests.read().contains(&digest)
     }
 
     fn insert(&self, credentials: &Credentials) {
-        let mut all = self.0.write();
-        if all.len() >= VERIFIED_MAX {
-            all.clear();
+        let mut digests = self.digests.write();
+        if digests.len() >= VERIFIED_MAX {
+            digests.clear();
         }
-        all.insert(credentials.digest());
+        digests.insert(credentials.digest());
     }
 }
 
-/// Routes take turns at the thread, a route's clients at its turn, and a client's user names at
-/// theirs. Whoever guesses delays each of the others by one check, even behind a shared address.
+/// A queue of checks. Tokio's mutex is fair, and the check that holds the lock is first in the queue.
+type Queue = tokio::sync::Mutex<()>;
+
+/// Runs the password checks of all routes, one at a time.
 #[derive(Default)]
 pub(crate) struct Hasher {
-    thread: Arc<Turn<()>>,
+    /// The queue for the hashing thread.
+    thread: Arc<Queue>,
     queues: Mutex<Queues>,
 }
 
+/// The queues of the users, the clients and the routes.
 #[derive(Default)]
 struct Queues {
-    by_key: WeakMap<QueueKey, Turn<()>>,
-    /// At this many entries, those without requests are dropped.
+    by_key: WeakMap<QueueKey, Queue>,
+    /// The number of entries at which those of empty queues are removed.
     sweep_at: usize,
 }
 
 #[derive(PartialEq, Eq, Hash)]
 enum QueueKey {
-    User(Arc<str>, u128, Box<[u8]>),
-    Client(Arc<str>, u128),
+    User { route: Arc<str>, client: u128, user: Box<[u8]> },
+    Client { route: Arc<str>, client: u128 },
     Route(Arc<str>),
 }
 
 impl Hasher {
-    /// Whether the credentials are right; `None` if too many checks are waiting.
+    /// Returns whether the credentials are right, and adds right ones to `verified`. Returns `None` if a queue is full
+    /// or the wait is too long.
     pub(crate) async fn verify(
         &self,
         route: &Arc<str>,
@@ -88,43 +103,52 @@ impl Hasher {
         users: Arc<Users>,
         verified: &Verified,
     ) -> Option<bool> {
-        let Some((user, _)) = credentials.parts() else { return Some(false) };
+        let Some((user, _)) = credentials.user_and_password() else { return Some(false) };
         let queues = [
-            self.join(QueueKey::User(route.clone(), client, user.into()), WAITING_PER_USER_MAX)?,
-            self.join(QueueKey::Client(route.clone(), client), WAITING_PER_CLIENT_MAX)?,
+            self.join(QueueKey::User { route: route.clone(), client, user: user.into() }, WAITING_PER_USER_MAX)?,
+            self.join(QueueKey::Client { route: route.clone(), client }, WAITING_PER_CLIENT_MAX)?,
             self.join(QueueKey::Route(route.clone()), WAITING_PER_ROUTE_MAX)?,
             self.thread.clone(),
         ];
-        let turns = async {
-            let mut turns = Vec::new();
-            for queue in queues {
-                turns.push(queue.lock_owned().await);
-            }
-            turns
-        };
-        let turns = tokio::time::timeout(WAIT_MAX, turns).await.ok()?;
+        let locks = tokio::time::timeout(WAIT_MAX, lock_in_order(queues)).await.ok()?;
+        // Another request may have verified the same credentials during the wait.
         if verified.contains(&credentials) {
             return Some(true);
         }
-        // The turns go along, because the hash is computed even if the client leaves.
-        let check = move || {
-            let is_right = credentials.parts().is_some_and(|(user, password)| users.verify(user, password));
-            (is_right.then_some(credentials), turns)
-        };
-        let (right, _turns) = tokio::task::spawn_blocking(check).await.ok()?;
-        Some(right.inspect(|credentials| verified.insert(credentials)).is_some())
+        // The blocking task owns the locks, because it goes on hashing even if the client leaves.
+        let hashing = tokio::task::spawn_blocking(move || {
+            let is_right = credentials.user_and_password().is_some_and(|(user, password)| users.verify(user, password));
+            (is_right.then_some(credentials), locks)
+        });
+        let (accepted, _locks) = hashing.await.ok()?;
+        let Some(credentials) = accepted else { return Some(false) };
+        verified.insert(&credentials);
+        Some(true)
     }
 
-    /// `None` if the queue has `max` requests already.
-    fn join(&self, key: QueueKey, max: usize) -> Option<Arc<Turn<()>>> {
+    /// Returns the queue for `key`, or `None` if that queue has `max` checks already.
+    fn join(&self, key: QueueKey, max: usize) -> Option<Arc<Queue>> {
         let mut queues = self.queues.lock();
         if queues.by_key.len() >= queues.sweep_at {
             queues.by_key.forget_unused();
             queues.sweep_at = 2 * queues.by_key.len() + WAITING_PER_USER_MAX;
         }
-        let queue = queues.by_key.get(key, Turn::default);
-        (Arc::strong_count(&queue) <= max).then_some(queue)
+        let queue = queues.by_key.get_or_create(key, Queue::default);
+        // Each check in the queue holds one reference to it.
+        if Arc::strong_count(&queue) > max {
+            return None;
+        }
+        Some(queue)
     }
+}
+
+/// Waits until a check is first in each of its queues.
+async fn lock_in_order(queues: [Arc<Queue>; 4]) -> Vec<OwnedMutexGuard<()>> {
+    let mut locks = Vec::new();
+    for queue in queues {
+        locks.push(queue.lock_owned().await);
+    }
+    locks
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! Chooses among the certificates of an ingress port.
+//! Chooses the certificate that an ingress port presents for a server name.
+//!
+//! The routes list each certificate for a host pattern, and the most specific pattern that covers the server name
+//! wins. If that pattern has several certificates, the DNS names in the certificates decide between them.
 
 use super::hosts::{HostMap, Names};
 use routes::{Certificate, Host};
@@ -9,92 +12,129 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+/// The certificates of one ingress port.
 #[derive(Default)]
 pub(super) struct Certificates {
-    /// By the hosts that they are listed for, and then by their own names.
+    /// The usable certificates, by the host pattern that lists them and then by their DNS names.
     by_host: HostMap<HostMap<Arc<Parsed>>>,
-    /// By name: the pair seen last, and the last one that was valid.
-    pairs: Names<(Arc<Certificate>, Option<Arc<Parsed>>)>,
+    /// Every listed certificate, by the name of its Secret or file.
+    by_source: Names<Loaded>,
 }
 
+/// The state of one Secret or file.
+struct Loaded {
+    /// The latest content, which may be invalid.
+    latest: Arc<Certificate>,
+    /// The latest content that was valid.
+    valid: Option<Arc<Parsed>>,
+}
+
+/// A valid certificate with its private key.
 struct Parsed {
     key: Arc<CertifiedKey>,
-    /// The hosts that clients accept it for.
-    names: Vec<Host>,
+    /// The hosts for which clients accept the certificate.
+    dns_names: Vec<Host>,
 }
 
 impl Certificates {
+    /// Indexes the `listed` certificates. Only those that have changed since `previous` are parsed.
     pub(super) fn new(listed: &[(Host, Arc<Certificate>)], previous: &Certificates) -> Certificates {
-        let mut pairs = Names::default();
-        let mut by_host = HashMap::<&Host, Vec<_>>::new();
-        for (host, pair) in listed {
-            if let (_, Some(valid)) =
-                pairs.entry(pair.name.clone()).or_insert_with(|| (pair.clone(), previous.load(pair)))
-            {
-                by_host.entry(host).or_default().push(valid.clone());
+        let mut by_source = Names::default();
+        let mut candidates_by_host = HashMap::<&Host, Vec<_>>::new();
+        for (host, certificate) in listed {
+            let loaded = by_source
+                .entry(certificate.name.clone())
+                .or_insert_with(|| Loaded::new(certificate, previous.by_source.get(&certificate.name)));
+            if let Some(valid) = &loaded.valid {
+                candidates_by_host.entry(host).or_default().push(valid.clone());
             }
         }
-        let by_host = by_host.into_iter().map(|(host, candidates)| (host.clone(), by_own_names(&candidates)));
-        Certificates { by_host: by_host.collect(), pairs }
+        let by_host = candidates_by_host
+            .into_iter()
+            .map(|(host, candidates)| (host.clone(), index_by_dns_name(&candidates)))
+            .collect();
+        Certificates { by_host, by_source }
     }
 
-    /// Parses a changed pair, and falls back on this version of it.
-    fn load(&self, pair: &Arc<Certificate>) -> Option<Arc<Parsed>> {
-        let (seen, valid) = self.pairs.get(&pair.name).cloned().unzip();
-        let valid = valid.flatten();
-        if seen.as_ref() == Some(pair) {
-            return valid;
-        }
-        let parsed = pem::certified_key(&pair.chain, &pair.key).inspect_err(|error| {
-            tracing::error!(certificate = %pair.name, error, keeping_previous = valid.is_some(), "invalid certificate");
-        });
-        parsed.ok().map(|key| Arc::new(Parsed::new(key))).or(valid)
-    }
-
+    /// Returns the certificate to present for `server_name`.
     pub(super) fn get(&self, server_name: &str) -> Option<Arc<CertifiedKey>> {
         self.choose(server_name).map(|parsed| parsed.key.clone())
     }
 
     fn choose(&self, host: &str) -> Option<&Arc<Parsed>> {
-        self.by_host.covering(host).next()?.covering(host).next()
+        let by_dns_name = self.by_host.covering(host).next()?;
+        by_dns_name.covering(host).next()
     }
 
-    /// Whether `host` has another certificate than `server_name`, whose own is not valid for it.
+    /// Returns whether a request for `host` needs another certificate than the one presented for `server_name`.
     pub(super) fn is_misdirected(&self, server_name: &str, host: &str) -> bool {
-        let Some(wanted) = self.choose(host) else { return false };
-        let serves = |given: &Arc<Parsed>| given.key.cert.first() == wanted.key.cert.first() || given.is_for(host);
-        // SNI cannot carry an address, so another connection would not help such a request.
-        let is_name = || !host.is_empty() && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
-        !self.choose(server_name).is_some_and(serves) && is_name()
+        let Some(expected) = self.choose(host) else { return false };
+        if let Some(presented) = self.choose(server_name) {
+            let is_same_certificate = presented.key.cert.first() == expected.key.cert.first();
+            if is_same_certificate || presented.is_valid_for(host) {
+                return false;
+            }
+        }
+        // SNI can only carry a DNS name, so a new connection would not help a request for any other host.
+        let is_ip_address = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+        !host.is_empty() && !is_ip_address
     }
 }
 
-/// The first candidate also gets the hosts that none of them names, and clients without SNI.
-fn by_own_names(candidates: &[Arc<Parsed>]) -> HostMap<Arc<Parsed>> {
-    let first = candidates.first().map(|first| (Host::Any, first.clone()));
-    // One certificate with many names may be listed for each of them.
-    let rivals = if candidates.len() > 1 { candidates } else { &[] };
-    rivals
-        .iter()
-        .flat_map(|parsed| parsed.names.iter().map(|name| (name.clone(), parsed.clone())))
-        .chain(first)
-        .collect()
+/// Indexes the certificates of one host pattern by their DNS names. The first certificate is also the default, for
+/// hosts that no certificate names and for clients without SNI.
+fn index_by_dns_name(candidates: &[Arc<Parsed>]) -> HostMap<Arc<Parsed>> {
+    let mut entries = Vec::new();
+    // A single candidate needs no index. Skipping it saves much work when one certificate with many names is listed
+    // once for each name.
+    if candidates.len() > 1 {
+        for candidate in candidates {
+            entries.extend(candidate.dns_names.iter().map(|name| (name.clone(), candidate.clone())));
+        }
+    }
+    if let Some(first) = candidates.first() {
+        entries.push((Host::Any, first.clone()));
+    }
+    entries.into_iter().collect()
+}
+
+impl Loaded {
+    /// Parses `certificate` if it has changed. If it is invalid, the previous valid certificate stays in use.
+    fn new(certificate: &Arc<Certificate>, previous: Option<&Loaded>) -> Loaded {
+        let mut valid = previous.and_then(|previous| previous.valid.clone());
+        let is_unchanged = previous.is_some_and(|previous| previous.latest == *certificate);
+        if !is_unchanged {
+            match pem::certified_key(&certificate.chain, &certificate.key) {
+                Ok(key) => valid = Some(Arc::new(Parsed::new(key))),
+                Err(error) => {
+                    let keeping_previous = valid.is_some();
+                    tracing::error!(certificate = %certificate.name, error, keeping_previous, "invalid certificate");
+                }
+            }
+        }
+        Loaded { latest: certificate.clone(), valid }
+    }
 }
 
 impl Parsed {
     fn new(key: Arc<CertifiedKey>) -> Parsed {
-        let host = |name: &String| match name.strip_prefix("*.") {
-            Some(domain) => Host::OneLabel(domain.into()),
-            None => Host::Exact(name.as_str().into()),
-        };
-        Parsed { names: dns_names(&key).iter().map(host).collect(), key }
+        let dns_names = dns_names(&key).iter().map(|name| host_pattern(name)).collect();
+        Parsed { key, dns_names }
     }
 
-    fn is_for(&self, host: &str) -> bool {
-        self.names.iter().any(|name| match name {
+    fn is_valid_for(&self, host: &str) -> bool {
+        self.dns_names.iter().any(|name| match name {
             Host::Exact(name) => **name == *host,
             Host::OneLabel(domain) => host.split_once('.').is_some_and(|(_, parent)| **domain == *parent),
             Host::Subdomains(_) | Host::Any => false,
         })
+    }
+}
+
+/// Converts a certificate's DNS name, in which a wildcard stands for exactly one label.
+fn host_pattern(dns_name: &str) -> Host {
+    match dns_name.strip_prefix("*.") {
+        Some(domain) => Host::OneLabel(domain.into()),
+        None => Host::Exact(dns_name.into()),
     }
 }

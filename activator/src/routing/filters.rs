@@ -1,4 +1,4 @@
-//! What a matched rule does to a request and its response.
+//! Applies a matched rule's filters to a request and its response, and builds the rule's redirect.
 
 use super::rules::LiveRule;
 use super::{matching, path, variables};
@@ -13,13 +13,15 @@ use routes::config::Port;
 use routes::{Backend, Filters, HeaderChanges, Redirect};
 use std::sync::Arc;
 
-/// The rule that matched a request, and the backend whose turn it was.
+/// The rule that matched a request, and the backend that was chosen for the request.
 pub(crate) struct Matched {
     pub(crate) rule: Arc<LiveRule>,
+    /// An index into the rule's backends. It is `None` if no backend has a positive weight.
     backend: Option<u32>,
 }
 
 impl Matched {
+    /// Chooses the rule's next backend by weight.
     pub(super) fn new(rule: &Arc<LiveRule>) -> Matched {
         Matched { rule: rule.clone(), backend: rule.next_backend().map(|index| index as u32) }
     }
@@ -28,73 +30,85 @@ impl Matched {
         self.rule.spec().backends.get(self.backend? as usize)
     }
 
+    /// Returns the rule's filters, followed by the backend's.
     fn filters(&self) -> impl DoubleEndedIterator<Item = &Filters> {
         std::iter::once(&self.rule.spec().filters).chain(self.backend().map(|backend| &backend.filters))
     }
 
-    /// `prefix` is how many bytes of the path matched. A backend's rewrite replaces the rule's.
-    pub(super) fn filter_request(&self, head: &mut impl RequestHead, prefix: usize) -> Result<(), Box<Refusal>> {
+    /// Rewrites the request's path, host and headers. The rule matched the first `matched_length` bytes of the path.
+    pub(super) fn filter_request(
+        &self,
+        head: &mut impl RequestHead,
+        matched_length: usize,
+    ) -> Result<(), Box<Refusal>> {
+        // The filters are searched backwards, because a backend's rewrite replaces the rule's.
         if let Some(rewrite) = self.filters().rev().find_map(|filters| filters.path.as_ref()) {
-            let target = path::rewrite(rewrite, head.path_and_query(), prefix);
+            let target = path::rewrite(rewrite, head.path_and_query(), matched_length);
             matching::set_target(head, &target)?;
         }
         if let Some(host) = self.filters().rev().find_map(|filters| filters.host.as_ref()) {
             head.set_host(host.as_str());
         }
-        self.filters().for_each(|filters| change(head, &filters.request_headers, is_same_name));
+        self.filters().for_each(|filters| change_headers(head, &filters.request_headers, is_same_name));
         Ok(())
     }
 
+    /// Returns whether a filter removes or replaces request headers. Adding a header does not count.
     pub(crate) fn changes_request_headers(&self) -> bool {
-        self.filters().any(|it| !(it.request_headers.remove.is_empty() && it.request_headers.set.is_empty()))
+        self.filters().any(|filters| removes_headers(&filters.request_headers))
     }
 
-    /// The HTTP version that the backend's sidecar must get, if the route sets one.
+    /// Returns the HTTP version that the backend's sidecar must get, if the route sets one.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.backend()?.filters.protocol
     }
 
+    /// Changes the response's headers as the filters say.
     pub(crate) fn filter_response(&self, headers: &mut impl Headers) {
-        self.filters().for_each(|filters| change(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case));
+        self.filters()
+            .for_each(|filters| change_headers(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case));
     }
 }
 
-fn change(
-    headers: &mut impl Headers,
-    HeaderChanges { remove, set, add }: &HeaderChanges,
-    is_same: impl Fn(&[u8], &[u8]) -> bool,
-) {
-    if !(remove.is_empty() && set.is_empty()) {
-        let dropped = remove.iter().chain(set.iter().map(|(name, _)| name));
-        headers.remove_headers(|name| dropped.clone().any(|dropped| is_same(name, dropped.as_ref())));
+/// Returns whether `changes` remove any header. Setting a header removes its old values.
+#[inline]
+fn removes_headers(changes: &HeaderChanges) -> bool {
+    !changes.remove.is_empty() || !changes.set.is_empty()
+}
+
+/// Applies `changes` to `headers`. `is_same` compares two header names.
+fn change_headers(headers: &mut impl Headers, changes: &HeaderChanges, is_same: impl Fn(&[u8], &[u8]) -> bool) {
+    if removes_headers(changes) {
+        let removed_names = changes.remove.iter().chain(changes.set.iter().map(|(name, _)| name));
+        headers.remove_headers(|name| removed_names.clone().any(|removed| is_same(name, removed.as_ref())));
     }
-    for (name, value) in set.iter().chain(add) {
+    for (name, value) in changes.set.iter().chain(&changes.add) {
         headers.append_header(name.as_str(), value.as_bytes().trim_ascii());
     }
 }
 
-/// The `Location` of a redirect; `None` if neither the rule nor the request has a host.
+/// Builds the `Location` header of a redirect. Returns `None` if neither the rule nor the request has a host.
 pub(super) fn location(
     redirect: &Redirect,
     head: &impl RequestHead,
-    prefix: usize,
+    matched_length: usize,
     port: &Port,
 ) -> Option<HeaderValue> {
-    // A load balancer that has ended TLS has the client at the scheme's default port.
-    let is_offloaded = !port.tls && variables::is_https(head);
-    let scheme = redirect.scheme.clone().unwrap_or(if port.tls || is_offloaded { Scheme::HTTPS } else { Scheme::HTTP });
+    let is_tls_offloaded = !port.tls && variables::is_https(head);
+    let request_scheme = if port.tls || is_tls_offloaded { Scheme::HTTPS } else { Scheme::HTTP };
+    let scheme = redirect.scheme.clone().unwrap_or(request_scheme);
     let host = bare_host(redirect.host.as_ref().map_or(head.host(), |host| host.as_str()));
-    let default_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
-    let port = redirect.port.unwrap_or(if redirect.scheme.is_some() || is_offloaded {
-        default_port
-    } else {
-        port.public_port
-    });
-    let port = if port == default_port { String::new() } else { format!(":{port}") };
-    let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), prefix));
+
+    let scheme_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
+    // If a load balancer has terminated TLS, the client is connected to the scheme's default port there.
+    let implied_port = if redirect.scheme.is_some() || is_tls_offloaded { scheme_port } else { port.public_port };
+    let port_number = redirect.port.unwrap_or(implied_port);
+    let port_suffix = if port_number == scheme_port { String::new() } else { format!(":{port_number}") };
+
+    let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), matched_length));
     let target = rewritten.as_deref().unwrap_or(head.target());
     if host.is_empty() {
         return None;
     }
-    format!("{scheme}://{host}{port}{target}").try_into().ok()
+    format!("{scheme}://{host}{port_suffix}{target}").try_into().ok()
 }

@@ -1,13 +1,15 @@
-//! Lookup by host pattern.
+//! A map from host patterns to values, which is searched by host name.
 
 use routes::Host;
 use std::collections::HashMap;
 use std::iter::once_with;
 use std::sync::Arc;
 
-/// Keys come from the platform, so clients cannot make them collide.
+/// A map by name. Its fast hasher is safe, because the keys come from the platform and clients cannot make them
+/// collide.
 pub(super) type Names<T> = HashMap<Arc<str>, T, foldhash::fast::RandomState>;
 
+/// Values by host pattern, with one field for each variant of [`Host`]. A wildcard's key is its domain.
 pub(super) struct HostMap<T> {
     exact: Names<T>,
     one_label: Names<T>,
@@ -15,7 +17,8 @@ pub(super) struct HostMap<T> {
     any: Option<T>,
 }
 
-/// No pattern is longer, which bounds the work for a host of many labels.
+/// The longest DNS name, in bytes. Wildcards are not tried for a longer host, which bounds the work for a host with
+/// many labels.
 const NAME_MAX: usize = 253;
 
 impl<T> Default for HostMap<T> {
@@ -25,7 +28,7 @@ impl<T> Default for HostMap<T> {
 }
 
 impl<T> FromIterator<(Host, T)> for HostMap<T> {
-    /// Of equal patterns the first is kept.
+    /// Keeps the first value of a pattern that occurs twice.
     fn from_iter<I: IntoIterator<Item = (Host, T)>>(entries: I) -> HostMap<T> {
         let mut map = HostMap::default();
         for (host, value) in entries {
@@ -41,16 +44,18 @@ impl<T> FromIterator<(Host, T)> for HostMap<T> {
 }
 
 impl<T> HostMap<T> {
-    /// The values whose pattern covers `host`, most specific first.
+    /// Returns the values whose pattern covers `host`, most specific first.
     pub(super) fn covering<'m>(&'m self, host: &str) -> impl Iterator<Item = &'m T> {
-        let has_wildcards = !(self.one_label.is_empty() && self.subdomains.is_empty());
-        let dots = if has_wildcards && host.len() <= NAME_MAX { 1..host.len() } else { 0..0 };
-        let domains = dots.filter(move |at| host.as_bytes()[*at] == b'.').map(move |at| &host[at + 1..]);
-        once_with(move || self.exact.get(host))
-            .chain(domains.clone().take(1).map(|domain| self.one_label.get(domain)))
-            .chain(domains.map(|domain| self.subdomains.get(domain)))
-            .flatten()
-            .chain(&self.any)
+        let has_wildcards = !self.one_label.is_empty() || !self.subdomains.is_empty();
+        let positions = if has_wildcards && host.len() <= NAME_MAX { 1..host.len() } else { 0..0 };
+        let dots = positions.filter(move |position| host.as_bytes()[*position] == b'.');
+        // The parent domains of `a.b.c` are `b.c` and `c`.
+        let parent_domains = dots.map(move |dot| &host[dot + 1..]);
+
+        let exact = once_with(move || self.exact.get(host));
+        let one_label = parent_domains.clone().take(1).map(|domain| self.one_label.get(domain));
+        let subdomains = parent_domains.map(|domain| self.subdomains.get(domain));
+        exact.chain(one_label).chain(subdomains).flatten().chain(&self.any)
     }
 }
 

@@ -1,4 +1,7 @@
 //! The routes and certificates of the ingress ports, compiled for lookup.
+//!
+//! A request belongs to the port's most specific listener that covers its host. Within that listener, the rules of
+//! each host pattern that covers the host are tried, from the most specific pattern to the least.
 
 use super::certificates::Certificates;
 use super::hosts::HostMap;
@@ -18,96 +21,60 @@ use runtime::tls::CertifiedKey;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Rules by the address of their route, which they keep alive.
-type LiveRules = HashMap<usize, Vec<Arc<LiveRule>>, foldhash::fast::RandomState>;
+/// The rules of each route, by the route's memory address. The rules keep their route alive, so the address stays
+/// unique.
+type RulesByRoute = HashMap<usize, Vec<Arc<LiveRule>>, foldhash::fast::RandomState>;
 
-/// One ingress port.
+/// The compiled routes and certificates of one ingress port.
 #[derive(Default)]
 pub(crate) struct PortTable {
     pub(crate) spec: Arc<Port>,
+    /// The rules, by the listener's host pattern and then by the route's.
     listeners: HostMap<HostMap<RuleIndex>>,
     certificates: Certificates,
-    rules: LiveRules,
-    /// Some rule has a condition on a header.
+    /// The same rules by route, so that the port's next version can reuse those of unchanged routes.
+    rules: RulesByRoute,
+    /// Whether any rule has a condition on a header.
     matches_headers: bool,
 }
 
-/// Compiles the ports that have changed.
+/// Returns the table of each port. A port that has not changed keeps its `previous` table.
 pub(super) fn compile(
     ports: &BTreeMap<u16, Arc<Port>>,
     previous: &BTreeMap<u16, Arc<PortTable>>,
     guards: &mut Registry,
 ) -> BTreeMap<u16, Arc<PortTable>> {
-    let mut compile = |spec, previous: Arc<PortTable>| match Arc::ptr_eq(&previous.spec, spec) {
-        true => previous,
-        false => Arc::new(PortTable::new(spec, &previous, guards)),
-    };
-    ports
-        .iter()
-        .map(|(number, spec)| (*number, compile(spec, previous.get(number).cloned().unwrap_or_default())))
-        .collect()
+    let mut tables = BTreeMap::new();
+    for (number, spec) in ports {
+        let mut table = previous.get(number).cloned().unwrap_or_default();
+        if !Arc::ptr_eq(&table.spec, spec) {
+            table = Arc::new(PortTable::new(spec, &table, guards));
+        }
+        tables.insert(*number, table);
+    }
+    tables
 }
 
 impl PortTable {
     fn new(spec: &Arc<Port>, previous: &PortTable, guards: &mut Registry) -> PortTable {
-        let mut rules = LiveRules::default();
-        let listeners =
-            spec.listeners.iter().map(|it| (it.host.clone(), index(it, &previous.rules, &mut rules, guards))).collect();
+        let mut rules = RulesByRoute::default();
+        let mut listeners = Vec::new();
+        for listener in &spec.listeners {
+            let index = index_listener(listener, &previous.rules, &mut rules, guards);
+            listeners.push((listener.host.clone(), index));
+        }
         let certificates = Certificates::new(&spec.certificates, &previous.certificates);
-        let matches_headers =
-            rules.values().flatten().flat_map(|rule| &rule.spec().matches).any(|it| it.header_names().next().is_some());
-        PortTable { spec: spec.clone(), listeners, certificates, rules, matches_headers }
+        let mut all_conditions = rules.values().flatten().flat_map(|rule| &rule.spec().matches);
+        let matches_headers = all_conditions.any(|conditions| conditions.header_names().next().is_some());
+        PortTable { spec: spec.clone(), listeners: HostMap::from_iter(listeners), certificates, rules, matches_headers }
     }
 
+    /// Returns the certificate to present for `server_name`.
     pub(crate) fn certificate(&self, server_name: &str) -> Option<Arc<CertifiedKey>> {
         self.certificates.get(server_name.trim_end_matches('.'))
     }
 
-    /// True if the request could come here over TLS, and would then meet the same guards.
-    pub(crate) fn serves_encrypted(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
-        if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
-            return false;
-        }
-        let found = self.find(head, None).ok().and_then(|(rule, _)| rule.guards.as_deref());
-        found.is_some_and(|found| std::ptr::eq(found, guards))
-    }
-
-    /// [`PortTable::find`] for the auth request of the rule `guarded`. A wildcard or default backend
-    /// that the host falls back on may respond 200 to anything, so only the host's own rules count.
-    pub(crate) fn find_for_auth(&self, head: &mut impl RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
-        let found = self.find(head, None).ok()?;
-        let host = bare_host(head.host());
-        let host = host.trim_end_matches('.');
-        let listener = self.listeners.covering(host).next()?;
-        let distance = |rule| listener.covering(host).position(|rules| rules.contains(rule));
-        let is_own = !found.0.spec().is_default && distance(found.0)? <= distance(guarded)?;
-        is_own.then_some(found)
-    }
-
-    /// The rule that [`PortTable::find`] would have found without those for clients on this machine.
-    pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
-        let host = bare_host(head.host());
-        let host = host.trim_end_matches('.');
-        let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
-        let mut found = listener.covering(host).filter_map(|rules| rules.find(head, head.path_and_query().0));
-        found.find(|(rule, _)| rule.spec().audience != Audience::ThisMachine).ok_or_else(no_route)
-    }
-
-    /// [`PortTable::find`] for a request that another port has passed on, under `host` if given.
-    pub(super) fn find_passed(
-        &self,
-        head: &mut impl RequestHead,
-        host: Option<&str>,
-    ) -> Result<Option<Found<'_>>, Box<Refusal>> {
-        if !head.target().starts_with('/') {
-            return Ok(None);
-        }
-        let host = bare_host(host.unwrap_or(head.host())).into_owned();
-        let listener = self.listeners.covering(&host).next();
-        listener.map_or(Ok(None), |listener| matching::normalize_and_find(listener, &host, head))
-    }
-
-    /// Normalizes the request's path and returns its rule.
+    /// Normalizes the request's path and returns its rule. `server_name` is the SNI name of the connection.
     pub(crate) fn find(
         &self,
         head: &mut impl RequestHead,
@@ -120,29 +87,109 @@ impl PortTable {
         let host = bare_host(head.host());
         let host = host.trim_end_matches('.');
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
-        // Browsers reuse a connection for all hosts in its certificate; 421 makes them open another.
-        if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(|name| *name != host)
-            && (!self.listeners.covering(name).next().is_some_and(|other| std::ptr::eq(other, listener))
-                || self.certificates.is_misdirected(name, host))
+        // Browsers reuse a connection for all hosts in its certificate. Status 421 makes them open another.
+        if let Some(server_name) = server_name
+            && self.is_misdirected(server_name, host, listener)
         {
             let refusal = Refusal::because(ReasonCode::NoRoute, "this connection was opened for another host");
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
         }
-        if path::is_plain(path) && !(self.matches_headers && listener.covering(host).any(RuleIndex::has_spellings)) {
+        // Most requests can be matched as they are, without allocating.
+        if path::is_plain(path) && !self.has_ambiguous_headers(listener, host) {
             return matching::find(listener, host, head, path).ok_or_else(no_route);
         }
         let host = host.to_owned();
         matching::normalize_and_find(listener, &host, head)?.ok_or_else(no_route)
     }
+
+    /// Returns whether a connection for `server_name` has the wrong listener or the wrong certificate for `host`.
+    #[inline]
+    fn is_misdirected(&self, server_name: &str, host: &str, host_listener: &HostMap<RuleIndex>) -> bool {
+        let server_name = server_name.trim_end_matches('.');
+        if server_name == host {
+            return false;
+        }
+        let connection_listener = self.listeners.covering(server_name).next();
+        let is_same_listener = connection_listener.is_some_and(|listener| std::ptr::eq(listener, host_listener));
+        !is_same_listener || self.certificates.is_misdirected(server_name, host)
+    }
+
+    /// Returns whether a rule for `host` matches on a header whose name has other spellings.
+    #[inline(always)]
+    fn has_ambiguous_headers(&self, listener: &HostMap<RuleIndex>, host: &str) -> bool {
+        self.matches_headers && listener.covering(host).any(RuleIndex::has_ambiguous_headers)
+    }
+
+    /// Returns whether this port could serve the request over TLS, with the same `guards`.
+    pub(crate) fn serves_encrypted(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
+        if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
+            return false;
+        }
+        let Ok((rule, _)) = self.find(head, None) else { return false };
+        rule.guards.as_deref().is_some_and(|rule_guards| std::ptr::eq(rule_guards, guards))
+    }
+
+    /// Finds the rule for the auth request that the rule `guarded` makes.
+    ///
+    /// A default backend, or a rule of a less specific host pattern than that of `guarded`, does not count. Such a
+    /// fallback may respond 200 to anything, which would let every client in.
+    pub(crate) fn find_for_auth(&self, head: &mut impl RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
+        let (rule, matched_length) = self.find(head, None).ok()?;
+        if rule.spec().is_default {
+            return None;
+        }
+        let host = bare_host(head.host());
+        let host = host.trim_end_matches('.');
+        let listener = self.listeners.covering(host).next()?;
+        let rule_position = listener.covering(host).position(|rules| rules.contains(rule))?;
+        let guarded_position = listener.covering(host).position(|rules| rules.contains(guarded))?;
+        if rule_position > guarded_position {
+            return None;
+        }
+        Some((rule, matched_length))
+    }
+
+    /// Finds the rule as [`PortTable::find`] does, but skips rules that are only for clients on this machine.
+    pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
+        let host = bare_host(head.host());
+        let host = host.trim_end_matches('.');
+        let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
+        let (path, _) = head.path_and_query();
+        let mut candidates = listener.covering(host).filter_map(|rules| rules.find(head, path));
+        candidates.find(|(rule, _)| rule.spec().audience != Audience::ThisMachine).ok_or_else(no_route)
+    }
+
+    /// Finds the rule for a request that another port has passed on. `host`, if given, is matched in place of the
+    /// request's host.
+    pub(super) fn find_passed_on(
+        &self,
+        head: &mut impl RequestHead,
+        host: Option<&str>,
+    ) -> Result<Option<Found<'_>>, Box<Refusal>> {
+        if !head.target().starts_with('/') {
+            return Ok(None);
+        }
+        let host = bare_host(host.unwrap_or(head.host())).into_owned();
+        let Some(listener) = self.listeners.covering(&host).next() else { return Ok(None) };
+        matching::normalize_and_find(listener, &host, head)
+    }
 }
 
-fn index(listener: &Listener, previous: &LiveRules, live: &mut LiveRules, guards: &mut Registry) -> HostMap<RuleIndex> {
+/// Indexes a listener's rules by host pattern, and adds them to `current`. A route that is in `previous` keeps its
+/// rules, and with them their state.
+fn index_listener(
+    listener: &Listener,
+    previous: &RulesByRoute,
+    current: &mut RulesByRoute,
+    guards: &mut Registry,
+) -> HostMap<RuleIndex> {
     let mut by_host = HashMap::<&Host, Vec<_>, foldhash::fast::RandomState>::default();
     for (host, route) in &listener.routes {
-        let key = Arc::as_ptr(route).addr();
-        let rules = live
-            .entry(key)
-            .or_insert_with(|| previous.get(&key).cloned().unwrap_or_else(|| LiveRule::all_of(route, guards)));
+        let address = Arc::as_ptr(route).addr();
+        let rules = current.entry(address).or_insert_with(|| match previous.get(&address) {
+            Some(rules) => rules.clone(),
+            None => LiveRule::all_of(route, guards),
+        });
         by_host.entry(host).or_default().extend_from_slice(rules);
     }
     by_host.into_iter().map(|(host, rules)| (host.clone(), RuleIndex::new(&rules))).collect()

@@ -1,4 +1,7 @@
-//! Finds a request's rule on one listener, such that the app resolves the path that matched.
+//! Finds a request's rule on one listener.
+//!
+//! The app must resolve the same path as the rule matched, or a client could get around a rule's guards. So the app
+//! receives the normalized path, and a request is refused if an app could read its path as that of another rule.
 
 use super::hosts::HostMap;
 use super::path;
@@ -9,13 +12,13 @@ use http_proxy::message::view::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use std::sync::Arc;
 
-/// The longest target that a `Uri` holds.
+/// The longest target that a `Uri` can hold.
 const TARGET_BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// A rule, and how many bytes of the request's path it matched.
 pub(crate) type Found<'t> = (&'t Arc<LiveRule>, usize);
 
-/// The rule for a path as it stands, or for its key.
+/// Finds the rule for a path's [`path::key`]. A plain path is its own key.
 #[inline]
 pub(super) fn find<'t>(
     listener: &'t HostMap<RuleIndex>,
@@ -26,34 +29,40 @@ pub(super) fn find<'t>(
     listener.covering(host).find_map(|rules| rules.find(head, key))
 }
 
-/// [`find`] for any request. It normalizes the path, and refuses one that apps read in several ways
-/// if the way decides between rules.
+/// Normalizes the request's path and finds its rule. Refuses the request if its path is ambiguous.
 pub(super) fn normalize_and_find<'t>(
     listener: &'t HostMap<RuleIndex>,
     host: &str,
     head: &mut impl RequestHead,
 ) -> Result<Option<Found<'t>>, Box<Refusal>> {
     listener.covering(host).for_each(|rules| rules.remove_other_spellings(head));
-    let (sent, query) = head.path_and_query();
-    let normal = path::normalize(sent);
-    let key = path::key(&normal);
+    let (sent_path, query) = head.path_and_query();
+    let normalized = path::normalize(sent_path);
+    let key = path::key(&normalized);
     if path::hides_dot_segment(&key) {
         return Err(ambiguous("the path has a dot segment beside an encoded slash, a backslash or a semicolon"));
     }
-    let Some((rule, length)) = find(listener, host, head, &key) else { return Ok(None) };
-    let (matched, rest) = normal.split_at(path::length_in_path(&normal, length));
-    // The rule saw single slashes, so the app must too, unless the rule itself has more.
-    let is_meant = rule.spec().matches.iter().any(|conditions| conditions.path.text().contains("//"));
-    let matched = if is_meant { matched.to_owned() } else { path::merge_slashes(matched) };
-    let forwarded = [&matched, rest].concat();
-    let skips_rule = |reading: &String| find(listener, host, head, reading).is_some_and(|it| !it.0.acts_like(rule));
-    if !(is_meant || path::has_separator(&key[..length]))
-        && path::other_readings(&forwarded, &key).iter().any(skips_rule)
-    {
-        return Err(ambiguous("the path matches another route if its separators are decoded"));
+    let Some((rule, key_length)) = find(listener, host, head, &key) else { return Ok(None) };
+
+    let (matched, unmatched) = normalized.split_at(path::length_in_path(&normalized, key_length));
+    // The rule matched repeated slashes as one, so the app gets a single slash too, unless the rule repeats them.
+    let rule_repeats_slashes = rule.spec().matches.iter().any(|conditions| conditions.path.text().contains("//"));
+    let matched = if rule_repeats_slashes { matched.to_owned() } else { path::merge_slashes(matched) };
+    let forwarded_path = [&matched, unmatched].concat();
+
+    // A rule whose own path has unusual separators asks for such paths, so their other readings do not matter.
+    let rule_has_separators = rule_repeats_slashes || path::has_separator(&key[..key_length]);
+    if !rule_has_separators {
+        for reading in path::other_readings(&forwarded_path, &key) {
+            if let Some((other_rule, _)) = find(listener, host, head, &reading)
+                && !other_rule.acts_like(rule)
+            {
+                return Err(ambiguous("the path matches another route if its separators are decoded"));
+            }
+        }
     }
-    if forwarded != sent {
-        set_target(head, &(forwarded + query))?;
+    if forwarded_path != sent_path {
+        set_target(head, &(forwarded_path + query))?;
     }
     Ok(Some((rule, matched.len())))
 }
@@ -62,7 +71,7 @@ fn ambiguous(text: &'static str) -> Box<Refusal> {
     Box::new(Refusal::because(ReasonCode::Malformed, text))
 }
 
-/// Replaces the target, unless it has grown too long to be matched or logged.
+/// Replaces the request's target. Refuses the request if the new target is too long to be matched or logged.
 pub(super) fn set_target(head: &mut impl RequestHead, target: &str) -> Result<(), Box<Refusal>> {
     if target.len() > TARGET_BYTES_MAX {
         let refusal =

@@ -1,4 +1,7 @@
-//! Finds where a request goes, in the route [`table`].
+//! Finds a request's destination in the route [`table`].
+//!
+//! On an ingress port, [`ingress`] finds the request's rule and [`by_rule`] applies it. On a listener that all
+//! revisions share, [`by_name_or_host`] finds the revision directly.
 
 mod certificates;
 pub(crate) mod filters;
@@ -26,19 +29,20 @@ use routes::rule::Rule;
 use std::sync::Arc;
 use table::Contents;
 
+/// Where a request goes: to a revision, or back to its client with a status and a `Location`.
 pub(crate) enum Destination {
     Revision(Arc<Revision>),
     Redirect(StatusCode, HeaderValue),
 }
 
-/// On an ingress port: takes the next backend of the rule that was found, and applies the request
-/// filters. The destination is `None` if that backend does not exist.
+/// Applies the rule that was found on an ingress port: chooses a backend and runs the request filters, or redirects.
+/// The destination is `None` if the chosen backend does not exist.
 #[inline]
 pub(crate) fn by_rule(
     table: &Contents,
     port: &PortTable,
     head: &mut impl RequestHead,
-    (rule, prefix): Found<'_>,
+    (rule, matched_length): Found<'_>,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
     let matched = Matched::new(rule);
     if let Some(rewrite) = &rule.spec().rewrite
@@ -47,14 +51,15 @@ pub(crate) fn by_rule(
         return Ok((matched, Some(redirect)));
     }
     if let Some(redirect) = &rule.spec().redirect {
-        let location = filters::location(redirect, head, prefix, &port.spec)
+        let location = filters::location(redirect, head, matched_length, &port.spec)
             .ok_or_else(|| Refusal::because(ReasonCode::Malformed, "a redirect needs the Host header"))?;
         return Ok((matched, Some(Destination::Redirect(redirect.status, location))));
     }
-    matched.filter_request(head, prefix)?;
+    matched.filter_request(head, matched_length)?;
     let revision = match matched.backend().map(|backend| &backend.target) {
         Some(Target::Port { number, host }) => return pass_on(table, *number, host.as_deref(), head),
-        target => target.and_then(|target| table.resolve(target)).cloned(),
+        Some(target) => table.resolve(target).cloned(),
+        None => None,
     };
     Ok((matched, revision.map(Destination::Revision)))
 }
@@ -63,29 +68,34 @@ pub(crate) fn by_rule(
 #[cold]
 fn pass_on(
     table: &Contents,
-    port: u16,
+    port_number: u16,
     host: Option<&str>,
     head: &mut impl RequestHead,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
-    let found = table.ports.get(&port).map_or(Ok(None), |port| port.find_passed(head, host))?;
-    let (rule, prefix) =
-        found.ok_or_else(|| Refusal::because(ReasonCode::NoRoute, "no route matches the mapped host"))?;
+    let found = match table.ports.get(&port_number) {
+        Some(port) => port.find_passed_on(head, host)?,
+        None => None,
+    };
+    let Some((rule, matched_length)) = found else {
+        return Err(Box::new(Refusal::because(ReasonCode::NoRoute, "no route matches the mapped host")));
+    };
     let matched = Matched::new(rule);
-    matched.filter_request(head, prefix)?;
+    matched.filter_request(head, matched_length)?;
     let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
     Ok((matched, revision.map(Destination::Revision)))
 }
 
-/// The hash of the route that a request on this ingress port would match.
+/// Returns the hash, for Knative's probes, of the route that the request matches on this ingress port.
 pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Option<HeaderValue> {
-    port.find_passed(head, None).ok()??.0.route.probe_hash.clone()
+    let Ok(Some((rule, _))) = port.find_passed_on(head, None) else { return None };
+    rule.route.probe_hash.clone()
 }
 
 fn no_route() -> Box<Refusal> {
     Box::new(Refusal::because(ReasonCode::NoRoute, "no route matches this request"))
 }
 
-/// The Gateway API prescribes 500 for the share of a backend that does not exist.
+/// Returns the refusal for a request whose backend does not exist. The Gateway API prescribes status 500 for it.
 pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
     if rule.is_default && rule.backends.is_empty() {
         return no_route();
@@ -94,34 +104,42 @@ pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
     Box::new(refusal.with_status(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
-/// On a shared listener: by the name that Knative's ingress gives, or else by host.
+/// Finds the revision for a request on a shared listener: by the name that Knative's ingress gives, or else by host.
 pub(crate) fn by_name_or_host(shared: &Scope, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
     let revisions = &shared.table.load().revisions;
     let host = head.host();
-    let by_host = || revisions.for_host(&bare_host(host));
     let Some(cluster) = &shared.config.cluster else {
-        return by_host().cloned().ok_or_else(|| Box::new(Refusal::new(ReasonCode::NoRoute)));
+        let revision = revisions.for_host(&bare_host(host));
+        return revision.cloned().ok_or_else(|| Box::new(Refusal::new(ReasonCode::NoRoute)));
     };
-    let (namespace, name) = named(head.revision(), host, &cluster.domain);
-    let by_name = if name.is_empty() { None } else { revisions.named(namespace, name) };
-    by_name.or_else(|| shared.behavior.route_by_host.then(by_host)?).cloned().ok_or_else(|| {
+    let (namespace, name) = namespace_and_name(head.revision(), host, &cluster.domain);
+    let mut revision = if name.is_empty() { None } else { revisions.named(namespace, name) };
+    if revision.is_none() && shared.behavior.route_by_host {
+        revision = revisions.for_host(&bare_host(host));
+    }
+    revision.cloned().ok_or_else(|| {
         let text = format!("Error getting active endpoint: revision.serving.knative.dev {name:?} not found");
         Box::new(Refusal::because(ReasonCode::NoRoute, text))
     })
 }
 
-/// Namespace and name from the revision headers if both are set, or else from the host.
-fn named<'h>(headers: (&'h str, &'h str), host: &'h str, domain: &str) -> (&'h str, &'h str) {
-    match headers {
-        ("", _) | (_, "") => parse_service_host(host, domain).unwrap_or(headers),
-        _ => headers,
+/// Returns the revision's namespace and name: from Knative's two headers if both are set, or else from the host.
+fn namespace_and_name<'h>(headers: (&'h str, &'h str), host: &'h str, domain: &str) -> (&'h str, &'h str) {
+    let (namespace, name) = headers;
+    if namespace.is_empty() || name.is_empty() {
+        return parse_service_host(host, domain).unwrap_or(headers);
     }
+    headers
 }
 
-/// Accepts only a full `NAME.NAMESPACE.svc.DOMAIN`, with or without a port.
+/// Returns the namespace and the name in a host of the full form `NAME.NAMESPACE.svc.DOMAIN`, which may have a port.
 fn parse_service_host<'h>(host: &'h str, domain: &str) -> Option<(&'h str, &'h str)> {
-    let (name, namespace) = without_port(host).strip_suffix(domain)?.strip_suffix(".svc.")?.split_once('.')?;
-    (!namespace.contains('.')).then_some((namespace, name))
+    let service = without_port(host).strip_suffix(domain)?.strip_suffix(".svc.")?;
+    let (name, namespace) = service.split_once('.')?;
+    if namespace.contains('.') {
+        return None;
+    }
+    Some((namespace, name))
 }
 
 #[cfg(test)]
@@ -132,7 +150,7 @@ mod tests {
     fn of(lines: &[(&str, &str)]) -> String {
         let request = lines.iter().fold(Request::get("/x"), |request, (name, value)| request.header(*name, *value));
         let head = request.body(()).unwrap().into_parts().0;
-        <[_; 2]>::from(named(head.revision(), head.host(), "cluster.local")).join("/")
+        <[_; 2]>::from(namespace_and_name(head.revision(), head.host(), "cluster.local")).join("/")
     }
 
     #[test]

@@ -1,40 +1,58 @@
 //! Normalizes and rewrites request paths, so that rules match what an app will resolve.
+//!
+//! - The *normal form* of a path has no dot segments and no needless escapes. The app receives this form.
+//! - The *key* of a path has one spelling for each character, and no repeated slashes. Rules are matched against it.
+//! - The *other readings* of a path are the keys that some apps would resolve instead, as by decoding `%2F`.
+//!
+//! Most paths are *plain*: they equal their normal form and their key, and have no other readings.
 
 use routes::{PathMatch, PathRewrite};
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Bytes beside letters and digits that mean the same escaped or not.
-const LITERAL: &[u8] = b"-._~!$&'()*+,=:@";
+/// The punctuation that means the same in a path whether it is escaped or not.
+const LITERAL_PUNCTUATION: &[u8] = b"-._~!$&'()*+,=:@";
+
+/// For each byte, whether it is a letter, a digit or [`LITERAL_PUNCTUATION`]. A key has these bytes unescaped.
 const IS_LITERAL: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
-    let mut at = 0;
     while byte < 256 {
         table[byte] = (byte as u8).is_ascii_alphanumeric();
         byte += 1;
     }
-    while at < LITERAL.len() {
-        table[LITERAL[at] as usize] = true;
-        at += 1;
+    let mut index = 0;
+    while index < LITERAL_PUNCTUATION.len() {
+        table[LITERAL_PUNCTUATION[index] as usize] = true;
+        index += 1;
     }
     table
 };
 
-/// True if the path is its own normal form and its own [`key`], and has no [`other_readings`].
+/// The slash and the backslash as a key escapes them. Some apps read both as a slash.
+const ESCAPED_SLASHES: [&str; 2] = ["%2F", "%5C"];
+
+/// Returns true only if the path is its own normal form and its own [`key`], and has no [`other_readings`].
 pub(super) fn is_plain(path: &str) -> bool {
     let mut previous = 0;
-    path.bytes().all(|byte| match (std::mem::replace(&mut previous, byte), byte) {
-        (b'/', b'/' | b'.') => false,
-        _ => byte == b'/' || IS_LITERAL[usize::from(byte)],
-    })
+    for byte in path.bytes() {
+        if previous == b'/' && matches!(byte, b'/' | b'.') {
+            return false;
+        }
+        if byte != b'/' && !IS_LITERAL[usize::from(byte)] {
+            return false;
+        }
+        previous = byte;
+    }
+    true
 }
 
-/// The normal form of RFC 3986, section 6.2.2: unreserved characters decoded and
-/// dot segments resolved. Otherwise `/public/../admin` or `/%61dmin` would match
-/// one rule and mean another path to the app. Other escapes stay as they are.
+/// Returns the normal form of RFC 3986, section 6.2.2: unreserved characters are decoded and dot segments are
+/// resolved. Other escapes stay as they are.
+///
+/// Without this step, `/public/../admin` or `/%61dmin` would match one rule and mean another path to the app.
 pub(super) fn normalize(path: &str) -> Cow<'_, str> {
-    if !(path.contains('%') || path.contains("/.")) {
+    if !path.contains('%') && !path.contains("/.") {
         return path.into();
     }
     let decoded = decode_unreserved(path);
@@ -46,11 +64,12 @@ pub(super) fn normalize(path: &str) -> Cow<'_, str> {
             _ => segments.push(segment),
         }
     }
+    // A final dot segment names a directory, so the result ends in a slash.
     if decoded.ends_with("/.") || decoded.ends_with("/..") {
         segments.push("");
     }
-    let normal = format!("/{}", segments.join("/"));
-    if normal == path { path.into() } else { normal.into() }
+    let normalized = format!("/{}", segments.join("/"));
+    if normalized == path { path.into() } else { normalized.into() }
 }
 
 fn decode_unreserved(path: &str) -> String {
@@ -70,90 +89,106 @@ fn decode_unreserved(path: &str) -> String {
     decoded
 }
 
-fn hex_byte(digits: &[u8]) -> Option<u8> {
-    let digit = |at: usize| char::from(*digits.get(at)?).to_digit(16);
-    Some((digit(0)? * 16 + digit(1)?) as u8)
+/// Parses the two hexadecimal digits at the start of `text`.
+fn hex_byte(text: &[u8]) -> Option<u8> {
+    let [high, low, ..] = *text else { return None };
+    let high = char::from(high).to_digit(16)?;
+    let low = char::from(low).to_digit(16)?;
+    Some((high * 16 + low) as u8)
 }
 
-/// Appends the first character of `path` as a key has it, and returns the rest. Repeated slashes count as one.
-fn push_first<'p>(key: &mut String, path: &'p [u8]) -> &'p [u8] {
-    let (byte, rest) = match path {
+/// Returns the form in which paths are compared: one spelling for each character, and no repeated slashes.
+pub(super) fn key(path: &str) -> String {
+    let mut key = String::with_capacity(path.len());
+    let mut remaining = path.as_bytes();
+    while !remaining.is_empty() {
+        remaining = extend_key(&mut key, remaining);
+    }
+    key
+}
+
+/// Returns how many bytes of `path` make up the first `key_length` bytes of its key.
+pub(super) fn length_in_path(path: &str, key_length: usize) -> usize {
+    let mut key = String::new();
+    let mut remaining = path.as_bytes();
+    while key.len() < key_length && !remaining.is_empty() {
+        remaining = extend_key(&mut key, remaining);
+    }
+    path.ceil_char_boundary(path.len() - remaining.len())
+}
+
+/// Consumes one byte, escape or run of slashes from the start of `path`, and appends it to `key` in the key's
+/// spelling. Returns the remainder of `path`.
+fn extend_key<'p>(key: &mut String, path: &'p [u8]) -> &'p [u8] {
+    let (byte, remaining) = match path {
         [] => return path,
         [b'/', ..] => {
             key.push('/');
-            return &path[path.iter().take_while(|byte| **byte == b'/').count()..];
+            let slashes = path.iter().take_while(|byte| **byte == b'/').count();
+            return &path[slashes..];
         }
-        [b';', rest @ ..] => {
+        // A semicolon may start a segment's parameters, so it must stay distinct from `%3B`.
+        [b';', remaining @ ..] => {
             key.push(';');
-            return rest;
+            return remaining;
         }
-        [b'%', rest @ ..] => hex_byte(rest).map_or((b'%', rest), |byte| (byte, &rest[2..])),
-        [byte, rest @ ..] => (*byte, rest),
+        [b'%', remaining @ ..] => match hex_byte(remaining) {
+            Some(byte) => (byte, &remaining[2..]),
+            None => (b'%', remaining),
+        },
+        [byte, remaining @ ..] => (*byte, remaining),
     };
     if IS_LITERAL[usize::from(byte)] {
         key.push(byte.into());
     } else {
         let _ = write!(key, "%{byte:02X}");
     }
-    rest
+    remaining
 }
 
-/// The form in which paths are compared: one spelling for each character, and no repeated slashes.
-pub(super) fn key(path: &str) -> String {
-    let mut key = String::with_capacity(path.len());
-    let mut rest = path.as_bytes();
-    while !rest.is_empty() {
-        rest = push_first(&mut key, rest);
-    }
-    key
-}
-
-/// How many bytes of `path` make the first `length` bytes of its key.
-pub(super) fn length_in_path(path: &str, length: usize) -> usize {
-    let mut key = String::new();
-    let mut rest = path.as_bytes();
-    while key.len() < length && !rest.is_empty() {
-        rest = push_first(&mut key, rest);
-    }
-    path.ceil_char_boundary(path.len() - rest.len())
-}
-
-/// The path with single slashes.
+/// Replaces each run of slashes with a single slash.
 pub(super) fn merge_slashes(path: &str) -> String {
-    let mut previous = ' ';
-    path.chars().filter(|next| std::mem::replace(&mut previous, *next) != '/' || *next != '/').collect()
+    let mut merged = String::new();
+    for character in path.chars() {
+        let is_repeated_slash = character == '/' && merged.ends_with('/');
+        if !is_repeated_slash {
+            merged.push(character);
+        }
+    }
+    merged
 }
 
-/// What some apps read as a slash, as a key spells it.
-const SLASHES: [&str; 2] = ["%2F", "%5C"];
-
-/// True if a key has something that apps may take for a separator.
+/// Returns whether a key has a semicolon or an escaped slash, which some apps take for a separator.
 pub(super) fn has_separator(key: &str) -> bool {
-    key.contains(';') || SLASHES.iter().any(|slash| key.contains(slash))
+    key.contains(';') || ESCAPED_SLASHES.iter().any(|slash| key.contains(slash))
 }
 
 fn decode_slashes(key: &str) -> String {
-    SLASHES.iter().fold(key.to_owned(), |key, slash| key.replace(slash, "/"))
+    ESCAPED_SLASHES.iter().fold(key.to_owned(), |key, slash| key.replace(slash, "/"))
 }
 
+/// Removes the `;parameters` from each segment.
 fn strip_parameters(key: &str) -> String {
-    key.split('/').filter_map(|segment| segment.split(';').next()).collect::<Vec<_>>().join("/")
+    let segments: Vec<_> = key.split('/').filter_map(|segment| segment.split(';').next()).collect();
+    segments.join("/")
 }
 
-/// True if an app could find a dot segment in the key of a normalized path.
+/// Returns whether an app could still find a dot segment in the key of a normalized path.
 pub(super) fn hides_dot_segment(key: &str) -> bool {
-    strip_parameters(&decode_slashes(key).replace("%3B", ";")).split('/').any(|segment| matches!(segment, "." | ".."))
+    let decoded = decode_slashes(key).replace("%3B", ";");
+    strip_parameters(&decoded).split('/').any(|segment| matches!(segment, "." | ".."))
 }
 
-/// The keys of the paths that apps may resolve instead of `path`. File servers decode slashes, URL
-/// parsers read `\` as `/` and `//name` as a host, and servlet containers drop `;parameters`.
+/// Returns the keys of the paths that apps may resolve instead of `path`, whose own key is `key`.
 pub(super) fn other_readings(path: &str, key: &str) -> Vec<String> {
     let mut readings = Vec::new();
+    // File servers decode slashes, and servlet containers drop `;parameters`. An app may do both, in either order.
     if has_separator(key) {
         let decoded = decode_slashes(key);
         let stripped = strip_parameters(key);
         readings.extend([strip_parameters(&decoded), decode_slashes(&stripped), decoded, stripped]);
     }
+    // URL parsers read `\` as `/`, and a leading `//name` as a host.
     if path.starts_with("//") || key.starts_with("/%5C") {
         let key = key.replace("%5C", "/");
         let (_host, path) = key.trim_start_matches('/').split_once('/').unwrap_or_default();
@@ -162,35 +197,43 @@ pub(super) fn other_readings(path: &str, key: &str) -> Vec<String> {
     readings.iter().map(|reading| merge_slashes(reading)).collect()
 }
 
-/// True if an app could read a normalized path as one that the condition matches.
+/// Returns whether `condition` matches a normalized path, or any of the path's other readings.
 pub(crate) fn may_match(condition: &PathMatch, path: &str) -> bool {
-    let holds = |prefix: &str, key: &str| match condition {
-        PathMatch::Exact(_) => key == prefix,
-        PathMatch::StartsWith(_) => key.starts_with(prefix),
-        PathMatch::Prefix(_) => {
-            key.strip_prefix(prefix.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        }
-    };
-    // Not normalized, because `/.` is meant as the start of a name.
+    // The condition is not normalized, because its `/.` is meant as the start of a name.
     let text = condition.text();
-    let prefix = if text.contains('%') || text.contains("//") { key(text).into() } else { Cow::Borrowed(text) };
+    let needs_key = text.contains('%') || text.contains("//");
+    let condition_key = if needs_key { Cow::Owned(key(text)) } else { Cow::Borrowed(text) };
     if is_plain(path) {
-        return holds(&prefix, path);
+        return key_matches(condition, &condition_key, path);
     }
-    let key = key(path);
-    holds(&prefix, &key) || other_readings(path, &key).iter().any(|reading| holds(&prefix, reading))
+    let path_key = key(path);
+    key_matches(condition, &condition_key, &path_key)
+        || other_readings(path, &path_key).iter().any(|reading| key_matches(condition, &condition_key, reading))
 }
 
-/// The new target for a request of whose path the first `matched` bytes matched its rule.
-pub(super) fn rewrite(rewrite: &PathRewrite, (path, query): (&str, &str), matched: usize) -> String {
-    let (prefix, rest) = match rewrite {
-        PathRewrite::Full(full) => (&**full, ""),
-        PathRewrite::Prefix(prefix) => {
-            (prefix.trim_end_matches('/'), &path[path[..matched].trim_end_matches('/').len()..])
+/// Compares the keys of a condition and of a path, in the way that the kind of `condition` prescribes.
+fn key_matches(condition: &PathMatch, condition_key: &str, path_key: &str) -> bool {
+    match condition {
+        PathMatch::Exact(_) => path_key == condition_key,
+        PathMatch::StartsWith(_) => path_key.starts_with(condition_key),
+        PathMatch::Prefix(_) => {
+            let tail = path_key.strip_prefix(condition_key.trim_end_matches('/'));
+            tail.is_some_and(|tail| tail.is_empty() || tail.starts_with('/'))
+        }
+    }
+}
+
+/// Returns a request's rewritten target. Its rule matched the first `matched_length` bytes of the path.
+pub(super) fn rewrite(rewrite: &PathRewrite, (path, query): (&str, &str), matched_length: usize) -> String {
+    let (replacement, tail) = match rewrite {
+        PathRewrite::Full(new_path) => (&**new_path, ""),
+        PathRewrite::Prefix(new_prefix) => {
+            let old_prefix = path[..matched_length].trim_end_matches('/');
+            (new_prefix.trim_end_matches('/'), &path[old_prefix.len()..])
         }
     };
-    let root = if prefix.is_empty() && !rest.starts_with('/') { "/" } else { "" };
-    [root, prefix, rest, query].concat()
+    let leading_slash = if replacement.is_empty() && !tail.starts_with('/') { "/" } else { "" };
+    [leading_slash, replacement, tail, query].concat()
 }
 
 #[cfg(test)]

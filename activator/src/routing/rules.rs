@@ -1,14 +1,18 @@
 //! Finds the best matching rule among one host's routes.
+//!
+//! A rule has any number of matches, and each match becomes one entry of a [`RuleIndex`]. Entries with a literal path
+//! are sorted by the length of that path, longest first, so a lookup makes one binary search for each length. Entries
+//! whose path is a regular expression are then tried in turn, as long as they outrank the literal entry that matched.
 
 use super::path;
 use super::split::Split;
 use crate::guards::{LiveGuards, Registry};
 use http::Method;
-use http::header::{HOST, HeaderName};
+use http::header::{HOST, HeaderName, HeaderValue};
 use http_proxy::message::spelling::is_same_name;
 use http_proxy::message::view::RequestHead;
 use routes::PathMatch;
-use routes::pattern::Subject;
+use routes::pattern::{Pattern, Subject};
 use routes::rule::{Match, Route, Rule};
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -16,97 +20,254 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// A rule with the state of its split, which survives changes to other routes.
+/// A rule with the state of its guards and its traffic split. That state survives changes to other routes.
 pub(crate) struct LiveRule {
     pub(crate) route: Arc<Route>,
     pub(crate) guards: Option<Arc<LiveGuards>>,
-    /// The refusal of a client outside its audience has been logged.
+    /// Whether the refusal of a client outside the rule's audience has been logged.
     pub(crate) has_logged_refusal: AtomicBool,
+    /// The rule's position in its route.
     index: usize,
     split: Split,
 }
 
 impl LiveRule {
+    /// Creates the rules of `route`.
     pub(super) fn all_of(route: &Arc<Route>, registry: &mut Registry) -> Vec<Arc<LiveRule>> {
-        let mut live = |index, rule: &Rule| {
-            let guards = rule.guards.as_ref().map(|guards| registry.get(&route.name, guards));
-            let split = Split::new(rule.backends.len());
-            LiveRule { route: route.clone(), guards, has_logged_refusal: AtomicBool::new(false), index, split }
-        };
-        route.rules.iter().enumerate().map(|(index, rule)| Arc::new(live(index, rule))).collect()
+        (0..route.rules.len()).map(|index| Arc::new(LiveRule::new(route, index, registry))).collect()
+    }
+
+    fn new(route: &Arc<Route>, index: usize, registry: &mut Registry) -> LiveRule {
+        let rule = &route.rules[index];
+        let guards = rule.guards.as_ref().map(|guards| registry.get_or_create(&route.name, guards));
+        let split = Split::new(rule.backends.len());
+        LiveRule { route: route.clone(), guards, has_logged_refusal: AtomicBool::new(false), index, split }
     }
 
     pub(crate) fn spec(&self) -> &Rule {
         &self.route.rules[self.index]
     }
 
-    /// True if it makes no difference to a request which of the two matches.
+    /// Returns whether both rules treat a request in the same way.
     pub(super) fn acts_like(&self, other: &LiveRule) -> bool {
-        let one = self.spec();
+        let rule = self.spec();
         let other = other.spec();
-        (&one.backends, &one.filters, &one.redirect) == (&other.backends, &other.filters, &other.redirect)
-            && (&one.guards, &one.rewrite) == (&other.guards, &other.rewrite)
+        rule.backends == other.backends
+            && rule.filters == other.filters
+            && rule.redirect == other.redirect
+            && rule.guards == other.guards
+            && rule.rewrite == other.rewrite
     }
 
+    /// Chooses the backend for the next request, and returns its index.
     pub(super) fn next_backend(&self) -> Option<usize> {
         self.split.next(self.spec().backends.iter().map(|backend| backend.weight))
     }
 }
 
+/// The rules of one host pattern, indexed for lookup.
+pub(super) struct RuleIndex {
+    /// The entries with a literal path, sorted by [`Entry::literal_order`].
+    literals: Box<[Entry]>,
+    /// The entries whose path is a regular expression, highest [`Rank`] first.
+    patterns: Box<[Entry]>,
+    /// The header names in the rules' conditions that have other spellings, because apps may take `_` for `-`.
+    ambiguous_headers: Box<[HeaderName]>,
+}
+
+impl RuleIndex {
+    /// Indexes `rules`. Between equal matches the earlier rule wins.
+    pub(super) fn new(rules: &[Arc<LiveRule>]) -> RuleIndex {
+        let mut entries = Vec::with_capacity(rules.len());
+        for rule in rules {
+            // A rule without matches gets one entry, which matches every request.
+            for match_index in 0..rule.spec().matches.len().max(1) {
+                entries.push(Entry::new(rule, match_index, entries.len()));
+            }
+        }
+        let header_names = entries.iter().filter_map(Entry::conditions).flat_map(Match::header_names);
+        let ambiguous: HashSet<_> = header_names.filter(|name| name.as_str().contains(['-', '_'])).cloned().collect();
+
+        let mut patterns: Box<[_]> = entries.extract_if(.., |entry| entry.has_path_pattern()).collect();
+        patterns.sort_by(|a, b| b.rank().cmp(&a.rank()));
+        entries.sort_by(|a, b| a.literal_order().cmp(&b.literal_order()));
+        RuleIndex { literals: entries.into(), patterns, ambiguous_headers: ambiguous.into_iter().collect() }
+    }
+
+    pub(super) fn contains(&self, rule: &LiveRule) -> bool {
+        self.literals.iter().chain(&self.patterns).any(|entry| std::ptr::eq(&*entry.rule, rule))
+    }
+
+    pub(super) fn has_ambiguous_headers(&self) -> bool {
+        !self.ambiguous_headers.is_empty()
+    }
+
+    /// Removes a header such as `X_Beta` if a rule matches on `X-Beta`. The app would otherwise see a value that the
+    /// rule did not see.
+    pub(super) fn remove_other_spellings(&self, head: &mut impl RequestHead) {
+        if self.has_ambiguous_headers() {
+            head.remove_headers(|sent_name| self.is_other_spelling(sent_name));
+        }
+    }
+
+    #[inline]
+    fn is_other_spelling(&self, sent_name: &[u8]) -> bool {
+        let mut names = self.ambiguous_headers.iter().map(|name| name.as_str().as_bytes());
+        let resembles_a_name = names.clone().any(|name| is_same_name(name, sent_name));
+        resembles_a_name && !names.any(|name| name.eq_ignore_ascii_case(sent_name))
+    }
+
+    /// Returns the best rule for a [`path::key`], and how many bytes of the key it matched. That length is 0 for a
+    /// regular expression.
+    pub(super) fn find(&self, head: &impl RequestHead, key: &str) -> Option<(&Arc<LiveRule>, usize)> {
+        let literal = self.find_literal(head, key);
+        if !self.patterns.is_empty()
+            && let Some(entry) = self.find_pattern(head, key, literal.map(|(entry, _)| entry))
+        {
+            return Some((&entry.rule, 0));
+        }
+        literal.map(|(entry, length)| (&entry.rule, length))
+    }
+
+    /// Returns the best matching entry with a regular expression, if it outranks `literal`.
+    #[inline(never)]
+    fn find_pattern(&self, head: &impl RequestHead, key: &str, literal: Option<&Entry>) -> Option<&Entry> {
+        let literal_rank = literal.map(Entry::rank);
+        for entry in &self.patterns {
+            if literal_rank.as_ref().is_some_and(|literal_rank| entry.rank() <= *literal_rank) {
+                break;
+            }
+            let pattern = entry.conditions().and_then(Match::path_pattern);
+            if pattern.is_some_and(|pattern| pattern.is_match(key.as_bytes())) && entry.matches(head, b"") {
+                return Some(entry);
+            }
+        }
+        None
+    }
+
+    /// Returns the best matching entry with a literal path, and the length of that path.
+    fn find_literal(&self, head: &impl RequestHead, key: &str) -> Option<(&Entry, usize)> {
+        let mut remaining = &self.literals[..];
+        let mut length = key.len();
+        loop {
+            // Each round tries the longest prefix of the key that a remaining entry could have.
+            length = length.min(remaining.first()?.prefix.len());
+            let (prefix, tail) = key.as_bytes().split_at(length);
+            let first_candidate =
+                remaining.partition_point(|entry| prefix_order(entry.prefix.as_bytes()) < prefix_order(prefix));
+            remaining = &remaining[first_candidate..];
+            let mut candidates = remaining.iter().take_while(|entry| entry.prefix.as_bytes() == prefix);
+            if let Some(entry) = candidates.find(|entry| entry.matches(head, tail)) {
+                return Some((entry, length));
+            }
+            let first_shorter = remaining.partition_point(|entry| entry.prefix.len() >= length);
+            remaining = &remaining[first_shorter..];
+        }
+    }
+}
+
 /// One match of one rule.
 struct Entry {
-    /// What a matching path starts with.
+    /// What the key of a matching path starts with.
     prefix: Box<str>,
     rule: Arc<LiveRule>,
-    index: u32,
-    /// Its position among the host's matches.
-    order: u32,
+    /// The match's position in its rule.
+    match_index: u32,
+    /// The match's position among all matches of the host.
+    position: u32,
+}
+
+/// Decides between matches with the same path. The fields are compared in order, and the greater value wins.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Specificity {
+    has_exact_path: bool,
+    has_method: bool,
+    headers: usize,
+    query_parameters: usize,
+}
+
+/// Decides between matches of which at least one has a regular expression. As in ingress-nginx, an exact path comes
+/// first, and then the longest text. The fields are compared in order, and the greater value wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank<'e> {
+    is_exact_user_rule: bool,
+    path_length: usize,
+    path: &'e str,
+    /// False for a default backend.
+    is_user_rule: bool,
+    specificity: Specificity,
+    position: Reverse<u32>,
 }
 
 impl Entry {
-    /// `None` for a rule that matches everything.
+    fn new(rule: &Arc<LiveRule>, match_index: usize, position: usize) -> Entry {
+        let prefix = match rule.spec().matches.get(match_index).map(|conditions| &conditions.path) {
+            Some(PathMatch::Prefix(prefix)) => prefix.trim_end_matches('/'),
+            Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
+            Some(path) => path.text(),
+            None => "",
+        };
+        let prefix = path::key(&path::normalize(prefix)).into();
+        Entry { prefix, rule: rule.clone(), match_index: match_index as u32, position: position as u32 }
+    }
+
+    /// Returns the match's conditions, or `None` for a rule that matches every request.
     fn conditions(&self) -> Option<&Match> {
-        self.rule.spec().matches.get(self.index as usize)
+        self.rule.spec().matches.get(self.match_index as usize)
     }
 
-    /// Smaller is better.
-    fn precedence(&self) -> impl Ord {
-        (sort_key(self.prefix.as_bytes()), self.rule.spec().is_default, Reverse(self.specificity()))
+    fn has_path_pattern(&self) -> bool {
+        self.conditions().and_then(Match::path_pattern).is_some()
     }
 
-    /// Whether it has an exact path and a method, and how many headers and parameters.
-    fn specificity(&self) -> (bool, bool, usize, usize) {
-        self.conditions().map_or_else(Default::default, |all @ Match { path, method, query, patterns, .. }| {
-            let parameters = patterns.iter().filter(|(subject, _)| matches!(subject, Subject::Query(_))).count();
-            (
-                matches!(path, PathMatch::Exact(_)),
-                method.is_some(),
-                all.header_names().count(),
-                query.len() + parameters,
-            )
-        })
+    /// Returns the sort key of a literal entry. The longest prefix comes first. Within one prefix, the users' rules
+    /// come before a default backend, and more specific matches before less specific ones.
+    fn literal_order(&self) -> impl Ord {
+        (prefix_order(self.prefix.as_bytes()), self.rule.spec().is_default, Reverse(self.specificity()))
     }
 
-    /// The precedence where paths are patterns, as in ingress-nginx: the longest text first. Smaller is better.
-    fn rank(&self) -> impl Ord {
-        let text = self.conditions().map_or("/", Match::path_text);
+    fn specificity(&self) -> Specificity {
+        let Some(conditions) = self.conditions() else { return Specificity::default() };
+        let query_patterns = conditions.patterns.iter().filter(|(subject, _)| matches!(subject, Subject::Query(_)));
+        Specificity {
+            has_exact_path: matches!(conditions.path, PathMatch::Exact(_)),
+            has_method: conditions.method.is_some(),
+            headers: conditions.header_names().count(),
+            query_parameters: conditions.query.len() + query_patterns.count(),
+        }
+    }
+
+    fn rank(&self) -> Rank<'_> {
+        let path = self.conditions().map_or("/", Match::path_text);
         let specificity = self.specificity();
-        let is_written = !self.rule.spec().is_default;
-        (Reverse((specificity.0 && is_written, text.len(), text, is_written, specificity)), self.order)
+        let is_user_rule = !self.rule.spec().is_default;
+        Rank {
+            is_exact_user_rule: specificity.has_exact_path && is_user_rule,
+            path_length: path.len(),
+            path,
+            is_user_rule,
+            specificity,
+            position: Reverse(self.position),
+        }
     }
 
-    /// `tail` is what follows the entry's prefix in the path.
+    /// Returns whether the request meets the conditions. `tail` is what follows the entry's prefix in the path.
     #[inline]
-    fn holds(&self, head: &impl RequestHead, tail: &[u8]) -> bool {
-        self.conditions().is_none_or(|all| {
-            all.method.as_ref().is_none_or(|method| method == head.method() || self.is_preflight_of(method, head))
-                && hold(all, head, tail)
-        })
+    fn matches(&self, head: &impl RequestHead, tail: &[u8]) -> bool {
+        let Some(conditions) = self.conditions() else { return true };
+        if let Some(method) = &conditions.method
+            && method != head.method()
+            && !self.is_preflight_for(method, head)
+        {
+            return false;
+        }
+        matches_except_method(conditions, head, tail)
     }
 
-    /// A rule for one method must also get the preflights that ask for it. Its guards respond to them.
+    /// Returns whether the request is a CORS preflight that asks for `method`. A rule for that method must get such a
+    /// request too, so that its CORS guard can respond.
     #[cold]
-    fn is_preflight_of(&self, method: &Method, head: &impl RequestHead) -> bool {
+    fn is_preflight_for(&self, method: &Method, head: &impl RequestHead) -> bool {
         head.method() == Method::OPTIONS
             && self.rule.spec().guards.as_ref().is_some_and(|guards| guards.cors.is_some())
             && head.header("origin").is_some()
@@ -114,125 +275,50 @@ impl Entry {
     }
 }
 
-fn sort_key(prefix: &[u8]) -> (Reverse<usize>, &[u8]) {
+/// Returns a sort key that puts longer prefixes first, and prefixes of equal length in byte order.
+fn prefix_order(prefix: &[u8]) -> (Reverse<usize>, &[u8]) {
     (Reverse(prefix.len()), prefix)
 }
 
-/// Matches in order of precedence, which also allows a binary search for each prefix length.
-pub(super) struct RuleIndex {
-    entries: Box<[Entry]>,
-    /// Those whose path is a pattern, by rank.
-    patterns: Box<[Entry]>,
-    /// The names in header conditions that apps also know by another spelling.
-    headers: Box<[HeaderName]>,
-}
-
-impl RuleIndex {
-    /// Between equal matches the earlier rule wins.
-    pub(super) fn new(rules: &[Arc<LiveRule>]) -> RuleIndex {
-        let mut entries = Vec::with_capacity(rules.len());
-        for rule in rules {
-            let matches = &rule.spec().matches;
-            let first = entries.len();
-            entries.extend((0..matches.len().max(1)).map(|index| {
-                let prefix = match matches.get(index).map(|conditions| &conditions.path) {
-                    Some(PathMatch::Prefix(prefix)) => prefix.trim_end_matches('/'),
-                    Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
-                    other => other.map_or("", PathMatch::text),
-                };
-                let prefix = path::key(&path::normalize(prefix)).into();
-                let order = (first + index) as u32;
-                Entry { prefix, rule: rule.clone(), index: index as u32, order }
-            }));
-        }
-        let names = entries.iter().filter_map(Entry::conditions).flat_map(Match::header_names);
-        let names = names.filter(|name| name.as_str().contains(['-', '_']));
-        let headers = names.cloned().collect::<HashSet<_>>().into_iter().collect();
-        let is_pattern = |entry: &mut Entry| entry.conditions().and_then(Match::path_pattern).is_some();
-        let mut patterns: Box<[_]> = entries.extract_if(.., is_pattern).collect();
-        patterns.sort_by(|a, b| a.rank().cmp(&b.rank()));
-        entries.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
-        RuleIndex { entries: entries.into(), patterns, headers }
-    }
-
-    pub(super) fn contains(&self, rule: &LiveRule) -> bool {
-        self.entries.iter().chain(&self.patterns).any(|entry| std::ptr::eq(&*entry.rule, rule))
-    }
-
-    pub(super) fn has_spellings(&self) -> bool {
-        !self.headers.is_empty()
-    }
-
-    /// Removes `X_Beta` where a rule looks at `X-Beta`: the app would see a header that the rule did not.
-    pub(super) fn remove_other_spellings(&self, head: &mut impl RequestHead) {
-        if self.has_spellings() {
-            let names = || self.headers.iter().map(|name| name.as_str().as_bytes());
-            head.remove_headers(|sent| {
-                names().any(|name| is_same_name(name, sent)) && !names().any(|name| name.eq_ignore_ascii_case(sent))
-            });
-        }
-    }
-
-    /// The best rule for a [`path::key`], and how many bytes of that it matched.
-    pub(super) fn find(&self, head: &impl RequestHead, path: &str) -> Option<(&Arc<LiveRule>, usize)> {
-        let mut found = self.find_literal(head, path);
-        if !self.patterns.is_empty() {
-            found = self.find_pattern(head, path, found.map(|(entry, _)| entry)).map(|entry| (entry, 0)).or(found);
-        }
-        found.map(|(entry, length)| (&entry.rule, length))
-    }
-
-    /// The best pattern that outranks `literal`.
-    #[inline(never)]
-    fn find_pattern(&self, head: &impl RequestHead, path: &str, literal: Option<&Entry>) -> Option<&Entry> {
-        let literal = literal.map(Entry::rank);
-        let mut better = self.patterns.iter().take_while(|entry| literal.as_ref().is_none_or(|it| entry.rank() < *it));
-        better.find(|entry| {
-            let matches = |all: &Match| all.path_pattern().is_some_and(|pattern| pattern.is_match(path.as_bytes()));
-            entry.conditions().is_some_and(matches) && entry.holds(head, b"")
-        })
-    }
-
-    fn find_literal(&self, head: &impl RequestHead, path: &str) -> Option<(&Entry, usize)> {
-        let mut rest = &self.entries[..];
-        let mut length = path.len();
-        loop {
-            length = length.min(rest.first()?.prefix.len());
-            let (prefix, tail) = path.as_bytes().split_at(length);
-            rest = &rest[rest.partition_point(|entry| sort_key(entry.prefix.as_bytes()) < sort_key(prefix))..];
-            let mut candidates = rest.iter().take_while(|entry| entry.prefix.as_bytes() == prefix);
-            if let Some(entry) = candidates.find(|entry| entry.holds(head, tail)) {
-                return Some((entry, length));
-            }
-            rest = &rest[rest.partition_point(|entry| entry.prefix.len() >= length)..];
-        }
-    }
-}
-
-/// Whether the conditions hold, apart from the method. `tail` is what follows the match's prefix in the path.
-fn hold(conditions: &Match, head: &impl RequestHead, tail: &[u8]) -> bool {
-    let path = match conditions.path {
+/// Checks the conditions on the path's end, the headers and the query. `tail` is what follows the match's prefix in
+/// the path.
+fn matches_except_method(conditions: &Match, head: &impl RequestHead, tail: &[u8]) -> bool {
+    let path_matches = match conditions.path {
         PathMatch::Exact(_) => tail.is_empty(),
         PathMatch::Prefix(_) => matches!(tail, [] | [b'/', ..]),
         PathMatch::StartsWith(_) => true,
     };
-    path && conditions.headers.iter().all(|(name, value)| match name == HOST {
-        true => value == head.host(),
-        false => head.header_values(name.as_str()).any(|sent| value == sent),
-    }) && conditions.query.iter().all(|(name, value)| parameter(head, name).is_some_and(|sent| sent == **value))
-        && conditions.patterns.iter().all(|(subject, pattern)| match subject {
-            // The caller has the path's key.
-            Subject::Path => true,
-            Subject::Header(name) if name == HOST => pattern.is_match(head.host_bytes()),
-            Subject::Header(name) => head.header_values(name.as_str()).any(|sent| pattern.is_match(sent)),
-            Subject::Query(name) => parameter(head, name).is_some_and(|sent| pattern.is_match(sent.as_bytes())),
-        })
+    path_matches
+        && conditions.headers.iter().all(|(name, value)| has_header(head, name, value))
+        && conditions.query.iter().all(|(name, value)| query_parameter(head, name).is_some_and(|sent| sent == **value))
+        && conditions.patterns.iter().all(|(subject, pattern)| matches_pattern(head, subject, pattern))
 }
 
-/// The first value of a query parameter.
-fn parameter<'h>(head: &'h impl RequestHead, name: &str) -> Option<Cow<'h, str>> {
-    let mut parameters = form_urlencoded::parse(head.path_and_query().1.get(1..).unwrap_or("").as_bytes());
-    parameters.find(|(sent, _)| sent == name).map(|(_, value)| value)
+#[inline]
+fn has_header(head: &impl RequestHead, name: &HeaderName, value: &HeaderValue) -> bool {
+    if name == HOST {
+        return value == head.host();
+    }
+    head.header_values(name.as_str()).any(|sent| value == sent)
+}
+
+#[inline]
+fn matches_pattern(head: &impl RequestHead, subject: &Subject, pattern: &Pattern) -> bool {
+    match subject {
+        // `RuleIndex::find_pattern` has matched the path already, because it has the path's key.
+        Subject::Path => true,
+        Subject::Header(name) if name == HOST => pattern.is_match(head.host_bytes()),
+        Subject::Header(name) => head.header_values(name.as_str()).any(|sent| pattern.is_match(sent)),
+        Subject::Query(name) => query_parameter(head, name).is_some_and(|sent| pattern.is_match(sent.as_bytes())),
+    }
+}
+
+/// Returns the first value of a query parameter.
+fn query_parameter<'h>(head: &'h impl RequestHead, name: &str) -> Option<Cow<'h, str>> {
+    let (_, query) = head.path_and_query();
+    let without_question_mark = query.get(1..).unwrap_or("");
+    let mut parameters = form_urlencoded::parse(without_question_mark.as_bytes());
+    parameters.find(|(sent_name, _)| sent_name == name).map(|(_, value)| value)
 }
 
 #[cfg(test)]

@@ -1,31 +1,41 @@
-//! Smooth weighted round robin: shares are exact over one cycle, and spread evenly within it.
+//! Splits a rule's requests between its backends by smooth weighted round robin.
+//!
+//! For each request, every backend earns its weight as credit. The backend with the most credit gets the request, and
+//! pays the sum of all weights for it. The shares are exact over one cycle, and spread evenly within it.
 
 use parking_lot::Mutex;
 
-/// How far each backend is behind its share.
-pub(super) struct Split(Mutex<Box<[i64]>>);
+pub(super) struct Split {
+    /// Each backend's credit, which says how far the backend is behind its share.
+    credits: Mutex<Box<[i64]>>,
+}
 
 impl Split {
     pub(super) fn new(backends: usize) -> Split {
-        Split(Mutex::new(vec![0; backends].into()))
+        Split { credits: Mutex::new(vec![0; backends].into()) }
     }
 
-    /// The index of the next backend; `None` if no weight is positive.
+    /// Returns the index of the next backend, or `None` if no weight is positive.
     pub(super) fn next(&self, mut weights: impl ExactSizeIterator<Item = u32>) -> Option<usize> {
-        // One backend needs no state, and so no lock between workers.
+        // A single backend needs no state, so the worker threads need not share a lock.
         if weights.len() == 1 {
             return weights.position(|weight| weight > 0);
         }
-        let mut credits = self.0.lock();
-        let mut total = 0;
-        let mut best = None::<usize>;
-        for (index, weight) in weights.map(i64::from).enumerate().filter(|(_, weight)| *weight > 0) {
+        let mut credits = self.credits.lock();
+        let mut total_weight = 0;
+        let mut chosen = None::<usize>;
+        for (index, weight) in weights.map(i64::from).enumerate() {
+            if weight == 0 {
+                continue;
+            }
             credits[index] += weight;
-            total += weight;
-            best = best.filter(|best| credits[*best] >= credits[index]).or(Some(index));
+            total_weight += weight;
+            if chosen.is_none_or(|chosen| credits[index] > credits[chosen]) {
+                chosen = Some(index);
+            }
         }
-        credits[best?] -= total;
-        best
+        credits[chosen?] -= total_weight;
+        chosen
     }
 }
 

@@ -1,4 +1,4 @@
-//! The route table: swapped whole when membership or routes change, read without a lock.
+//! The route table. Requests read it without a lock, and `sync` replaces it as a whole when revisions or routes change.
 
 use super::hosts::Names;
 use super::ingress::{self, PortTable};
@@ -24,7 +24,7 @@ impl Table {
         self.0.store(Arc::new(contents));
     }
 
-    /// All revisions, sorted.
+    /// Returns all revisions, sorted by ID.
     pub(crate) fn all(&self) -> Vec<Arc<Revision>> {
         let mut all: Vec<_> = self.load().revisions.all().cloned().collect();
         all.sort_by(|a, b| a.id.cmp(&b.id));
@@ -32,33 +32,34 @@ impl Table {
     }
 }
 
-/// One version of the table. Unchanged parts are shared with the one before.
+/// One version of the table. Unchanged parts are shared with the previous version.
 #[derive(Clone, Default)]
 pub(crate) struct Contents {
     pub(crate) revisions: Arc<Revisions>,
+    /// The plain upstreams, which Zeroscale does not scale, by name.
     pub(crate) upstreams: Arc<Names<Arc<Revision>>>,
+    /// The ingress ports by number.
     pub(crate) ports: BTreeMap<u16, Arc<PortTable>>,
     guards: Arc<Registry>,
 }
 
 impl Contents {
+    /// Replaces the ingress ports with those of `config`.
     pub(crate) fn set_ports(&mut self, config: &RouteConfig) {
         let guards = Arc::make_mut(&mut self.guards);
         guards.forget_unused();
         self.ports = ingress::compile(&config.ports, &self.ports, guards);
     }
 
-    /// Where requests for HTTPS are sent: the TLS port with the lowest number.
+    /// Returns the port that clients are sent to for HTTPS, which is the TLS port with the lowest number.
     pub(crate) fn https_port(&self) -> Option<&PortTable> {
         self.ports.values().map(|port| &**port).find(|port| port.spec.tls)
     }
 
+    /// Returns the revision or the plain upstream that a backend names.
     pub(super) fn resolve(&self, target: &Target) -> Option<&Arc<Revision>> {
-        let removed = |id: &RevisionId| {
-            self.revisions.removed.iter().find(|revision| revision.id == *id && !revision.is_retired())
-        };
         match target {
-            Target::Revision(id) => self.revisions.get(id).or_else(|| removed(id)),
+            Target::Revision(id) => self.revisions.get(id).or_else(|| self.revisions.get_draining(id)),
             Target::Upstream(name) => self.upstreams.get(name),
             Target::Port { .. } | Target::Unresolved => None,
         }
@@ -68,22 +69,24 @@ impl Contents {
 /// The revisions, and the hosts that lead to them on the shared listeners.
 #[derive(Default)]
 pub(crate) struct Revisions {
-    /// By namespace, then name, so that a lookup borrows from the request.
+    /// The revisions by namespace and then by name, so that a lookup can borrow both strings from the request.
     by_name: Names<Names<Arc<Revision>>>,
-    /// `None`: the host's revision does not exist.
+    /// The revision of each host. It is `None` if the host names a revision that does not exist.
     hosts: Names<Option<Arc<Revision>>>,
+    /// The revision of all other hosts.
     fallback: Option<Arc<Revision>>,
-    /// Revisions that are draining. A route may name one until its own update arrives.
-    removed: Vec<Arc<Revision>>,
+    /// Removed revisions that still drain. A route may name such a revision until the new routes arrive.
+    draining: Vec<Arc<Revision>>,
 }
 
 impl Revisions {
-    /// The version after this one.
-    pub(crate) fn next(&self, live: Vec<Arc<Revision>>, gone: &[Arc<Revision>], routes: &Routes) -> Revisions {
-        let removed = gone.iter().chain(&self.removed).filter(|revision| revision.drains_on_removal());
-        let mut next = Revisions { removed: removed.cloned().collect(), ..Revisions::default() };
+    /// Builds the next version, which has the `live` revisions. A `removed` revision is kept while it drains.
+    pub(crate) fn next(&self, live: Vec<Arc<Revision>>, removed: &[Arc<Revision>], routes: &Routes) -> Revisions {
+        let draining = removed.iter().chain(&self.draining).filter(|revision| revision.drains_on_removal());
+        let mut next = Revisions { draining: draining.cloned().collect(), ..Revisions::default() };
         for revision in live {
-            next.by_name.entry(revision.id.namespace.clone()).or_default().insert(revision.id.name.clone(), revision);
+            let namespace = next.by_name.entry(revision.id.namespace.clone()).or_default();
+            namespace.insert(revision.id.name.clone(), revision);
         }
         next.hosts = routes.hosts.iter().map(|(host, id)| (host.clone(), next.get(id).cloned())).collect();
         next.fallback = routes.fallback.as_ref().and_then(|id| next.get(id).cloned());
@@ -94,11 +97,15 @@ impl Revisions {
         self.named(&id.namespace, &id.name)
     }
 
+    fn get_draining(&self, id: &RevisionId) -> Option<&Arc<Revision>> {
+        self.draining.iter().find(|revision| revision.id == *id && !revision.is_retired())
+    }
+
     pub(super) fn named(&self, namespace: &str, name: &str) -> Option<&Arc<Revision>> {
         self.by_name.get(namespace)?.get(name)
     }
 
-    /// `host` is in lower case, without a port.
+    /// Returns the revision for `host`, which must be in lower case and without a port.
     pub(crate) fn for_host(&self, host: &str) -> Option<&Arc<Revision>> {
         self.hosts.get(host).unwrap_or(&self.fallback).as_ref()
     }

@@ -9,12 +9,15 @@ use routes::rule::Rewrite;
 use routes::template::{Template, Variable};
 use std::borrow::Cow;
 
-/// True if the client used TLS, to us or to a trusted proxy. The ingress has set the header by now.
+/// Returns whether the client used TLS, either to this activator or to a trusted proxy. This reads
+/// `X-Forwarded-Proto`, which the ingress sets before it routes the request.
 pub(crate) fn is_https(head: &impl RequestHead) -> bool {
-    let first = head.header("x-forwarded-proto").and_then(|list| list.split(|byte| *byte == b',').next());
-    first.is_some_and(|scheme| [b"https", &b"wss"[..]].iter().any(|it| scheme.trim_ascii().eq_ignore_ascii_case(it)))
+    let Some(schemes) = head.header("x-forwarded-proto") else { return false };
+    let client_scheme = schemes.split(|byte| *byte == b',').next().unwrap_or_default().trim_ascii();
+    client_scheme.eq_ignore_ascii_case(b"https") || client_scheme.eq_ignore_ascii_case(b"wss")
 }
 
+/// Fills in `template` with the values of the request.
 pub(crate) fn expand(template: &Template, head: &impl RequestHead) -> String {
     template.expand(|variable| value(variable, head).into())
 }
@@ -31,27 +34,14 @@ fn value(variable: Variable, head: &impl RequestHead) -> &str {
         Variable::Query => query.get(1..).unwrap_or(""),
         Variable::QueryMark => query.get(..1).unwrap_or(""),
         Variable::Method => head.method().as_str(),
+        // Only a rewrite has capture groups, and `rewrite` fills them in itself.
         Variable::Group(_) => "",
     }
 }
 
-/// Replaces the request's target, or returns the redirect.
+/// Applies a rewrite. Returns the redirect if the rewrite is one, and otherwise replaces the request's target.
 pub(super) fn rewrite(rewrite: &Rewrite, head: &mut impl RequestHead) -> Result<Option<Destination>, Box<Refusal>> {
-    let malformed = |text| Box::new(Refusal::because(ReasonCode::Malformed, text));
-    let key = path::key(head.path_and_query().0);
-    let groups = rewrite.pattern.as_ref().and_then(|pattern| pattern.captures(key.as_bytes()));
-    let mut target = rewrite.target.expand(|variable| match variable {
-        Variable::Group(index) => {
-            groups.as_ref().and_then(|all| all.get(index)).map_or("", |it| &key[it.range()]).into()
-        }
-        other => Cow::Borrowed(value(other, head)),
-    });
-    let query = value(Variable::Query, head);
-    if rewrite.target.drops_query() {
-        target.pop();
-    } else if !query.is_empty() {
-        target = format!("{target}{}{query}", if target.contains('?') { '&' } else { '?' });
-    }
+    let mut target = expand_target(rewrite, head);
     if let Some(status) = rewrite.redirect {
         let location = target.try_into().map_err(|_| malformed("the redirect's location is not a header value"))?;
         return Ok(Some(Destination::Redirect(status, location)));
@@ -59,9 +49,37 @@ pub(super) fn rewrite(rewrite: &Rewrite, head: &mut impl RequestHead) -> Result<
     if !target.starts_with('/') {
         target.insert(0, '/');
     }
-    // With `/api(.*)` and `/public/$1`, a request for `/api../x` would leave `/public`.
-    if path::hides_dot_segment(&path::key(target.split('?').next().unwrap_or_default())) {
+    // If `/api(.*)` is rewritten to `/public/$1`, a request for `/api../x` must not leave `/public`.
+    let new_path = target.split('?').next().unwrap_or_default();
+    if path::hides_dot_segment(&path::key(new_path)) {
         return Err(malformed("the rewritten path has a dot segment"));
     }
-    matching::set_target(head, &target).map(|()| None)
+    matching::set_target(head, &target)?;
+    Ok(None)
+}
+
+/// Fills in a rewrite's target and appends the request's query, unless the target ends in `?`.
+fn expand_target(rewrite: &Rewrite, head: &impl RequestHead) -> String {
+    let (request_path, _) = head.path_and_query();
+    let key = path::key(request_path);
+    let captures = rewrite.pattern.as_ref().and_then(|pattern| pattern.captures(key.as_bytes()));
+    let mut target = rewrite.target.expand(|variable| match variable {
+        Variable::Group(index) => {
+            let group = captures.as_ref().and_then(|captures| captures.get(index));
+            Cow::Borrowed(group.map_or("", |group| &key[group.range()]))
+        }
+        other => Cow::Borrowed(value(other, head)),
+    });
+    let query = value(Variable::Query, head);
+    if rewrite.target.drops_query() {
+        target.pop();
+    } else if !query.is_empty() {
+        let separator = if target.contains('?') { '&' } else { '?' };
+        target = format!("{target}{separator}{query}");
+    }
+    target
+}
+
+fn malformed(text: &'static str) -> Box<Refusal> {
+    Box::new(Refusal::because(ReasonCode::Malformed, text))
 }
