@@ -22,66 +22,66 @@ pub(crate) const HELD_BYTES_DEFAULT: usize = 64 << 20;
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Config {
-    /// Its own name, sent in every stat.
+    /// The activator's pod name, which is sent in every stat.
     pub pod_name: Arc<str>,
-    /// Requests held for one revision.
+    /// The most requests that are held for one revision.
     pub held_per_revision_max: usize,
-    /// Requests held in all.
+    /// The most requests that are held for all revisions together.
     pub held_max: usize,
-    /// Bytes of held requests for one revision: heads, buffered bodies and unread input.
+    /// The most bytes that one revision's held requests may take, as heads, buffered bodies and unread input.
     pub held_bytes_per_revision_max: usize,
-    /// The same for all revisions.
+    /// The most bytes that the held requests of all revisions may take together.
     pub held_bytes_max: usize,
-    /// Longest wait for a slot; not charged to the app's limits.
+    /// How long a request may wait for a slot. The wait does not count towards the app's timeouts.
     pub wait_max: Duration,
-    /// How long requests may stay queued during a drain; `None`: until their own timeouts.
+    /// How long requests may stay queued during a drain. With `None`, they stay until their own timeouts.
     pub drain_wait: Option<Duration>,
     /// How long upgraded connections may last once the requests have ended.
     pub tunnel_timeout: Duration,
-    /// Queueing counts towards the app's timeouts, as in Knative. Strict mode implies it.
+    /// Whether time in the queue counts towards the app's timeouts, as in Knative. It always does in strict mode.
     pub charge_wait: bool,
-    /// Wake-ups that one caller may cause per second; `None` = no bound.
+    /// The most wakes that one caller may cause per second, or `None` for no limit.
     pub wakes_per_caller_max: Option<u32>,
     /// Which peers may set internal and forwarding headers.
     pub trust: Trust,
-    /// Limits of client connections.
+    /// The limits on client connections.
     pub serve: Settings,
     /// Strict mode behaves as Knative's activator does.
     pub compat: Compat,
-    /// Set for the standalone program; `None` inside `zeroscale run`.
+    /// The settings of an activator that runs as its own program. It is `None` inside `zeroscale run`.
     pub cluster: Option<Cluster>,
-    /// Request metrics, traces and logs.
+    /// Records request metrics, traces and logs.
     pub observer: Observer,
     /// The timeouts for stalled clients.
     pub client_timeouts: ClientTimeouts,
     /// Closes an upgraded connection on which the app sends nothing within the response-start timeout, as Knative's
     /// users expect. Otherwise the `101` counts as the response's start.
     pub time_out_mute_tunnels: bool,
-    /// The address on which each revision's own ports listen; `None` opens none of them.
+    /// The address on which each revision's own ports listen. With `None`, these ports stay closed.
     pub own_ports: Option<IpAddr>,
-    /// The routes to follow; `None` opens no ingress port.
+    /// The routes to serve. With `None`, no ingress port is opened.
     pub routes: Option<Routes>,
-    /// Receives the version of the routes that new requests are served by.
+    /// The channel on which the activator publishes the version of the routes that it has applied.
     pub routes_applied: watch::Sender<u64>,
     /// How the ingress ports treat their clients.
     pub ingress: IngressSettings,
     /// The addresses that external auth may call.
     pub auth_servers: AuthServers,
-    /// With these, pods at Knative's TLS ports are reached by TLS and verified.
+    /// The CA certificates for verifying pods. If they are set, pods at Knative's TLS ports are reached over TLS.
     pub pod_roots: Option<Roots>,
-    /// Without it, the activator logs the request that wakes a revision.
+    /// The callback for a revision's first request. Without one, the activator logs the request that wakes a revision.
     #[doc(hidden)]
     pub on_first_request: Option<FirstRequestListener>,
-    /// Set where the apps run as our own user.
+    /// Tells the sockets of apps from those of other local clients. It is set if apps run as the activator's user.
     #[doc(hidden)]
     pub may_be_app: Option<SocketTest>,
 }
 
-/// Whether an app may hold the socket with this inode.
+/// Returns whether an app may be holding the socket with this inode.
 #[doc(hidden)]
 pub type SocketTest = Arc<dyn Fn(u32) -> bool + Send + Sync>;
 
-/// Gets a description of each revision's first request after idleness. It runs on the request path.
+/// Receives a description of each revision's first request after being idle. It runs on the request path.
 #[doc(hidden)]
 pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 
@@ -90,6 +90,7 @@ pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 #[non_exhaustive]
 pub struct Routes {
     pub config: watch::Receiver<Arc<RouteConfig>>,
+    /// The address on which the ingress ports listen.
     pub bind: IpAddr,
     /// In a container whose ports only its host can reach, the addresses from which the host connects.
     #[doc(hidden)]
@@ -102,7 +103,7 @@ impl Routes {
     }
 }
 
-/// Given a namespace, says why its routes must not call an address.
+/// Returns why the routes of a namespace must not call an address, or `None` if they may.
 pub type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str> + Send + Sync>;
 
 /// The addresses at which a route's auth server may be. There is no default, because a route's author could
@@ -110,16 +111,16 @@ pub type AddressFilter = Arc<dyn Fn(&str, IpAddr) -> Option<&'static str> + Send
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum AuthServers {
-    /// Every call is refused, until a platform has made its choice.
+    /// Every address is refused. This is the setting until a platform chooses another.
     Nowhere,
-    /// For routes that the activator's operator writes.
+    /// Every address is allowed. This suits routes that the activator's operator writes.
     Anywhere,
-    /// Wherever the filter gives no cause for refusal.
+    /// Every address is allowed that the filter does not refuse.
     Filtered(AddressFilter),
 }
 
 impl AuthServers {
-    /// Why the routes of `namespace` must not call `address`.
+    /// Returns why the routes of `namespace` must not call `address`, or `None` if they may.
     pub(crate) fn refusal(&self, namespace: &str, address: IpAddr) -> Option<&'static str> {
         match self {
             AuthServers::Nowhere => Some("this activator calls no auth server"),
@@ -132,16 +133,16 @@ impl AuthServers {
 /// The settings of an activator that runs apart from its pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// The end of all service names, such as `cluster.local`.
+    /// The cluster's DNS domain, such as `cluster.local`.
     pub domain: Arc<str>,
-    /// Its own address (`POD_IP`), by which it finds itself among a revision's activators.
+    /// The activator's IP address (`POD_IP`), by which it finds itself among a revision's activators.
     pub address: Arc<str>,
-    /// How it probes pods for readiness.
+    /// How the activator probes pods for readiness.
     pub probing: probing::Settings,
 }
 
 impl Cluster {
-    /// With Knative's defaults.
+    /// Returns the settings with Knative's defaults for probing.
     pub fn new(domain: impl Into<Arc<str>>, address: impl Into<Arc<str>>) -> Cluster {
         let domain = domain.into();
         let address = address.into();
@@ -150,7 +151,7 @@ impl Cluster {
 }
 
 impl Config {
-    /// With the documented defaults.
+    /// Returns the settings with their documented defaults.
     pub fn new(pod_name: impl Into<Arc<str>>, trust: Trust, auth_servers: AuthServers) -> Config {
         Config {
             pod_name: pod_name.into(),
@@ -188,9 +189,9 @@ pub(crate) struct Behavior {
     pub(crate) fast_path: bool,
     /// A request that names no known revision is routed by its host.
     pub(crate) route_by_host: bool,
-    /// Requests are offered to our sidecars and retried where that is safe; failing pods are ejected.
+    /// Requests are offered to Zeroscale's sidecars and retried where that is safe, and failing pods are ejected.
     pub(crate) retry: bool,
-    /// The queue is fair among clients, and leaves arrival order while most slots are wasted.
+    /// The queue is fair among clients, and departs from arrival order while most slots are wasted.
     pub(crate) reorder_queue: bool,
     /// An abandoned request keeps its slot while an app without a sidecar works on it.
     pub(crate) hold_abandoned: bool,
@@ -198,7 +199,7 @@ pub(crate) struct Behavior {
     pub(crate) batch_pokes: bool,
     /// A poke at zero is repeated until a pod appears.
     pub(crate) repeat_pokes: bool,
-    /// Bursts are reported between ticks.
+    /// Bursts are reported at once, between the regular reports.
     pub(crate) report_bursts: bool,
     /// Time in the queue counts towards the app's timeouts.
     pub(crate) charge_wait: bool,
@@ -214,7 +215,7 @@ pub(crate) struct Behavior {
     pub(crate) forward_h2c_upgrade: bool,
     /// A drain warns clients before it closes their connections.
     pub(crate) announce_drain: bool,
-    /// Knative's statuses, error texts and response buffering.
+    /// Responses have Knative's statuses and error texts, and are buffered as in Knative.
     pub(crate) knative_responses: bool,
 }
 

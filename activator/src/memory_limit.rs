@@ -2,7 +2,7 @@
 
 use crate::config::{Config, HELD_BYTES_DEFAULT};
 
-/// Without a limit from the cgroup or the user. It fits a process of 256 MiB.
+/// The limit if neither the cgroup nor the user sets one. It fits a process of 256 MiB.
 const DEFAULT_BYTES: usize = 176 << 20;
 /// The lowest limit that a user may set.
 const MIB_MIN: usize = 16;
@@ -10,7 +10,7 @@ const MIB_MIN: usize = 16;
 /// Reads a limit in MiB, and returns it in bytes.
 ///
 /// # Errors
-/// If it is no number, or too low.
+/// If the text is not a number, or the number is too low.
 pub fn parse(text: &str) -> Result<usize, String> {
     match text.trim().parse::<usize>() {
         Ok(mib) if mib >= MIB_MIN => Ok(mib.saturating_mul(1 << 20)),
@@ -18,11 +18,11 @@ pub fn parse(text: &str) -> Result<usize, String> {
     }
 }
 
-/// The limit if the user has set none. `available` is what the whole process may take, if that is known.
+/// Returns the limit in bytes for when the user has set none. `available` is the memory of the whole process, if known.
 pub fn default(config: &Config, available: Option<usize>) -> usize {
-    // The rest is for the program, its routes, the kernel's sockets and what the allocator keeps.
+    // The other 5/16 are for the program, its routes, the kernel's sockets and what the allocator keeps.
     let derived = available.map_or(DEFAULT_BYTES, |bytes| bytes / 16 * 11);
-    // Whoever has raised the limit on held bytes must not lose it to this default.
+    // If the user has raised the limit on held bytes, this default must leave room for them.
     let for_held = if config.held_bytes_max > HELD_BYTES_DEFAULT { config.held_bytes_max.saturating_mul(2) } else { 0 };
     derived.max(for_held).max(MIB_MIN << 20)
 }

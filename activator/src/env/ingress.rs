@@ -9,8 +9,8 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct IngressSettings {
-    /// The peers that may set internal and forwarding headers. Unlike on the other ports, none by
-    /// default.
+    /// The peers that may set internal and forwarding headers. By default there are none, unlike on the other
+    /// ports.
     pub trust: Trust,
     /// Load balancers whose connections start with a PROXY protocol header.
     pub proxy_protocol_from: Ranges,
@@ -31,19 +31,20 @@ impl Default for IngressSettings {
 impl IngressSettings {
     /// Reads the variables, and leaves any errors in `env`.
     pub fn read(env: &mut Env) -> IngressSettings {
-        // `env::read` reports errors in the two trust lists.
-        let trusted = |name| env.text(name).parse().unwrap_or_else(|_| Ranges::nobody());
+        let peers = read_trusted_ranges(env, "ZEROSCALE_TRUSTED_PEERS");
+        let proxies = read_trusted_ranges(env, "ZEROSCALE_TRUSTED_PROXIES");
         IngressSettings {
-            trust: Trust { peers: trusted("ZEROSCALE_TRUSTED_PEERS"), proxies: trusted("ZEROSCALE_TRUSTED_PROXIES") },
+            trust: Trust { peers, proxies },
             proxy_protocol_from: env.own("ZEROSCALE_PROXY_PROTOCOL_FROM", str::parse).unwrap_or_else(Ranges::nobody),
-            header_timeout: timeout(env, "ZEROSCALE_INGRESS_HEADER_TIMEOUT", 10),
-            // Longer than the 60 s of most cloud load balancers, so that they close first.
-            idle_timeout: timeout(env, "ZEROSCALE_INGRESS_IDLE_TIMEOUT", 75),
+            header_timeout: read_timeout(env, "ZEROSCALE_INGRESS_HEADER_TIMEOUT", 10),
+            // The default exceeds the 60 s of most cloud load balancers, so that they close idle connections first.
+            idle_timeout: read_timeout(env, "ZEROSCALE_INGRESS_IDLE_TIMEOUT", 75),
+            // An empty value counts as unset, whereas `flag` would report it as an error.
             access_log: !env.text("ZEROSCALE_ACCESS_LOG").is_empty() && env.flag("ZEROSCALE_ACCESS_LOG"),
         }
     }
 
-    /// Empties a list that covers everybody, because any client could then choose its address.
+    /// Empties each list of trusted ranges that covers everybody, because any client could then choose its address.
     pub(crate) fn without_blanket_trust(mut self) -> IngressSettings {
         for (list, ranges) in [("proxies", &mut self.trust.proxies), ("peers", &mut self.trust.peers)] {
             if ranges.covers_everybody() {
@@ -60,10 +61,16 @@ impl IngressSettings {
     }
 }
 
-/// Zero turns a timeout off.
-fn timeout(env: &mut Env, name: &str, default_seconds: u64) -> Duration {
+/// Reads a list that trusts nobody if it is unset or invalid. [`super::read_settings`] reports an invalid list.
+fn read_trusted_ranges(env: &Env, name: &str) -> Ranges {
+    env.text(name).parse().unwrap_or_else(|_| Ranges::nobody())
+}
+
+/// Reads a timeout, which the value zero turns off.
+fn read_timeout(env: &mut Env, name: &str, default_seconds: u64) -> Duration {
     match env.duration(name) {
         Some(Duration::ZERO) => NO_LIMIT,
-        set => set.unwrap_or(Duration::from_secs(default_seconds)),
+        Some(timeout) => timeout,
+        None => Duration::from_secs(default_seconds),
     }
 }

@@ -26,18 +26,20 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Knative's fixed values.
-const HTTP: u16 = 8012;
-const HTTP2: u16 = 8013;
-const HTTPS: u16 = 8112;
-const PROFILING: u16 = 8008;
-const METRICS: u16 = 9090;
-const AUTOSCALER: u16 = 8080;
+// These ports are Knative's.
+const HTTP_PORT: u16 = 8012;
+const HTTP2_PORT: u16 = 8013;
+const HTTPS_PORT: u16 = 8112;
+const PROFILING_PORT: u16 = 8008;
+const METRICS_PORT: u16 = 9090;
+const AUTOSCALER_PORT: u16 = 8080;
+
+/// How long Knative's activator keeps accepting requests after SIGTERM.
 const SETTLE: Duration = Duration::from_secs(45);
 /// Requests still held this long after the listeners close are rejected, well within the pod's 600 s
 /// termination grace period.
 const DRAIN_WAIT: Duration = Duration::from_secs(120);
-/// The default is one worker per core, up to this many.
+/// By default there is one worker thread per core, up to this many.
 const WORKERS_MAX: usize = 4;
 
 /// The destination of stats and pokes.
@@ -54,25 +56,26 @@ pub enum Autoscaler {
 #[non_exhaustive]
 #[doc(hidden)]
 pub struct ProgramSettings {
-    /// It allows no auth server until the platform has made its choice.
+    /// The activator's settings. They allow no auth server until the platform changes that.
     pub config: Config,
     /// The namespace, name and address used in telemetry.
     pub identity: Identity,
-    /// Request metrics, traces and logs.
+    /// The settings of request metrics, traces and logs.
     pub observe: observe::Config,
     pub ports: Ports,
-    /// Settings of the HTTPS port; `None` when there are no certificates.
+    /// The settings of the HTTPS port, or `None` if there are no certificates.
     pub tls: Option<tls::Settings>,
     /// Where stats are sent.
     pub autoscaler: Autoscaler,
-    /// Where its snapshots come from.
+    /// Where snapshots come from.
     pub platform: Platform,
     /// The obsolete `ZEROSCALE_HTTP1`, which only causes a warning.
     pub http1: Http1,
-    /// Threads that serve requests.
+    /// The number of threads that serve requests.
     pub workers: usize,
-    /// How long it keeps accepting requests after SIGTERM.
+    /// How long the activator keeps accepting requests after SIGTERM.
     pub settle: Duration,
+    /// The log's format and level.
     pub log: (Format, tracing::Level),
 }
 
@@ -83,58 +86,58 @@ pub enum Platform {
     File(PathBuf),
 }
 
-/// Addresses of the listeners. Port 0 lets the system choose.
+/// The addresses of the listeners. Port 0 lets the system choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports {
-    /// The address they are all on (`ZEROSCALE_BIND`); unset: every one.
+    /// The address on which all ports listen (`ZEROSCALE_BIND`, by default every address).
     pub bind: IpAddr,
-    /// Requests (8012; `ZEROSCALE_HTTP_PORT`).
+    /// The port for requests (`ZEROSCALE_HTTP_PORT`, by default 8012).
     pub http: u16,
-    /// The same (8013; `ZEROSCALE_HTTP2_PORT`): only the number differs.
+    /// A second port that behaves exactly like `http` (`ZEROSCALE_HTTP2_PORT`, by default 8013).
     pub http2: u16,
-    /// The same under TLS (8112; `ZEROSCALE_HTTPS_PORT`).
+    /// The port for requests over TLS (`ZEROSCALE_HTTPS_PORT`, by default 8112).
     pub https: u16,
-    /// `PROFILING_PORT`: returns 404, as Knative does with profiling off.
+    /// Knative's profiling port (`PROFILING_PORT`). It responds with 404, as in Knative with profiling off.
     pub profiling: u16,
-    /// `METRICS_PROMETHEUS_PORT`; `None` = nowhere.
+    /// The port for metrics (`METRICS_PROMETHEUS_PORT`), or `None` if it stays closed.
     pub metrics: Option<u16>,
 }
 
 impl Ports {
-    /// Where to listen on one of them.
+    /// Returns the socket address on which `port` listens.
     pub fn address(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.bind, port)
     }
 }
 
 /// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
-/// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
+/// `env` has none. `resolv_conf` is the content of `/etc/resolv.conf`.
 #[doc(hidden)]
-pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
+pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
     let compat: Compat = env.own("ZEROSCALE_COMPAT", str::parse).unwrap_or_default();
-    let pod = required_name(env, "POD_NAME", compat);
-    let pod_ip = required_name(env, "POD_IP", compat);
-    let namespace = required_name(env, "SYSTEM_NAMESPACE", compat);
-    let domain = match env.text("CLUSTER_DOMAIN") {
-        text if text.is_empty() => domain::of_resolver(resolver),
-        text => text,
-    };
-    let mut config = Config::new(pod, trust(env, compat), AuthServers::Nowhere);
+    let pod_name = read_required(env, "POD_NAME", compat);
+    let pod_ip = read_required(env, "POD_IP", compat);
+    let namespace = read_required(env, "SYSTEM_NAMESPACE", compat);
+    let mut domain = env.text("CLUSTER_DOMAIN");
+    if domain.is_empty() {
+        domain = domain::from_resolv_conf(resolv_conf);
+    }
+
+    let mut config = Config::new(pod_name, read_trust(env, compat), AuthServers::Nowhere);
     config.compat = compat;
     config.drain_wait = Some(DRAIN_WAIT);
-    config.cluster =
-        Some(Cluster { domain: domain.as_str().into(), address: address(&pod_ip).into(), probing: probing(env) });
-    bounds(env, &mut config);
-    let websocket = |autoscaler| Autoscaler::Websocket(websocket::Settings { autoscaler, compat });
-    let autoscaler = env
-        .own("ZEROSCALE_AUTOSCALER", |text| match text.strip_prefix("grpc://") {
-            Some(rest) => authority(rest).map(Autoscaler::Stream),
-            None => authority(text.strip_prefix("ws://").unwrap_or(text)).map(websocket),
-        })
-        .unwrap_or_else(|| websocket(format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER}")));
-    idle_connections(env);
-    let platform = platform(env);
-    let mut observe = observability(env, compat);
+    let probing = read_probing(env);
+    config.cluster = Some(Cluster { domain: domain.as_str().into(), address: normalize_ip(&pod_ip).into(), probing });
+    read_limits(env, &mut config);
+
+    let autoscaler = env.own("ZEROSCALE_AUTOSCALER", |text| parse_autoscaler(text, compat)).unwrap_or_else(|| {
+        let autoscaler = format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER_PORT}");
+        Autoscaler::Websocket(websocket::Settings { autoscaler, compat })
+    });
+    validate_idle_connections(env);
+    let platform = read_platform(env);
+    let mut observe = read_observability(env, compat);
+    let ports = read_ports(env, compat, &mut observe);
     let identity = Identity {
         namespace: namespace.into(),
         pod: config.pod_name.clone(),
@@ -144,67 +147,70 @@ pub fn read_settings(env: &mut Env, resolver: &str) -> ProgramSettings {
     ProgramSettings {
         config,
         identity,
-        ports: ports(env, compat, &mut observe),
+        ports,
         observe,
-        tls: certificates(env, compat),
+        tls: read_tls(env, compat),
         autoscaler,
         platform,
         http1: Http1::read(env),
-        workers: env.own("ZEROSCALE_WORKERS", workers).unwrap_or_else(cores),
+        workers: env.own("ZEROSCALE_WORKERS", parse_workers).unwrap_or_else(default_workers),
         settle: env.duration("ZEROSCALE_DRAIN_SETTLE").unwrap_or(SETTLE),
-        log: log(env),
+        log: read_log(env),
     }
 }
 
-/// A required name. Like Knative, strict mode accepts an empty one.
-fn required_name(env: &mut Env, name: &str, compat: Compat) -> String {
+/// Reads a variable that must be set. Like Knative, strict mode accepts an empty value.
+fn read_required(env: &mut Env, name: &str, compat: Compat) -> String {
     let text = env.required(name);
-    if text.is_empty() && env.raw(name).is_some() && compat == Compat::Better {
+    if compat == Compat::Better && env.raw(name) == Some("") {
         env.fault(format!("{name}: must not be empty"));
     }
     text
 }
 
-/// Knative sets neither list, so an unset list trusts every peer: the activator's peers are then ingresses,
+/// Reads the two lists of trusted ranges. Strict mode validates them, but trusts everybody.
+///
+/// An unset list also trusts everybody, because Knative sets neither list. The activator's peers are then ingresses,
 /// kubelets and controllers.
-fn trust(env: &mut Env, compat: Compat) -> Trust {
-    let mut list = |name| env.own(name, str::parse::<Ranges>).unwrap_or_else(Ranges::everybody);
-    let trust = Trust { peers: list("ZEROSCALE_TRUSTED_PEERS"), proxies: list("ZEROSCALE_TRUSTED_PROXIES") };
-    if compat == Compat::Strict { Trust::everybody() } else { trust }
+fn read_trust(env: &mut Env, compat: Compat) -> Trust {
+    let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
+    let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
+    if compat == Compat::Strict { Trust::everybody() } else { Trust { peers, proxies } }
 }
 
-fn probing(env: &mut Env) -> probing::Settings {
-    let usual = probing::Settings::default();
+fn read_probing(env: &mut Env) -> probing::Settings {
+    let defaults = probing::Settings::default();
     probing::Settings {
-        mesh: env.own("ZEROSCALE_MESH", mesh).unwrap_or_default(),
+        mesh: env.own("ZEROSCALE_MESH", parse_mesh).unwrap_or_default(),
         passthrough: env.flag("ZEROSCALE_POD_ADDRESSABILITY"),
-        every: knative_duration(env, "PROBE_FREQUENCY").unwrap_or(usual.every),
-        answer_max: knative_duration(env, "PROBE_TIMEOUT").unwrap_or(usual.answer_max),
-        ..usual
+        every: read_knative_duration(env, "PROBE_FREQUENCY").unwrap_or(defaults.every),
+        answer_max: read_knative_duration(env, "PROBE_TIMEOUT").unwrap_or(defaults.answer_max),
+        ..defaults
     }
 }
 
-fn mesh(text: &str) -> Result<MeshMode, String> {
+fn parse_mesh(text: &str) -> Result<MeshMode, String> {
     match text {
         "auto" | "enabled" | "disabled" => Ok(MeshMode::from_setting(text)),
         _ => Err(format!("`{text}` is not one of `auto`, `enabled` or `disabled`")),
     }
 }
 
-/// Normalizes an IP address, so that it compares equal to the one in endpoint lists.
-fn address(text: &str) -> String {
+/// Normalizes an IP address, so that it compares equal to the one in endpoint lists. Other text stays as it is.
+fn normalize_ip(text: &str) -> String {
     text.parse::<IpAddr>().map_or_else(|_| text.to_owned(), |address| address.to_string())
 }
 
-fn bounds(env: &mut Env, config: &mut Config) {
-    for (name, bound) in [
+/// Reads the limits on held requests, request heads, wakes, waiting and the drain into `config`.
+fn read_limits(env: &mut Env, config: &mut Config) {
+    for (name, field) in [
         ("ZEROSCALE_HELD_MAX", &mut config.held_per_revision_max),
         ("ZEROSCALE_HELD_ALL_MAX", &mut config.held_max),
         ("ZEROSCALE_HELD_BYTES_MAX", &mut config.held_bytes_per_revision_max),
         ("ZEROSCALE_HELD_BYTES_ALL_MAX", &mut config.held_bytes_max),
     ] {
-        if let Some(most) = env.own_form::<usize>(name, "number") {
-            *bound = most;
+        if let Some(limit) = env.own_form::<usize>(name, "number") {
+            *field = limit;
         }
     }
     if let Some(limit) = http_proxy::config::head_limit::read_head_limit(env) {
@@ -223,59 +229,49 @@ fn bounds(env: &mut Env, config: &mut Config) {
     }
 }
 
-/// Telemetry settings. `ZEROSCALE_TRACE_CONTEXT=continue` continues traces even when no spans are exported.
-fn observability(env: &mut Env, compat: Compat) -> observe::Config {
-    let goes_on = env.own("ZEROSCALE_TRACE_CONTEXT", |text| match text {
+/// Reads the telemetry settings. `ZEROSCALE_TRACE_CONTEXT=continue` continues traces even when no spans are exported.
+fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
+    let continues_traces = env.own("ZEROSCALE_TRACE_CONTEXT", |text| match text {
         "pass" => Ok(false),
         "continue" => Ok(true),
         _ => Err(format!("`{text}` is neither `pass` nor `continue`")),
     });
     let mut config = observe::Config::from_env(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), env, compat);
-    if goes_on == Some(true) && config.tracing == Tracing::Off {
+    if continues_traces == Some(true) && config.tracing == Tracing::Off {
         config.tracing = Tracing::Unrecorded;
     }
     config
 }
 
-fn ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
-    let metrics = match &observe.metrics {
-        // That variable has been read with it.
-        Metrics::Prometheus(listener) => Some(listener.port),
-        Metrics::Off | Metrics::Otlp { .. } => {
-            let text = env.text("METRICS_PROMETHEUS_PORT");
-            let port = text.parse().ok();
-            if port.is_none() && !text.is_empty() {
-                observe.notices.push(format!("METRICS_PROMETHEUS_PORT: `{text}` is not a port; ignoring it"));
-            }
-            port
-        }
-    };
+/// Reads the ports. Two ports with the same number are an error, except that a conflict of the metrics port only
+/// closes that port and adds a notice to `observe`.
+fn read_ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
     // Knative opens the metrics port only if a ConfigMap enables it.
-    let unset = if compat == Compat::Strict { None } else { Some(METRICS) };
+    let default_metrics_port = if compat == Compat::Strict { None } else { Some(METRICS_PORT) };
     let mut ports = Ports {
         bind: env.own_form("ZEROSCALE_BIND", "IP address").unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
-        http: env.own_form("ZEROSCALE_HTTP_PORT", "port").unwrap_or(HTTP),
-        http2: env.own_form("ZEROSCALE_HTTP2_PORT", "port").unwrap_or(HTTP2),
-        https: env.own_form("ZEROSCALE_HTTPS_PORT", "port").unwrap_or(HTTPS),
-        profiling: env.own_form("PROFILING_PORT", "port").unwrap_or(PROFILING),
-        metrics: metrics.or(unset),
+        http: env.own_form("ZEROSCALE_HTTP_PORT", "port").unwrap_or(HTTP_PORT),
+        http2: env.own_form("ZEROSCALE_HTTP2_PORT", "port").unwrap_or(HTTP2_PORT),
+        https: env.own_form("ZEROSCALE_HTTPS_PORT", "port").unwrap_or(HTTPS_PORT),
+        profiling: env.own_form("PROFILING_PORT", "port").unwrap_or(PROFILING_PORT),
+        metrics: read_metrics_port(env, observe).or(default_metrics_port),
     };
-    let named = [
-        ("ZEROSCALE_HTTP_PORT", Some(ports.http)),
-        ("ZEROSCALE_HTTP2_PORT", Some(ports.http2)),
-        ("ZEROSCALE_HTTPS_PORT", Some(ports.https)),
-        ("PROFILING_PORT", Some(ports.profiling)),
+    let variables = [
+        ("ZEROSCALE_HTTP_PORT", ports.http),
+        ("ZEROSCALE_HTTP2_PORT", ports.http2),
+        ("ZEROSCALE_HTTPS_PORT", ports.https),
+        ("PROFILING_PORT", ports.profiling),
     ];
-    for (place, (name, port)) in named.iter().enumerate() {
-        let earlier = named[..place].iter().find(|(_, other)| port.is_some_and(|port| port > 0) && other == port);
-        if let (Some((taken, _)), Some(port)) = (earlier, port) {
-            env.fault(format!("{name}: {port} is taken by {taken}"));
+    for (index, &(name, port)) in variables.iter().enumerate() {
+        if let Some(owner) = find_port_owner(&variables[..index], port) {
+            env.fault(format!("{name}: {port} is taken by {owner}"));
         }
     }
-    if let Some((taken, Some(port @ 1..))) = named.iter().find(|(_, port)| *port == ports.metrics) {
-        observe
-            .notices
-            .push(format!("METRICS_PROMETHEUS_PORT: {port} is taken by {taken}; the metrics port stays closed"));
+    if let Some(port) = ports.metrics
+        && let Some(owner) = find_port_owner(&variables, port)
+    {
+        let notice = format!("METRICS_PROMETHEUS_PORT: {port} is taken by {owner}; the metrics port stays closed");
+        observe.notices.push(notice);
         ports.metrics = None;
         if matches!(observe.metrics, Metrics::Prometheus(_)) {
             observe.metrics = Metrics::Off;
@@ -284,60 +280,97 @@ fn ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports 
     ports
 }
 
-fn certificates(env: &mut Env, compat: Compat) -> Option<tls::Settings> {
-    let folder = env.text("ZEROSCALE_CERT_DIR");
-    (!folder.is_empty()).then(|| tls::variables::read(env, "ACTIVATOR", Path::new(&folder), compat))
+/// Returns the metrics port that the user has set. An invalid value only adds a notice to `observe`.
+fn read_metrics_port(env: &Env, observe: &mut observe::Config) -> Option<u16> {
+    // With Prometheus as the exporter, `observe` has read `METRICS_PROMETHEUS_PORT` already.
+    if let Metrics::Prometheus(listener) = &observe.metrics {
+        return Some(listener.port);
+    }
+    let text = env.text("METRICS_PROMETHEUS_PORT");
+    let port = text.parse().ok();
+    if port.is_none() && !text.is_empty() {
+        observe.notices.push(format!("METRICS_PROMETHEUS_PORT: `{text}` is not a port; ignoring it"));
+    }
+    port
 }
 
-fn platform(env: &mut Env) -> Platform {
+/// Returns the name of the first variable that is set to `port`. Port 0 has no owner, because the system chooses it.
+fn find_port_owner<'v>(variables: &[(&'v str, u16)], port: u16) -> Option<&'v str> {
+    if port == 0 {
+        return None;
+    }
+    variables.iter().find(|(_, value)| *value == port).map(|(name, _)| *name)
+}
+
+fn read_tls(env: &mut Env, compat: Compat) -> Option<tls::Settings> {
+    let folder = env.text("ZEROSCALE_CERT_DIR");
+    if folder.is_empty() {
+        return None;
+    }
+    Some(tls::variables::read(env, "ACTIVATOR", Path::new(&folder), compat))
+}
+
+fn read_platform(env: &mut Env) -> Platform {
     const NAME: &str = "ZEROSCALE_PLATFORM";
-    let read = |text: &str| match text.strip_prefix("file:") {
-        Some(path) if !path.is_empty() => Ok(Platform::File(path.into())),
-        _ => Err(format!("`{text}` is neither file:PATH, kubernetes nor knative")),
-    };
-    let missing = env.raw(NAME).is_none_or(str::is_empty);
-    if missing {
+    if env.raw(NAME).is_none_or(str::is_empty) {
         env.fault(format!("required key {NAME} missing value"));
     }
-    env.own(NAME, read).unwrap_or_else(|| Platform::File(PathBuf::new()))
+    env.own(NAME, parse_platform).unwrap_or_else(|| Platform::File(PathBuf::new()))
 }
 
-fn authority(text: &str) -> Result<String, String> {
-    let port =
-        text.rsplit_once(':').filter(|(host, _)| !host.is_empty()).and_then(|(_, port)| port.parse::<u16>().ok());
-    port.map(|_| text.to_owned()).ok_or_else(|| format!("`{text}` is not HOST:PORT"))
+/// Parses `file:PATH`. The program handles `kubernetes` and `knative` before it reads these settings.
+fn parse_platform(text: &str) -> Result<Platform, String> {
+    match text.strip_prefix("file:") {
+        Some(path) if !path.is_empty() => Ok(Platform::File(path.into())),
+        _ => Err(format!("`{text}` is neither file:PATH, kubernetes nor knative")),
+    }
 }
 
-fn workers(text: &str) -> Result<usize, String> {
+fn parse_autoscaler(text: &str, compat: Compat) -> Result<Autoscaler, String> {
+    if let Some(address) = text.strip_prefix("grpc://") {
+        return Ok(Autoscaler::Stream(parse_host_and_port(address)?));
+    }
+    let address = text.strip_prefix("ws://").unwrap_or(text);
+    Ok(Autoscaler::Websocket(websocket::Settings { autoscaler: parse_host_and_port(address)?, compat }))
+}
+
+fn parse_host_and_port(text: &str) -> Result<String, String> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
+        _ => Err(format!("`{text}` is not HOST:PORT")),
+    }
+}
+
+fn parse_workers(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..) => Ok(count),
         _ => Err(format!("`{text}` is not a positive integer")),
     }
 }
 
-fn cores() -> usize {
+fn default_workers() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(WORKERS_MAX)
 }
 
-/// A duration in one of Knative's variables, where an empty value is an error.
-fn knative_duration(env: &mut Env, name: &str) -> Option<Duration> {
-    match env.raw(name).map(duration::parse)? {
-        Ok(span) => Some(span),
-        Err(fault) => {
-            env.fault(format!("{name}: {fault}"));
+/// Reads a duration from one of Knative's variables, for which an empty value is an error.
+fn read_knative_duration(env: &mut Env, name: &str) -> Option<Duration> {
+    match duration::parse(env.raw(name)?) {
+        Ok(duration) => Some(duration),
+        Err(error) => {
+            env.fault(format!("{name}: {error}"));
             None
         }
     }
 }
 
-/// Validated for compatibility with Knative, but unused.
-fn idle_connections(env: &mut Env) {
+/// Validates Knative's limits on idle connections, for compatibility. The activator does not use their values.
+fn validate_idle_connections(env: &mut Env) {
     for name in ["MAX_IDLE_PROXY_CONNS", "MAX_IDLE_PROXY_CONNS_PER_HOST"] {
         let _ = env.int(name);
     }
 }
 
-fn log(env: &mut Env) -> (Format, tracing::Level) {
+fn read_log(env: &mut Env) -> (Format, tracing::Level) {
     let format = env.own("ZEROSCALE_LOG_FORMAT", str::parse);
     let level = env.own_form("ZEROSCALE_LOG_LEVEL", "log level");
     (format.unwrap_or(Format::Json), level.unwrap_or(tracing::Level::INFO))

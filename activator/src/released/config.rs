@@ -11,40 +11,40 @@ use std::time::Duration;
 /// An activator's settings. The defaults are those of `zeroscale run`.
 #[derive(Clone)]
 pub struct Config {
-    /// Its own name, sent in every stat.
+    /// The activator's pod name, which is sent in every stat.
     pub pod_name: Arc<str>,
-    /// Requests held for one revision.
+    /// The most requests that are held for one revision.
     pub held_per_revision_max: usize,
-    /// Requests held in all.
+    /// The most requests that are held for all revisions together.
     pub held_max: usize,
-    /// Bytes of held requests for one revision: heads, buffered bodies and unread input.
+    /// The most bytes that one revision's held requests may take, as heads, buffered bodies and unread input.
     pub held_bytes_per_revision_max: usize,
-    /// The same for all revisions.
+    /// The most bytes that the held requests of all revisions may take together.
     pub held_bytes_max: usize,
-    /// Longest wait for a slot; not charged to the app's limits.
+    /// How long a request may wait for a slot. The wait does not count towards the app's timeouts.
     pub wait_max: Duration,
-    /// How long requests may stay queued during a drain; `None`: until their own timeouts.
+    /// How long requests may stay queued during a drain. With `None`, they stay until their own timeouts.
     pub drain_wait: Option<Duration>,
     /// How long upgraded connections may last once the requests have ended.
     pub tunnel_timeout: Duration,
-    /// Queueing counts towards the app's timeouts, as in Knative. Strict mode implies it.
+    /// Whether time in the queue counts towards the app's timeouts, as in Knative. It always does in strict mode.
     pub charge_wait: bool,
-    /// Wake-ups that one caller may cause per second; `None` = no bound.
+    /// The most wakes that one caller may cause per second, or `None` for no limit.
     pub wakes_per_caller_max: Option<u32>,
     /// Which peers may set internal and forwarding headers.
     pub trust: Trust,
-    /// Limits of client connections.
+    /// The limits on client connections.
     pub serve: Settings,
     /// Strict mode behaves as Knative's activator does.
     pub compat: Compat,
-    /// Set for the standalone program; `None` inside `zeroscale run`.
+    /// The settings of an activator that runs as its own program. It is `None` inside `zeroscale run`.
     pub cluster: Option<Cluster>,
-    /// Request metrics, traces and logs.
+    /// Records request metrics, traces and logs.
     pub observer: Observer,
 }
 
 impl Config {
-    /// With the documented defaults.
+    /// Returns the settings with their documented defaults.
     pub fn new(pod_name: impl Into<Arc<str>>, trust: Trust) -> Config {
         Config::from_current(current::Config::new(pod_name, trust, AuthServers::Nowhere))
     }

@@ -9,32 +9,34 @@ use runtime::config::env::Env;
 use runtime::telemetry::Format;
 use std::time::Duration;
 
+/// Everything that the program reads from its environment.
 #[derive(Clone)]
 pub struct Settings {
     pub config: Config,
     /// The namespace, name and address used in telemetry.
     pub identity: Identity,
-    /// Request metrics, traces and logs.
+    /// The settings of request metrics, traces and logs.
     pub observe: observe::Config,
     pub ports: Ports,
-    /// Settings of the HTTPS port; `None` when there are no certificates.
+    /// The settings of the HTTPS port, or `None` if there are no certificates.
     pub tls: Option<tls::Settings>,
     /// Where stats are sent.
     pub autoscaler: Autoscaler,
-    /// Where its snapshots come from.
+    /// Where snapshots come from.
     pub platform: Platform,
     /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
     pub http1: Http1,
-    /// Threads that serve requests.
+    /// The number of threads that serve requests.
     pub workers: usize,
-    /// How long it keeps accepting requests after SIGTERM.
+    /// How long the activator keeps accepting requests after SIGTERM.
     pub settle: Duration,
+    /// The log's format and level.
     pub log: (Format, tracing::Level),
 }
 
 /// Reads all settings. Invalid values are replaced so that one pass finds every error; use the result only if
-/// `env` has none. `resolver` is the content of `/etc/resolv.conf`.
-pub fn read(env: &mut Env, resolver: &str) -> Settings {
+/// `env` has none. `resolv_conf` is the content of `/etc/resolv.conf`.
+pub fn read(env: &mut Env, resolv_conf: &str) -> Settings {
     let ProgramSettings {
         config,
         identity,
@@ -48,7 +50,7 @@ pub fn read(env: &mut Env, resolver: &str) -> Settings {
         settle,
         log,
         ..
-    } = read_settings(env, resolver);
+    } = read_settings(env, resolv_conf);
     Settings {
         config: Config::from_current(config),
         identity,
