@@ -1,13 +1,13 @@
-//! A revision's distribution of times, and its percentiles.
+//! A histogram of one revision's latencies, and its percentiles.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// One digit gives buckets whose middle is within about 3 % of any value in them, and keeps a histogram below 4 KiB.
+/// With one digit, the middle of a bucket is within about 3 % of any value in it, and a histogram stays below 4 KiB.
 const SIGNIFICANT_DIGITS: u8 = 1;
 
-/// In microseconds. It allocates nothing before the first value, and grows with the largest.
+/// A histogram of latencies in microseconds. It allocates nothing before the first value, and grows with the largest.
 #[derive(Default)]
 pub(crate) struct Latency(Option<Box<Histogram<u64>>>);
 
@@ -24,8 +24,9 @@ pub struct Percentiles {
 }
 
 impl Percentiles {
-    /// Percentiles cannot be added, but those of both together are at most the higher of each.
-    pub(crate) fn bound(self, other: Percentiles) -> Percentiles {
+    /// Returns an upper bound for the percentiles of both sets of times together. The exact values cannot be computed
+    /// from percentiles.
+    pub(crate) fn upper_bound(self, other: Percentiles) -> Percentiles {
         Percentiles {
             count: self.count + other.count,
             p50_seconds: self.p50_seconds.max(other.p50_seconds),
@@ -39,20 +40,30 @@ impl Latency {
     #[inline]
     pub(crate) fn record(&mut self, time: Duration) {
         let micros = time.as_secs() * 1_000_000 + u64::from(time.subsec_micros());
-        // A histogram that resizes itself takes any value.
-        let _ = self.0.get_or_insert_with(empty).record(micros);
+        // Recording cannot fail, because the histogram resizes itself.
+        let _ = self.0.get_or_insert_with(new_histogram).record(micros);
     }
 
+    /// Returns the percentiles, or `None` before the first value.
     pub(crate) fn percentiles(&self) -> Option<Percentiles> {
         let histogram = self.0.as_ref()?;
-        let seconds = |quantile| histogram.median_equivalent(histogram.value_at_quantile(quantile)) as f64 / 1e6;
-        let [p50_seconds, p95_seconds, p99_seconds] = [0.5, 0.95, 0.99].map(seconds);
-        Some(Percentiles { count: histogram.len(), p50_seconds, p95_seconds, p99_seconds })
+        Some(Percentiles {
+            count: histogram.len(),
+            p50_seconds: quantile_seconds(histogram, 0.5),
+            p95_seconds: quantile_seconds(histogram, 0.95),
+            p99_seconds: quantile_seconds(histogram, 0.99),
+        })
     }
 }
 
+/// Returns the middle of the bucket that holds `quantile`, in seconds.
+fn quantile_seconds(histogram: &Histogram<u64>, quantile: f64) -> f64 {
+    let micros = histogram.median_equivalent(histogram.value_at_quantile(quantile));
+    micros as f64 / 1e6
+}
+
 #[cold]
-fn empty() -> Box<Histogram<u64>> {
+fn new_histogram() -> Box<Histogram<u64>> {
     Box::new(Histogram::new(SIGNIFICANT_DIGITS).expect("the number of digits is valid"))
 }
 

@@ -25,12 +25,12 @@ pub use {last_request::LastRequest, responses::Recent};
 
 /// A revision's failures of one kind are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(10);
-/// Cold starts kept per revision; older ones are only counted.
+/// The most cold starts that are kept for one revision. Older ones are only counted.
 const COLD_STARTS_MAX: usize = 8;
-/// A revision's last request is noted at most this often.
+/// The shortest time between two samples of a revision's last request.
 const SAMPLE_EVERY_NANOS: i64 = 500_000_000;
 
-/// `/status` of the activator's program.
+/// The document that the activator's program serves at `/status`.
 #[doc(hidden)]
 #[derive(Serialize, Deserialize)]
 pub struct Status {
@@ -42,7 +42,7 @@ pub struct Status {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Traffic {
-    /// `namespace/name`.
+    /// The revision as `namespace/name`.
     pub revision: String,
     /// Requests that wait for a pod.
     pub held: usize,
@@ -63,15 +63,15 @@ pub struct Outcomes {
     pub rejections: BTreeMap<String, u64>,
     /// Cold starts that led to a response.
     pub cold_start_count: u64,
-    /// The last of them, newest first.
+    /// The latest cold starts, newest first.
     pub cold_starts: Vec<ColdStartTimes>,
-    /// From a request's arrival to the head of the app's response; `None` before the first.
+    /// The time from a request's arrival to the head of the app's response. It is `None` before the first response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_latency: Option<Percentiles>,
-    /// The length of the cold starts; `None` before the first.
+    /// The duration of the cold starts. It is `None` before the first cold start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_start_latency: Option<Percentiles>,
-    /// `None` after five minutes without requests.
+    /// What became of the latest requests. It is `None` after five minutes without requests.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recent: Option<Recent>,
@@ -79,6 +79,7 @@ pub struct Outcomes {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ejected_pods: Vec<String>,
+    /// A sample of the latest requests.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_request: Option<LastRequest>,
@@ -95,35 +96,44 @@ pub struct ColdStartTimes {
     pub phase_seconds: BTreeMap<String, f64>,
 }
 
-/// Collects a revision's [`Outcomes`]. It allocates nothing before the first one.
+/// Collects a revision's [`Outcomes`]. It allocates nothing before the first event.
 #[derive(Default)]
 pub(crate) struct Events {
-    requests: Latency,
+    request_latency: Latency,
     responses: Responses,
     pub(crate) starts: Starts,
     last_request: Option<Sample>,
+    /// The rejections by reason code.
     rejections: BTreeMap<&'static str, Rejections>,
     cold_start_latency: Latency,
     cold_start_count: u64,
-    cold_starts: VecDeque<(Moment, [Duration; PHASES.len()])>,
+    /// The latest cold starts, newest first.
+    cold_starts: VecDeque<ColdStart>,
+}
+
+struct ColdStart {
+    ended_at: Moment,
+    /// The duration of each of the [`PHASES`].
+    phases: [Duration; PHASES.len()],
 }
 
 #[derive(Default)]
 struct Rejections {
     count: u64,
+    /// When a rejection for this reason was last logged.
     logged_at: Option<Moment>,
 }
 
 impl Revision {
-    /// Counts a response of the app, whose head arrived `at` that time.
+    /// Counts a response of the app, and records the latency of its head.
     #[inline]
-    pub(crate) fn note_response(&self, status: u16, is_server_error: bool, arrived: Moment, at: Moment) {
+    pub(crate) fn note_response(&self, status: u16, is_server_error: bool, arrived: Moment, responded: Moment) {
         let mut events = self.events.lock();
-        events.requests.record(at.since(arrived));
-        events.responses.count(status, is_server_error, at);
+        events.request_latency.record(responded.since(arrived));
+        events.responses.count(status, is_server_error, responded);
     }
 
-    /// Keeps a request that `arrived` then as the last one, unless another was kept just now.
+    /// Stores `sample` as the revision's last request, unless the previous sample is very recent.
     #[inline]
     pub(crate) fn note_request(&self, arrived: Moment, sample: impl FnOnce() -> Sample) {
         if arrived.unix_nanos() >= self.next_sample.load(Ordering::Relaxed) {
@@ -144,18 +154,22 @@ impl Revision {
         self.count_reason(events, reason);
     }
 
-    /// Counts why a response was cut off.
+    /// Counts the reason for which a response was cut off.
     #[cold]
     pub(crate) fn note_reason(&self, reason: ReasonCode) {
         self.count_reason(self.events.lock(), reason);
     }
 
-    /// Counts the reason, and logs a failure that is not the client's.
+    /// Counts the reason, and logs a server error at most once in [`LOG_EVERY`]. The lock is released before logging.
     fn count_reason(&self, mut events: MutexGuard<'_, Events>, reason: ReasonCode) {
         let now = clock::now();
         let rejections = events.rejections.entry(reason.name()).or_default();
         rejections.count += 1;
-        if !reason.status().is_server_error() || rejections.logged_at.is_some_and(|at| now.since(at) < LOG_EVERY) {
+        if !reason.status().is_server_error() {
+            return;
+        }
+        let was_logged_recently = rejections.logged_at.is_some_and(|logged_at| now.since(logged_at) < LOG_EVERY);
+        if was_logged_recently {
             return;
         }
         rejections.logged_at = Some(now);
@@ -166,23 +180,20 @@ impl Revision {
 }
 
 impl Events {
+    /// Records a cold start that has just ended.
     pub(crate) fn cold_start(&mut self, phases: [Duration; PHASES.len()]) {
         self.cold_start_count += 1;
         self.cold_start_latency.record(phases.iter().sum());
         self.cold_starts.truncate(COLD_STARTS_MAX - 1);
-        self.cold_starts.push_front((clock::now(), phases));
+        self.cold_starts.push_front(ColdStart { ended_at: clock::now(), phases });
     }
 
     fn outcomes(&self, ejected_pods: Vec<String>, now: Moment) -> Outcomes {
-        let cold_starts = self.cold_starts.iter().map(|(at, phases)| ColdStartTimes {
-            since_seconds: now.since(*at).as_secs_f64(),
-            phase_seconds: PHASES.map(str::to_owned).into_iter().zip(phases.map(|span| span.as_secs_f64())).collect(),
-        });
         Outcomes {
-            rejections: self.rejections.iter().map(|(code, all)| ((*code).to_owned(), all.count)).collect(),
+            rejections: self.rejections.iter().map(|(code, rejections)| (code.to_string(), rejections.count)).collect(),
             cold_start_count: self.cold_start_count,
-            cold_starts: cold_starts.collect(),
-            request_latency: self.requests.percentiles(),
+            cold_starts: self.cold_starts.iter().map(|cold_start| cold_start.report(now)).collect(),
+            request_latency: self.request_latency.percentiles(),
             cold_start_latency: self.cold_start_latency.percentiles(),
             recent: self.responses.recent(now),
             ejected_pods,
@@ -191,8 +202,18 @@ impl Events {
     }
 }
 
+impl ColdStart {
+    fn report(&self, now: Moment) -> ColdStartTimes {
+        let phases = PHASES.iter().zip(&self.phases);
+        ColdStartTimes {
+            since_seconds: now.since(self.ended_at).as_secs_f64(),
+            phase_seconds: phases.map(|(name, duration)| (name.to_string(), duration.as_secs_f64())).collect(),
+        }
+    }
+}
+
 impl Traffic {
-    /// Adds what another activator knows of the same revision.
+    /// Adds another activator's traffic for the same revision.
     #[doc(hidden)]
     pub fn add(&mut self, other: Traffic) {
         self.held += other.held;
@@ -203,21 +224,19 @@ impl Traffic {
 }
 
 impl Outcomes {
-    /// Adds those of another activator or revision.
+    /// Adds the outcomes of another activator or revision.
     #[doc(hidden)]
     pub fn add(&mut self, other: Outcomes) {
-        other.rejections.into_iter().for_each(|(code, count)| *self.rejections.entry(code).or_default() += count);
+        for (code, count) in other.rejections {
+            *self.rejections.entry(code).or_default() += count;
+        }
         self.cold_start_count += other.cold_start_count;
         self.cold_starts.extend(other.cold_starts);
         self.cold_starts.sort_by(|a, b| a.since_seconds.total_cmp(&b.since_seconds));
         self.cold_starts.truncate(COLD_STARTS_MAX);
-        self.request_latency = combine(self.request_latency, other.request_latency, Percentiles::bound);
-        self.cold_start_latency = combine(self.cold_start_latency, other.cold_start_latency, Percentiles::bound);
-        self.recent = combine(self.recent, other.recent, |one, other| Recent {
-            requests: one.requests + other.requests,
-            server_errors: one.server_errors + other.server_errors,
-            abandoned: one.abandoned + other.abandoned,
-        });
+        self.request_latency = combine(self.request_latency, other.request_latency, Percentiles::upper_bound);
+        self.cold_start_latency = combine(self.cold_start_latency, other.cold_start_latency, Percentiles::upper_bound);
+        self.recent = combine(self.recent, other.recent, Recent::plus);
         self.ejected_pods.extend(other.ejected_pods);
         self.ejected_pods.sort();
         self.ejected_pods.dedup();
@@ -226,12 +245,13 @@ impl Outcomes {
     }
 }
 
-fn combine<T>(one: Option<T>, other: Option<T>, both: impl FnMut(T, T) -> T) -> Option<T> {
-    one.into_iter().chain(other).reduce(both)
+/// Merges two values if both exist, and otherwise returns whichever exists.
+fn combine<T>(first: Option<T>, second: Option<T>, merge: impl FnMut(T, T) -> T) -> Option<T> {
+    first.into_iter().chain(second).reduce(merge)
 }
 
 impl Activator {
-    /// The requests, rejections and cold starts of each revision.
+    /// Returns the requests, rejections and cold starts of each revision.
     pub fn traffic(&self) -> Vec<Traffic> {
         let now = clock::now();
         let revisions = self.shared.table.all();
@@ -249,9 +269,9 @@ impl Activator {
         traffic.collect()
     }
 
-    /// The metrics that each revision has once it is used, in the Prometheus text format.
+    /// Renders the `zeroscale_service_` metrics of each revision, in the Prometheus text format.
     #[doc(hidden)]
     pub fn service_exposition(&self) -> String {
-        series::text(&self.shared.table.all())
+        series::render(&self.shared.table.all())
     }
 }

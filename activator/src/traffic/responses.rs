@@ -1,14 +1,19 @@
-//! A revision's responses by class, in all and lately.
+//! Counts a revision's responses by status class, in total and for the recent past.
+//!
+//! Only totals are counted. They are copied at the start of each period, and the recent counts are the difference
+//! between the totals now and the copy from the start of the previous period. A period starts with the first request
+//! after the previous period has ended.
 
 use model::moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub(super) const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
+/// The index of `5xx` in [`CLASSES`].
 const SERVER_ERRORS: usize = 4;
-/// [`Recent`] covers the last one or two of these that had requests.
+/// The length of a period. [`Recent`] covers the last one or two periods that had requests.
 const PERIOD: Duration = Duration::from_secs(60);
-/// Requests that are older say nothing about the present.
+/// How long after its start a period is forgotten, because older requests say nothing about the present.
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 /// What became of the requests of the last one or two minutes.
@@ -18,46 +23,64 @@ const FORGET_AFTER: Duration = Duration::from_secs(300);
 pub struct Recent {
     pub requests: u64,
     pub server_errors: u64,
-    /// Their clients left before a response began.
+    /// The requests whose client left before a response began.
     pub abandoned: u64,
+}
+
+impl Recent {
+    pub(super) fn plus(self, other: Recent) -> Recent {
+        Recent {
+            requests: self.requests + other.requests,
+            server_errors: self.server_errors + other.server_errors,
+            abandoned: self.abandoned + other.abandoned,
+        }
+    }
+
+    fn minus(self, other: Recent) -> Recent {
+        Recent {
+            requests: self.requests - other.requests,
+            server_errors: self.server_errors - other.server_errors,
+            abandoned: self.abandoned - other.abandoned,
+        }
+    }
 }
 
 #[derive(Default)]
 pub(super) struct Responses {
     pub(super) by_class: [u64; CLASSES.len()],
     pub(super) abandoned: u64,
-    /// `None` before the first request.
+    /// The end of the current period, or `None` before the first request.
     period_ends: Option<Moment>,
-    /// The totals when the previous and the current period began.
-    marks: [Recent; 2],
+    /// The totals when the previous period began.
+    before_previous_period: Recent,
+    /// The totals when the current period began.
+    before_current_period: Recent,
 }
 
 impl Responses {
-    /// A gRPC call can be a server error with status 200.
+    /// Counts a response. `is_server_error` overrides `status`, because a gRPC call can fail with status 200.
     #[inline]
     pub(super) fn count(&mut self, status: u16, is_server_error: bool, at: Moment) {
-        self.advance(at);
+        self.begin_period_if_due(at);
         let class = if is_server_error { SERVER_ERRORS } else { usize::from(status / 100).clamp(1, 5) - 1 };
         self.by_class[class] += 1;
     }
 
     pub(super) fn count_abandoned(&mut self, at: Moment) {
-        self.advance(at);
+        self.begin_period_if_due(at);
         self.abandoned += 1;
     }
 
+    /// Returns the recent counts, or `None` if there were no recent requests.
     pub(super) fn recent(&self, now: Moment) -> Option<Recent> {
-        let total = self.total();
-        let before = self.marks[0];
-        self.is_remembered(now).then_some(Recent {
-            requests: total.requests - before.requests,
-            server_errors: total.server_errors - before.server_errors,
-            abandoned: total.abandoned - before.abandoned,
-        })
+        if !self.is_period_recent(now) {
+            return None;
+        }
+        Some(self.total().minus(self.before_previous_period))
     }
 
     #[inline]
-    fn advance(&mut self, now: Moment) {
+    fn begin_period_if_due(&mut self, now: Moment) {
         if self.period_ends.is_none_or(|end| now >= end) {
             self.begin_period(now);
         }
@@ -66,11 +89,13 @@ impl Responses {
     #[cold]
     fn begin_period(&mut self, now: Moment) {
         let total = self.total();
-        self.marks = [if self.is_remembered(now) { self.marks[1] } else { total }, total];
+        self.before_previous_period = if self.is_period_recent(now) { self.before_current_period } else { total };
+        self.before_current_period = total;
         self.period_ends = Some(now + PERIOD);
     }
 
-    fn is_remembered(&self, now: Moment) -> bool {
+    /// Returns whether the current period began less than [`FORGET_AFTER`] ago.
+    fn is_period_recent(&self, now: Moment) -> bool {
         self.period_ends.is_some_and(|end| now.since(end) < FORGET_AFTER - PERIOD)
     }
 
