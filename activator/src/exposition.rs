@@ -2,22 +2,22 @@
 //! leaves no series.
 
 use crate::Shared;
-use crate::metrics::losses;
+use crate::metrics::lost_connections;
 use crate::revision::Revision;
 use observe::metrics::{Attribute, Family, Instrument, More, Point, Sample, Scope, Unit};
 use std::sync::Arc;
 
-static CONCURRENCY: Instrument = of_revision(
+static CONCURRENCY: Instrument = request_instrument(
     "kn.revision.request.concurrency",
     "kn_revision_request_concurrency",
     "Average concurrency, as reported last.",
 );
 
 static QUEUED: Instrument =
-    of_revision("kn.revision.request.queued", "kn_revision_request_queued", "Requests that wait.");
+    request_instrument("kn.revision.request.queued", "kn_revision_request_queued", "Requests that wait.");
 
 static ACTIVE: Instrument =
-    of_revision("kn.revision.request.active", "kn_revision_request_active", "Requests that are at pods.");
+    request_instrument("kn.revision.request.active", "kn_revision_request_active", "Requests that are at pods.");
 
 static REACHABLE: Instrument = Instrument {
     name: "kn.activator.stats.conn.reachable",
@@ -35,46 +35,50 @@ static ERRORS: Instrument = Instrument {
     scope: Scope::Activator,
 };
 
-const fn of_revision(name: &'static str, text_name: &'static str, help: &'static str) -> Instrument {
+const fn request_instrument(name: &'static str, text_name: &'static str, help: &'static str) -> Instrument {
     Instrument { name, text_name, help, unit: Unit::Of("{request}"), scope: Scope::Activator }
 }
 
-/// All that is to be seen now, beside what is counted of requests for no revision.
-pub(crate) fn all(shared: &Shared) -> More {
+/// Reads the current metrics of every revision, and those of the link to the autoscaler. The observer adds the
+/// metrics of requests that had no revision.
+pub(crate) fn collect(shared: &Shared) -> More {
     let revisions = shared.table.all();
     let mut families = vec![
-        family(&CONCURRENCY, &revisions, |revision| {
-            (revision.identity().attributes(), Sample::Measure(revision.reported()))
+        revision_family(&CONCURRENCY, &revisions, |revision| Point {
+            attributes: revision.identity().attributes(),
+            sample: Sample::Measure(revision.reported()),
         }),
-        family(&QUEUED, &revisions, |revision| (short(revision), Sample::UpDown(revision.load().held as u64))),
-        family(&ACTIVE, &revisions, |revision| (short(revision), Sample::UpDown(revision.load().in_flight as u64))),
+        revision_family(&QUEUED, &revisions, |revision| request_count_point(revision, revision.load().held)),
+        revision_family(&ACTIVE, &revisions, |revision| request_count_point(revision, revision.load().in_flight)),
     ];
-    if let Some(reached) = shared.health.reaches() {
-        families.push(link(&REACHABLE, Sample::Gauge(u64::from(reached))));
-        families.push(link(&ERRORS, Sample::Count(losses())));
+    if let Some(is_connected) = shared.health.is_connected_to_autoscaler() {
+        families.push(link_family(&REACHABLE, Sample::Gauge(u64::from(is_connected))));
+        families.push(link_family(&ERRORS, Sample::Count(lost_connections())));
     }
-    let counts = |revision: &Arc<Revision>| (revision.identity().attributes(), revision.series.clone());
-    More { revisions: revisions.iter().map(counts).collect(), families }
+    let request_series = revisions.iter().map(|revision| (revision.identity().attributes(), revision.series.clone()));
+    More { revisions: request_series.collect(), families }
 }
 
-fn family(
+/// Returns a family with one point for each revision.
+fn revision_family(
     instrument: &'static Instrument,
     revisions: &[Arc<Revision>],
-    point: impl Fn(&Revision) -> (Vec<(&'static str, Attribute)>, Sample),
+    point: impl Fn(&Revision) -> Point,
 ) -> Family {
-    let points = revisions.iter().map(|revision| {
-        let (attributes, sample) = point(revision);
-        Point { attributes, sample }
-    });
-    Family { instrument, points: points.collect() }
+    Family { instrument, points: revisions.iter().map(|revision| point(revision)).collect() }
 }
 
-fn short(revision: &Revision) -> Vec<(&'static str, Attribute)> {
-    let text = |text: &Arc<str>| Attribute::Text(text.to_string());
-    vec![("k8s.namespace.name", text(&revision.id.namespace)), ("kn.revision.name", text(&revision.id.name))]
+/// Returns a point for a number of requests, labelled only with the revision's namespace and name.
+fn request_count_point(revision: &Revision, requests: usize) -> Point {
+    let attributes = vec![
+        ("k8s.namespace.name", Attribute::Text(revision.id.namespace.to_string())),
+        ("kn.revision.name", Attribute::Text(revision.id.name.to_string())),
+    ];
+    Point { attributes, sample: Sample::UpDown(requests as u64) }
 }
 
-fn link(instrument: &'static Instrument, sample: Sample) -> Family {
+/// Returns a family with a single point, for the link to the autoscaler.
+fn link_family(instrument: &'static Instrument, sample: Sample) -> Family {
     let attributes = vec![("peer", Attribute::Text("autoscaler".to_owned()))];
     Family { instrument, points: vec![Point { attributes, sample }] }
 }

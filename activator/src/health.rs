@@ -10,6 +10,7 @@ use tokio::sync::watch;
 pub(crate) struct Health {
     compat: Compat,
     terminating: AtomicBool,
+    /// The state of the connection to the autoscaler, if the health depends on it.
     reach: OnceLock<watch::Receiver<Reach>>,
 }
 
@@ -23,29 +24,29 @@ impl Health {
         self.terminating.store(true, Ordering::Relaxed);
     }
 
-    /// Makes the link to the autoscaler part of the health.
+    /// Makes the health depend on the connection to the autoscaler.
     pub(crate) fn follow(&self, reach: watch::Receiver<Reach>) {
         let _ = self.reach.set(reach);
     }
 
-    /// Whether the autoscaler is reached now; `None` where that is not known.
-    pub(crate) fn reaches(&self) -> Option<bool> {
+    /// Returns whether the autoscaler is connected, or `None` if the health does not follow that connection.
+    pub(crate) fn is_connected_to_autoscaler(&self) -> Option<bool> {
         self.reach.get().map(|reach| *reach.borrow() == Reach::Up)
     }
 
-    /// Why it should get no requests, if it should not.
+    /// Returns why the activator should get no requests, or `None` if it is healthy.
     pub(crate) fn problem(&self) -> Option<&'static str> {
         if self.terminating.load(Ordering::Relaxed) {
             return Some("received SIGTERM from kubelet");
         }
         let reach = *self.reach.get()?.borrow();
-        let bad = match (reach, self.compat) {
-            (Reach::NeverYet, _) => true,
-            // Otherwise a two-minute autoscaler outage would restart every activator.
-            (Reach::Lost, compat) => compat == Compat::Strict,
-            (Reach::Up, _) => false,
+        let is_healthy = match reach {
+            Reach::NeverYet => false,
+            // The default mode tolerates this, or a two-minute outage of the autoscaler would restart every activator.
+            Reach::Lost => self.compat != Compat::Strict,
+            Reach::Up => true,
         };
-        bad.then_some("connection has not yet been established")
+        if is_healthy { None } else { Some("connection has not yet been established") }
     }
 }
 

@@ -20,13 +20,14 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
 
-/// An abstract socket: it belongs to the network namespace, which is the pod's.
+/// The name of the keeper's Unix socket. It is abstract, so it belongs to the pod's network namespace.
 const NAME: &str = "zeroscale-socket-keeper";
+/// How long one request to the keeper may take.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A request is one line, `open ADDRESS` or `close ADDRESS`.
 const REQUEST_BYTES_MAX: u64 = 128;
 
-/// Serves the activator of this network namespace until it is dropped.
+/// Runs the keeper for the activator in this network namespace, until the future is dropped.
 ///
 /// # Errors
 /// When another keeper runs, or accepting fails.
@@ -42,6 +43,7 @@ pub async fn serve() -> io::Result<()> {
     }
 }
 
+/// Handles one request. The reply to `open` is a newline that carries the socket's file descriptor.
 async fn respond(
     mut stream: tokio::net::UnixStream,
     sockets: &mut HashMap<SocketAddr, std::net::TcpListener>,
@@ -66,48 +68,55 @@ async fn respond(
     Ok(())
 }
 
-/// The activator's end.
+/// The activator's client of the keeper.
 #[derive(Default)]
 pub(crate) struct Client {
-    /// The keeper would hand out a socket twice, and mix two services' requests.
+    /// The addresses that are being served. The keeper would hand out the same socket for a second request, which
+    /// would mix the requests of two services.
     in_use: Mutex<HashSet<SocketAddr>>,
 }
 
 impl Client {
-    /// The keeper's socket for the address, or without a keeper one of our own.
+    /// Returns the keeper's socket for `address`. Without a keeper, the activator binds the socket itself.
     pub(crate) fn listen(&self, address: SocketAddr) -> io::Result<TcpListener> {
         let mut in_use = self.in_use.lock();
         if in_use.contains(&address) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        let listener = request("open", address).and_then(|stream| receive(&stream)).or_else(|error| {
-            tracing::warn!(%address, %error, "no socket keeper; a crash would refuse connections on this port");
-            listen(address)
-        })?;
+        let listener = match request_socket(address) {
+            Ok(listener) => listener,
+            Err(error) => {
+                tracing::warn!(%address, %error, "no socket keeper; a crash would refuse connections on this port");
+                listen(address)?
+            }
+        };
         in_use.insert(address);
         Ok(listener)
     }
 
+    /// Tells the keeper to close its socket for `address`.
     pub(crate) fn release(&self, address: SocketAddr) {
         let mut in_use = self.in_use.lock();
         if in_use.remove(&address) {
-            // A keeper that is gone holds nothing.
-            let _ = request("close", address);
+            // An error does not matter, because a keeper that is gone holds no sockets.
+            let _ = send_request("close", address);
         }
     }
 }
 
-fn request(verb: &str, address: SocketAddr) -> io::Result<UnixStream> {
+fn send_request(verb: &str, address: SocketAddr) -> io::Result<UnixStream> {
     let mut stream = UnixStream::connect_addr(&UnixAddr::from_abstract_name(NAME)?)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(format!("{verb} {address}\n").as_bytes())?;
     Ok(stream)
 }
 
-fn receive(stream: &UnixStream) -> io::Result<TcpListener> {
+/// Asks the keeper for its socket for `address`.
+fn request_socket(address: SocketAddr) -> io::Result<TcpListener> {
+    let stream = send_request("open", address)?;
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    net::recvmsg(stream, &mut [IoSliceMut::new(&mut [0])], &mut control, net::RecvFlags::CMSG_CLOEXEC)?;
+    net::recvmsg(&stream, &mut [IoSliceMut::new(&mut [0])], &mut control, net::RecvFlags::CMSG_CLOEXEC)?;
     let socket = control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
         _ => None,

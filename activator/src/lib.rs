@@ -55,38 +55,39 @@ use tokio_util::sync::CancellationToken;
 
 /// What an activator listens on.
 pub struct Sockets {
-    /// Requests: HTTP/1 and HTTP/2, in the clear or under TLS.
+    /// The ports for requests. Each serves HTTP/1 and HTTP/2, in clear text or over TLS.
     pub serving: Vec<Port>,
 }
 
-/// An activator. Clones share it.
+/// A handle to an activator. Clones share the same state.
 #[derive(Clone)]
 pub struct Activator {
     shared: Arc<Scope>,
 }
 
-/// The shared state as one listener sees it. It sits behind a single pointer,
-/// because every held request has an [`Activator`].
+/// The activator as one listener sees it. It dereferences to the [`Shared`] state of all listeners.
+///
+/// An [`Activator`] is a single pointer to a scope, which keeps it small, because every held request has one.
 struct Scope {
-    all: Arc<Shared>,
+    state: Arc<Shared>,
     config: Arc<config::Config>,
     listener: Listener,
 }
 
 /// How a listener's requests are routed.
 enum Listener {
-    /// By Knative's revision headers or by host.
+    /// All revisions share the listener. A request is routed by Knative's revision headers or by its host.
     Shared,
     /// All requests go to this revision, regardless of their headers.
     Revision(Arc<revision::Revision>),
-    /// The same, but to the port of its pods that this additional port leads to.
+    /// All requests go to this revision, at the pods' port that belongs to this additional port.
     Additional(Arc<revision::Revision>, u16),
-    /// By the rules of this ingress port.
+    /// Requests are routed by the rules of this ingress port.
     Ingress { port: u16, tls: bool },
 }
 
 impl Listener {
-    /// Its number, if it is a port of one service.
+    /// Returns the listener's port number, if the listener belongs to a single service.
     fn service_port(&self) -> Option<u16> {
         match self {
             Listener::Revision(revision) => revision.port.as_ref().map(|port| port.number),
@@ -101,17 +102,17 @@ impl Scope {
         matches!(self.listener, Listener::Ingress { .. })
     }
 
-    /// The same state and settings for another listener.
+    /// Returns a scope with the same state and settings for another listener.
     fn for_listener(&self, listener: Listener) -> Scope {
-        Scope { all: self.all.clone(), config: self.config.clone(), listener }
+        Scope { state: self.state.clone(), config: self.config.clone(), listener }
     }
 
-    /// Which peers may set internal and forwarding headers on this listener.
+    /// Returns which peers may set internal and forwarding headers on this listener.
     fn trust(&self) -> &Trust {
         if self.is_ingress() { &self.config.ingress.trust } else { &self.config.trust }
     }
 
-    /// Whether a kubelet's probe from this peer is for us rather than for an app.
+    /// Returns whether a kubelet's probe from this peer is meant for the activator rather than for an app.
     fn may_be_kubelet(&self, downstream: &Downstream) -> bool {
         self.config.cluster.is_some() && self.trust().peers.contains(downstream.ip())
     }
@@ -121,10 +122,11 @@ impl std::ops::Deref for Scope {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {
-        &self.all
+        &self.state
     }
 }
 
+/// The state that all listeners share.
 struct Shared {
     behavior: config::Behavior,
     table: routing::table::Table,
@@ -138,36 +140,42 @@ struct Shared {
     terminating: CancellationToken,
     /// Ends upgraded connections: first with a close frame, then by dropping them.
     tunnels: Shutdown,
-    /// Starts as [`config::Config::time_out_mute_tunnels`]. A released setter turns it on for open listeners too.
+    /// The current value of [`config::Config::time_out_mute_tunnels`]. [`Activator::time_out_mute_tunnels`] can turn it
+    /// on while the listeners are open.
     tunnels_must_start: AtomicBool,
-    /// Notified when a request is queued at zero.
+    /// Notified when a request is queued at zero, which wakes the task that repeats pokes.
     waits: Notify,
     tracked: stats::tracked::Tracked,
     pending_pokes: stats::report::PendingPokes,
     retirement: Arc<revision::retirement::Retirement>,
+    /// See [`Activator::is_synced`].
     synced: AtomicBool,
     released: released::Inputs,
     hasher: guards::passwords::Hasher,
     rates: guards::limits::Rates,
-    /// The warning of a proxy that is not listed has been logged.
+    /// Whether the warning about a proxy that is not listed as trusted has been logged.
     warned_of_proxy: AtomicBool,
     /// See [`Activator::list_services`].
     directory: parking_lot::Mutex<Arc<[(String, String)]>>,
     /// See [`Activator::set_successors`].
     successors: ArcSwap<BTreeMap<RevisionId, RevisionId>>,
-    sockets: keeper::Client,
-    /// See [`Activator::provide_socket`]; by port.
-    provided: parking_lot::Mutex<BTreeMap<u16, Vec<(tokio::net::TcpListener, bool)>>>,
+    keeper: keeper::Client,
+    /// The sockets from [`Activator::provide_socket`] that are not in use yet, by port.
+    provided_sockets: parking_lot::Mutex<BTreeMap<u16, Vec<ports::ProvidedSocket>>>,
     observer: Observer,
-    /// Takes the place of `observer` for new requests.
+    /// Once set, this takes the place of `observer` for new requests.
     replaced_observer: OnceLock<ArcSwap<Observer>>,
 }
 
 impl Shared {
-    /// Calls `with` on the observer of new requests.
-    fn observed<T>(&self, with: impl FnOnce(&Observer) -> T) -> T {
+    /// Calls `action` with the observer for new requests.
+    fn observed<T>(&self, action: impl FnOnce(&Observer) -> T) -> T {
         let replaced = self.replaced_observer.get().map(ArcSwap::load);
-        with(replaced.as_ref().map_or(&self.observer, |replaced| &***replaced))
+        let observer: &Observer = match &replaced {
+            Some(replaced) => replaced,
+            None => &self.observer,
+        };
+        action(observer)
     }
 }
 
@@ -175,13 +183,13 @@ impl Shared {
 #[derive(Clone, Debug, PartialEq)]
 pub struct RevisionLoad {
     pub revision: RevisionId,
-    /// Requests that wait.
+    /// The number of requests that wait for a slot.
     pub held: usize,
     /// When the oldest of them arrived.
     pub oldest_held_since: Option<Moment>,
-    /// Requests that are at pods.
+    /// The number of requests that are at pods.
     pub in_flight: usize,
-    /// Pods that it may choose; one address for all of them counts as one.
+    /// The number of pods that the activator may choose from. A single address for all pods counts as one pod.
     pub pods: usize,
 }
 
@@ -213,28 +221,33 @@ impl Activator {
             warned_of_proxy: AtomicBool::new(false),
             directory: Default::default(),
             successors: ArcSwap::default(),
-            sockets: keeper::Client::default(),
-            provided: Default::default(),
+            keeper: keeper::Client::default(),
+            provided_sockets: Default::default(),
             tunnels_must_start: AtomicBool::new(config.time_out_mute_tunnels),
             replaced_observer: OnceLock::new(),
             observer: config.observer.clone(),
         });
-        let seen = Arc::downgrade(&shared);
-        // Weak, because the activator owns the observer.
-        shared.observer.read_more(move || seen.upgrade().map(|all| exposition::all(&all)).unwrap_or_default());
-        Activator { shared: Arc::new(Scope { all: shared, config: Arc::new(config), listener: Listener::Shared }) }
+        // The shared state owns the observer, so a strong reference would form a cycle.
+        let weak = Arc::downgrade(&shared);
+        shared
+            .observer
+            .read_more(move || weak.upgrade().map(|shared| exposition::collect(&shared)).unwrap_or_default());
+        Activator { shared: Arc::new(Scope { state: shared, config: Arc::new(config), listener: Listener::Shared }) }
     }
 
-    /// Makes the next ingress port with this socket's number use it instead of binding its own. A port may get
-    /// several, on different addresses.
-    /// In a drain, an `internal` port stays open until the others' requests, which may need it, have ended.
+    /// Provides a bound socket, which the next ingress port with the same number uses instead of binding its own. A
+    /// port may get several sockets, on different addresses.
+    ///
+    /// In a drain, an `internal` socket stays open until the requests on the other ingress ports have ended, because
+    /// those requests may depend on it.
     pub fn provide_socket(&self, socket: tokio::net::TcpListener, internal: bool) {
         if let Ok(address) = socket.local_addr() {
-            self.shared.provided.lock().entry(address.port()).or_default().push((socket, internal));
+            let provided = ports::ProvidedSocket { socket, is_internal: internal };
+            self.shared.provided_sockets.lock().entry(address.port()).or_default().push(provided);
         }
     }
 
-    /// The version of the routes that new requests are served by.
+    /// Subscribes to the version of the routes that apply to new requests.
     pub fn routes_applied(&self) -> watch::Receiver<u64> {
         self.shared.config.routes_applied.subscribe()
     }
@@ -242,10 +255,11 @@ impl Activator {
     /// Observes new requests with `observer`, which must share the metrics of the configured one.
     pub fn replace_observer(&self, observer: Observer) {
         let observer = Arc::new(observer);
-        self.shared.replaced_observer.get_or_init(|| ArcSwap::new(observer.clone())).store(observer);
+        let replaced = self.shared.replaced_observer.get_or_init(|| ArcSwap::new(observer.clone()));
+        replaced.store(observer);
     }
 
-    /// True once it serves the platform's first complete snapshot and routes.
+    /// Returns whether the activator has applied the platform's first complete snapshot and routes.
     pub fn is_synced(&self) -> bool {
         self.shared.synced.load(Ordering::Relaxed)
     }
@@ -257,20 +271,20 @@ impl Activator {
         self.shared.health.terminate();
     }
 
-    /// Makes the link to the autoscaler part of its health.
+    /// Makes the activator's health depend on `reach`, the state of its connection to the autoscaler.
     pub fn reaches(&self, reach: watch::Receiver<stats::websocket::Reach>) {
         self.shared.health.follow(reach);
     }
 
-    /// Its per-revision and request metrics, in the Prometheus text format.
+    /// Renders the per-revision and request metrics in the Prometheus text format.
     pub fn exposition(&self) -> String {
         match self.shared.observer.metrics() {
             Some(metrics) => observe::metrics::page(&metrics),
-            None => observe::metrics::families(&exposition::all(&self.shared).families),
+            None => observe::metrics::families(&exposition::collect(&self.shared).families),
         }
     }
 
-    /// The revision that a request is for, if it is there.
+    /// Returns the revision that the request's host leads to, if the activator knows one.
     pub fn revision_of(&self, head: &Head) -> Option<RevisionId> {
         self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
     }
@@ -281,31 +295,34 @@ impl Activator {
         self.shared.metrics.read_memory();
     }
 
-    /// When the last request of each revision ended.
+    /// Returns when the last request of each revision ended.
     #[doc(hidden)]
     pub fn last_used(&self) -> BTreeMap<RevisionId, Moment> {
-        let revisions = self.shared.table.all();
-        revisions
-            .iter()
-            .map(|it| (it.id.clone(), Moment::from_unix_nanos(it.last_used.load(Ordering::Relaxed))))
-            .collect()
+        let mut last_used = BTreeMap::new();
+        for revision in self.shared.table.all() {
+            let unix_nanos = revision.last_used.load(Ordering::Relaxed);
+            last_used.insert(revision.id.clone(), Moment::from_unix_nanos(unix_nanos));
+        }
+        last_used
     }
 
-    /// The revisions that have only connections which have gone quiet.
+    /// Returns the revisions whose open connections have all gone quiet.
     #[doc(hidden)]
     pub fn quiet_revisions(&self) -> Vec<RevisionId> {
         let revisions = self.shared.tracked.all();
         revisions.iter().filter(|revision| revision.is_quiet()).map(|revision| revision.id.clone()).collect()
     }
 
-    /// Makes the requests that wait for a key of `successors`, now or later, wait for its value instead.
-    /// The activator must know each value, and no value may be a key.
+    /// Maps replaced revisions to their successors. Requests that wait for a replaced revision, now or later, wait for
+    /// its successor instead. The activator must know each successor, and no successor may itself be replaced.
     #[doc(hidden)]
     pub fn set_successors(&self, successors: BTreeMap<RevisionId, RevisionId>) {
         let table = self.shared.table.load();
         let replaced: Vec<_> = successors.keys().filter_map(|id| table.revisions.get(id)).collect();
         self.shared.successors.store(Arc::new(successors));
-        replaced.into_iter().for_each(|revision| revision.hand_over_queue());
+        for revision in replaced {
+            revision.hand_over_queue();
+        }
     }
 
     /// Sets the names and URLs that a client on this machine is shown when its request matches no route.
@@ -314,7 +331,7 @@ impl Activator {
         *self.shared.directory.lock() = services.into();
     }
 
-    /// A line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.
+    /// Returns a line `NAMESPACE/NAME` for each ready pod that this activator cannot reach.
     #[doc(hidden)]
     pub fn unreachable_pods(&self) -> String {
         let mut lines = String::new();
@@ -325,6 +342,7 @@ impl Activator {
         lines
     }
 
+    /// Returns the current load of each revision.
     pub fn load(&self) -> Vec<RevisionLoad> {
         self.shared.table.all().iter().map(|revision| revision.load()).collect()
     }

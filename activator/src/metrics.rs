@@ -1,4 +1,6 @@
-//! The activator's metric names, and their handles made once.
+//! The names of the activator's metrics, and their handles, which are created once.
+//!
+//! The comments on the names are copied into `docs/reference/metrics.md`.
 
 use http_proxy::admission::memory;
 use http_proxy::message::reason_code::{ReasonCode, ReasonKind};
@@ -26,6 +28,8 @@ const LOCAL_RESPONSES: &str = "zeroscale_activator_local_responses_total";
 /// Requests that a sidecar handed back. The label `why` is `full` if the pod had no free slot, and `not-sent` if the
 /// app was unreachable.
 pub(crate) const HANDBACKS: &str = "zeroscale_activator_handbacks_total";
+/// WebSocket reports that were dropped because too many were waiting to be sent.
+const REPORTS_DROPPED: &str = "zeroscale_activator_reports_dropped_total";
 
 /// The phases of a cold start in order, as metrics, logs and headers name them.
 pub(crate) const PHASES: [&str; 6] = ["signal", "order", "start", "ready", "connect", "first_byte"];
@@ -39,9 +43,11 @@ pub(crate) struct Metrics {
     cold_start: Histogram,
     app_start: Histogram,
     phases: [Histogram; PHASES.len()],
-    /// By [`ReasonCode`]. A code that no metric counts has a counter that records nothing.
+    /// One counter for each [`ReasonCode`]. A code that no metric counts has a counter that records nothing.
     responses: Vec<Counter>,
+    /// The handbacks of a sidecar that had no free slot.
     pub(crate) full: Counter,
+    /// The handbacks of a sidecar that could not reach its app.
     pub(crate) not_sent: Counter,
 }
 
@@ -62,35 +68,40 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn level(&self, held: usize, in_flight: usize) {
+    /// Sets the gauges of held and in-flight requests, and those of the memory.
+    pub(crate) fn update_gauges(&self, held: usize, in_flight: usize) {
         self.held.set(held as f64);
         self.in_flight.set(in_flight as f64);
         self.read_memory();
     }
 
+    /// Sets the memory gauges to their current values.
     pub(crate) fn read_memory(&self) {
         self.memory.set(memory::used() as f64);
         self.memory_limit.set(memory::limit() as f64);
     }
 
+    /// Counts the beginning of a wake.
     pub(crate) fn waking(&self) {
         self.wakes.increment(1);
     }
 
+    /// Records how long a wake `took` until the first pod was ready, and the app's share of that time if known.
     pub(crate) fn woken(&self, took: Duration, app_start: Option<Duration>) {
         self.cold_start.record(took.as_secs_f64());
-        if let Some(span) = app_start {
-            self.app_start.record(span.as_secs_f64());
+        if let Some(app_start) = app_start {
+            self.app_start.record(app_start.as_secs_f64());
         }
     }
 
+    /// Records the duration of each phase of a cold start.
     pub(crate) fn cold_start(&self, phases: &[Duration; PHASES.len()]) {
-        for (histogram, span) in self.phases.iter().zip(phases) {
-            histogram.record(span.as_secs_f64());
+        for (histogram, duration) in self.phases.iter().zip(phases) {
+            histogram.record(duration.as_secs_f64());
         }
     }
 
-    /// Counts a response that we generated.
+    /// Counts a response that the activator generated.
     pub(crate) fn responded(&self, reason: ReasonCode) {
         self.responses[reason as usize].increment(1);
     }
@@ -104,17 +115,14 @@ fn response_counter(reason: ReasonCode) -> Counter {
     }
 }
 
-/// WebSocket reports that were dropped because too many were waiting to be sent.
-const REPORTS_DROPPED: &str = "zeroscale_activator_reports_dropped_total";
+/// The number of lost WebSocket connections to the autoscaler. It is a static, because a process has only one link.
+static LOST_CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// Connections to the autoscaler that were lost: a process has one link.
-static LOSSES: AtomicU64 = AtomicU64::new(0);
-
-pub(crate) fn losses() -> u64 {
-    LOSSES.load(Ordering::Relaxed)
+pub(crate) fn lost_connections() -> u64 {
+    LOST_CONNECTIONS.load(Ordering::Relaxed)
 }
 
-/// Metrics of the link to the autoscaler.
+/// The metrics of the WebSocket link to the autoscaler.
 pub(crate) struct LinkMetrics {
     dropped: Counter,
 }
@@ -124,11 +132,11 @@ impl LinkMetrics {
         LinkMetrics { dropped: counter!(REPORTS_DROPPED) }
     }
 
-    pub(crate) fn lost(&self) {
-        LOSSES.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_lost_connection(&self) {
+        LOST_CONNECTIONS.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn dropped(&self, reports: u64) {
+    pub(crate) fn count_dropped(&self, reports: u64) {
         self.dropped.increment(reports);
     }
 }

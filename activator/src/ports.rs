@@ -20,22 +20,47 @@ use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// How long a removed revision's port stays open, until proxies have caught up.
+/// How long a removed revision's port stays open, so that the cluster's proxies can stop routing to it.
 const REMOVED_SETTLE: Duration = Duration::from_secs(5);
-/// How long its queued requests may still go to its last known pods.
+/// How long a removed revision's queued requests may still go to its last known pods.
 const REMOVED_DRAIN: Duration = Duration::from_secs(10);
+/// The delay between attempts to bind a port.
 const BIND_RETRY: Duration = Duration::from_secs(1);
 
+/// The open ports. Each port runs as a task, and closes when its `removed` token is cancelled or the process drains.
 pub(crate) struct Ports {
     pub(crate) activator: Activator,
     workers: Workers,
+    /// The shutdown of the whole activator.
     process: Shutdown,
-    /// Tracks the ingress ports that are not internal.
+    /// Tracks the tasks of the ingress ports that are not internal.
     public: Shutdown,
-    /// Closes an ingress port; by number and whether it speaks TLS.
-    ingress: BTreeMap<(u16, bool), CancellationToken>,
-    /// Closes an additional port; by its number and its revision's.
-    additional: BTreeMap<(u16, u64), CancellationToken>,
+    /// The `removed` token of each ingress port.
+    ingress: BTreeMap<IngressPort, CancellationToken>,
+    /// The `removed` token of each additional port.
+    additional: BTreeMap<AdditionalPort, CancellationToken>,
+}
+
+/// Identifies an ingress port. A port is reopened when it changes between TLS and clear text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct IngressPort {
+    number: u16,
+    tls: bool,
+}
+
+/// Identifies an additional port of a revision.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AdditionalPort {
+    number: u16,
+    /// The revision's serial number, which differs for a recreated revision.
+    revision: u64,
+}
+
+/// A socket from [`Activator::provide_socket`].
+pub(crate) struct ProvidedSocket {
+    pub(crate) socket: TcpListener,
+    /// Whether the socket stays open in a drain until the public ports have finished.
+    pub(crate) is_internal: bool,
 }
 
 impl Ports {
@@ -52,114 +77,134 @@ impl Ports {
 
     /// Serves the revision's port, if it has one, and retires the revision after its removal.
     pub(crate) fn open_revision(&self, revision: &Arc<Revision>) {
-        let Some((bind, port)) = self.activator.shared.config.own_ports.zip(revision.port.as_ref()) else { return };
-        let serving = self.serve(
-            (bind, port.number).into(),
-            Listener::Revision(revision.clone()),
-            revision.removed.clone(),
-            None,
-        );
+        let Some(ip) = self.activator.shared.config.own_ports else { return };
+        let Some(port) = &revision.port else { return };
+        let listener = Listener::Revision(revision.clone());
+        let serving = self.serve(SocketAddr::new(ip, port.number), listener, revision.removed.clone(), None);
         let revision = revision.clone();
         let process = self.process.clone();
         self.process.spawn(async move {
             let connections = serving.await;
-            let retired = async {
-                revision.removed.cancelled().await;
-                if !revision.is_at_zero() {
-                    let _ = timeout(REMOVED_DRAIN, connections.finished()).await;
-                }
-                revision.retire();
-                connections.finished().await;
-            };
             tokio::select! {
                 biased;
-                () = retired => {}
-                () = finish(&connections, &process) => {}
+                () = retire_after_removal(&revision, &connections) => {}
+                () = finish_connections(&connections, &process) => {}
             }
         });
     }
 
     /// Opens and closes additional ports to match `wanted`, whose revisions must be in the table already.
     pub(crate) fn set_additional(&mut self, wanted: &BTreeMap<RevisionId, Vec<u16>>) {
-        let Some(bind) = self.activator.shared.config.own_ports else { return };
+        let Some(ip) = self.activator.shared.config.own_ports else { return };
         let table = self.activator.shared.table.load();
-        let mut ports = Vec::new();
+        let mut unwanted = std::mem::take(&mut self.additional);
         for (id, numbers) in wanted {
             let Some(revision) = table.revisions.get(id) else { continue };
-            ports.extend(numbers.iter().map(|&number| ((number, revision.number), revision)));
+            for &number in numbers {
+                let port = AdditionalPort { number, revision: revision.number };
+                let removed = match unwanted.remove(&port) {
+                    Some(removed) => removed,
+                    None => self.open_additional(SocketAddr::new(ip, number), revision),
+                };
+                self.additional.insert(port, removed);
+            }
         }
-        let open = std::mem::take(&mut self.additional);
-        self.additional = reconcile(open, ports, |(number, _), revision, removed| {
-            let listener = Listener::Additional(revision.clone(), number);
-            let serving = self.serve((bind, number).into(), listener, removed, None);
-            let process = self.process.clone();
-            self.process.spawn(async move { finish(&serving.await, &process).await });
-        });
+        unwanted.values().for_each(CancellationToken::cancel);
+    }
+
+    /// Opens an additional port, and returns the token that closes it.
+    fn open_additional(&self, address: SocketAddr, revision: &Arc<Revision>) -> CancellationToken {
+        let removed = CancellationToken::new();
+        let listener = Listener::Additional(revision.clone(), address.port());
+        let serving = self.serve(address, listener, removed.clone(), None);
+        let process = self.process.clone();
+        self.process.spawn(async move { finish_connections(&serving.await, &process).await });
+        removed
     }
 
     /// Opens and closes ingress ports to match `config`.
     pub(crate) fn set_ingress(&mut self, config: &RouteConfig) {
-        let Some(bind) = self.activator.shared.config.routes.as_ref().map(|routes| routes.bind) else { return };
-        let ports = config.ports.iter().map(|(&port, spec)| ((port, spec.tls), ()));
-        let open = std::mem::take(&mut self.ingress);
-        self.ingress = reconcile(open, ports, |(port, tls), (), removed| {
-            let provided = self.activator.shared.provided.lock().remove(&port);
-            let sockets = provided.map_or_else(|| vec![None], |sockets| sockets.into_iter().map(Some).collect());
-            sockets.into_iter().for_each(|socket| self.open_ingress((bind, port).into(), tls, removed.clone(), socket));
-        });
+        let Some(routes) = &self.activator.shared.config.routes else { return };
+        let mut unwanted = std::mem::take(&mut self.ingress);
+        for (&number, spec) in &config.ports {
+            let port = IngressPort { number, tls: spec.tls };
+            let removed = match unwanted.remove(&port) {
+                Some(removed) => removed,
+                None => self.open_ingress(SocketAddr::new(routes.bind, number), spec.tls),
+            };
+            self.ingress.insert(port, removed);
+        }
+        unwanted.values().for_each(CancellationToken::cancel);
     }
 
-    fn open_ingress(
+    /// Opens an ingress port on the sockets provided for it, or else at `address`. Returns the token that closes it.
+    fn open_ingress(&self, address: SocketAddr, tls: bool) -> CancellationToken {
+        let removed = CancellationToken::new();
+        let provided = self.activator.shared.provided_sockets.lock().remove(&address.port());
+        match provided {
+            Some(sockets) => {
+                for socket in sockets {
+                    self.spawn_ingress(address, tls, removed.clone(), Some(socket));
+                }
+            }
+            None => self.spawn_ingress(address, tls, removed.clone(), None),
+        }
+        removed
+    }
+
+    /// Starts the task that serves one socket of an ingress port.
+    fn spawn_ingress(
         &self,
         address: SocketAddr,
         tls: bool,
         removed: CancellationToken,
-        provided: Option<(TcpListener, bool)>,
+        provided: Option<ProvidedSocket>,
     ) {
         let port = address.port();
-        let internal = provided.as_ref().is_some_and(|(_, internal)| *internal);
+        let is_internal = provided.as_ref().is_some_and(|provided| provided.is_internal);
         let serving = self.serve(address, Listener::Ingress { port, tls }, removed, provided);
         let process = self.process.clone();
-        let served = async move { finish(&serving.await, &process).await };
-        if internal {
-            self.process.spawn(served);
+        let task = async move { finish_connections(&serving.await, &process).await };
+        if is_internal {
+            self.process.spawn(task);
         } else {
-            self.process.spawn(self.public.track(served));
+            self.process.spawn(self.public.track(task));
             tracing::info!(port, tls, "opening an ingress port");
         }
     }
 
-    /// Accepts until the port is `removed` or the process drains, and returns its draining connections.
+    /// Binds a port. The returned future accepts connections until the port is `removed` or the process drains, and
+    /// then yields the connections that are still draining.
     fn serve(
         &self,
         address: SocketAddr,
         listener: Listener,
         removed: CancellationToken,
-        provided: Option<(TcpListener, bool)>,
+        provided: Option<ProvidedSocket>,
     ) -> impl Future<Output = Shutdown> + use<> {
-        let shared = Arc::new(self.activator.shared.for_listener(listener));
-        let mut settings = shared.config.serve.clone();
+        let scope = Arc::new(self.activator.shared.for_listener(listener));
+        let mut settings = scope.config.serve.clone();
         let mut settle = REMOVED_SETTLE;
-        if shared.is_ingress() {
-            settings.head_timeout = shared.config.ingress.header_timeout;
+        if scope.is_ingress() {
+            settings.head_timeout = scope.config.ingress.header_timeout;
             settle = Duration::ZERO;
         }
-        let (socket, internal) = provided.unzip();
-        let outlasts = (internal == Some(true)).then(|| self.public.clone());
-        // Bound here, so that the port is open when the activator reports ready.
-        let mut bound = bind(&shared, address, socket);
+        let is_internal = provided.as_ref().is_some_and(|provided| provided.is_internal);
+        // The first attempt is made outside the future, so that the port is open when the activator reports ready.
+        let mut bound = bind(&scope, address, provided.map(|provided| provided.socket));
         let workers = self.workers.clone();
         let process = self.process.clone();
+        let public = self.public.clone();
         let connections = Shutdown::new();
-        let announced = shared.terminating.child_token();
+        let announced = scope.terminating.child_token();
         async move {
             let port = loop {
                 match bound {
-                    Ok(port) => break drain::announcing(port.lingering(LINGER), &shared, announced.clone()),
+                    Ok(port) => break drain::with_announcement(port.lingering(LINGER), &scope, announced.clone()),
                     Err(error) => tracing::error!(%address, %error, "cannot listen; retrying"),
                 }
                 tokio::select! {
-                    () = sleep(BIND_RETRY) => bound = bind(&shared, address, None),
+                    () = sleep(BIND_RETRY) => bound = bind(&scope, address, None),
                     () = removed.cancelled() => return connections,
                     () = process.draining() => return connections,
                 }
@@ -170,61 +215,61 @@ impl Ports {
                         announced.cancel();
                         sleep(settle).await;
                     }
-                    () = process.draining() => if let Some(public) = &outlasts {
+                    // Requests on the public ports may depend on an internal port, so the internal port closes last.
+                    () = process.draining() => if is_internal {
                         announced.cancel();
                         public.finished().await;
                     },
                 }
                 connections.drain();
             };
-            let service = Proxy(Activator { shared: shared.clone() });
+            let service = Proxy(Activator { shared: scope.clone() });
             tokio::join!(closing, service.serve(port, workers, settings, connections.clone()));
-            shared.sockets.release(address);
+            scope.keeper.release(address);
             connections
         }
     }
 }
 
-/// Keeps the `open` ports that are `wanted`, starts the missing ones and closes the rest. Returns what closes each.
-fn reconcile<K: Copy + Ord, T>(
-    mut open: BTreeMap<K, CancellationToken>,
-    wanted: impl IntoIterator<Item = (K, T)>,
-    start: impl Fn(K, T, CancellationToken),
-) -> BTreeMap<K, CancellationToken> {
-    let mut next = BTreeMap::new();
-    for (key, port) in wanted {
-        let removed = open.remove(&key).unwrap_or_else(|| {
-            let removed = CancellationToken::new();
-            start(key, port, removed.clone());
-            removed
-        });
-        next.insert(key, removed);
-    }
-    open.values().for_each(CancellationToken::cancel);
-    next
-}
-
-fn bind(shared: &Arc<Scope>, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {
-    let socket = || match provided {
-        Some(socket) => Ok(socket),
-        // Only a pod, where revisions have their own ports, has a keeper. On a shared host anybody could pose as one.
-        None if shared.config.own_ports.is_some() => shared.sockets.listen(address),
-        None => listen(address),
+/// Opens the port for the listener of `scope`, with the TLS and the settings of an ingress port if it is one.
+fn bind(scope: &Scope, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {
+    let Listener::Ingress { port: number, tls } = scope.listener else {
+        return Ok(open_socket(scope, address, provided)?.into());
     };
-    let Listener::Ingress { port, tls } = shared.listener else { return Ok(socket()?.into()) };
-    let listener = if tls {
-        let all = shared.all.clone();
-        let acceptor = Acceptor::by_name(move |name| all.table.load().ports.get(&port)?.certificate(name));
+    let port = if tls {
+        let state = scope.state.clone();
+        let acceptor = Acceptor::by_name(move |name| state.table.load().ports.get(&number)?.certificate(name));
         let acceptor = acceptor.map_err(io::Error::other)?;
-        Port::with_tls(socket()?, acceptor)
+        Port::with_tls(open_socket(scope, address, provided)?, acceptor)
     } else {
-        socket()?.into()
+        open_socket(scope, address, provided)?.into()
     };
-    let settings = &shared.config.ingress;
-    Ok(listener.with_idle_timeout(settings.idle_timeout).behind(settings.proxy_protocol_from.clone()))
+    let settings = &scope.config.ingress;
+    Ok(port.with_idle_timeout(settings.idle_timeout).behind(settings.proxy_protocol_from.clone()))
 }
 
-async fn finish(connections: &Shutdown, process: &Shutdown) {
+/// Returns the `provided` socket, the keeper's socket for `address`, or a new one.
+fn open_socket(scope: &Scope, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<TcpListener> {
+    if let Some(socket) = provided {
+        return Ok(socket);
+    }
+    // The keeper is asked only in a pod, where revisions have their own ports. On a shared host, any process could
+    // pose as the keeper.
+    if scope.config.own_ports.is_some() { scope.keeper.listen(address) } else { listen(address) }
+}
+
+/// Waits for the revision's removal, gives its requests time to finish if it has pods, and then retires it.
+async fn retire_after_removal(revision: &Revision, connections: &Shutdown) {
+    revision.removed.cancelled().await;
+    if !revision.is_at_zero() {
+        let _ = timeout(REMOVED_DRAIN, connections.finished()).await;
+    }
+    revision.retire();
+    connections.finished().await;
+}
+
+/// Waits for `connections` to finish, and stops them if the process stops first.
+async fn finish_connections(connections: &Shutdown, process: &Shutdown) {
     tokio::select! {
         () = connections.finished() => {}
         () = process.stopping() => connections.stop(),

@@ -1,4 +1,4 @@
-//! What releases made public and the product no longer uses. It converts to the current model.
+//! The API that releases made public and the product no longer uses, as conversions to the current types.
 
 pub(crate) mod config;
 pub(crate) mod env;
@@ -20,19 +20,27 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
+/// What [`run`] needs from its program.
 pub struct Links {
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
-    /// The threads that serve its connections.
+    /// The threads that serve connections.
     pub workers: Workers,
 }
 
-/// What the released setters have been given. The first call of each counts.
+/// The values that the released setters have been given. Only the first call of each setter has an effect.
 #[derive(Default)]
 pub(crate) struct Inputs {
-    frontends: OnceLock<(watch::Receiver<Arc<Frontends>>, IpAddr)>,
-    routes: OnceLock<(watch::Receiver<Arc<RouteConfig>>, IpAddr)>,
+    frontends: OnceLock<Served<Frontends>>,
+    routes: OnceLock<Served<RouteConfig>>,
     ingress: OnceLock<IngressSettings>,
     roots: OnceLock<Roots>,
+}
+
+/// A source of ports to serve, and the address on which they listen.
+struct Served<T> {
+    updates: watch::Receiver<Arc<T>>,
+    bind: IpAddr,
 }
 
 impl Activator {
@@ -44,12 +52,12 @@ impl Activator {
 
     /// Makes [`run`] follow these routes and listen on `bind` at their ports. Call it before [`run`].
     pub fn serve_routes(&self, routes: watch::Receiver<Arc<RouteConfig>>, bind: IpAddr) {
-        let _ = self.shared.released.routes.set((routes, bind));
+        let _ = self.shared.released.routes.set(Served { updates: routes, bind });
     }
 
     /// Makes [`run`] listen on `bind` at the port of each revision's frontend.
     pub fn listen_per_revision(&self, frontends: watch::Receiver<Arc<Frontends>>, bind: IpAddr) {
-        let _ = self.shared.released.frontends.set((frontends, bind));
+        let _ = self.shared.released.frontends.set(Served { updates: frontends, bind });
     }
 
     /// Replaces the default settings of the ingress ports. Call it before [`run`].
@@ -57,7 +65,8 @@ impl Activator {
         let _ = self.shared.released.ingress.set(settings.without_blanket_trust());
     }
 
-    /// Makes it use TLS to pods at Knative's TLS ports, and verify them against `roots`. Call it before [`run`].
+    /// Makes the activator use TLS to pods at Knative's TLS ports, and verify them against `roots`. Call it before
+    /// [`run`].
     pub fn verify_pods(&self, roots: Roots) {
         let _ = self.shared.released.roots.set(roots);
     }
@@ -68,13 +77,13 @@ impl Activator {
         self.shared.tunnels_must_start.store(true, Ordering::Relaxed);
     }
 
-    /// The same activator, with the setters' values in its settings.
+    /// Returns the same activator, with the setters' values in its settings.
     fn with_inputs(&self, routes: Option<Routes>) -> Activator {
         let inputs = &self.shared.released;
         let mut config = crate::config::Config::clone(&self.shared.config);
         config.routes = routes.or(config.routes);
-        if let Some((_, bind)) = inputs.frontends.get() {
-            config.own_ports = Some(*bind);
+        if let Some(frontends) = inputs.frontends.get() {
+            config.own_ports = Some(frontends.bind);
         }
         if let Some(ingress) = inputs.ingress.get() {
             config.ingress = ingress.clone();
@@ -82,22 +91,28 @@ impl Activator {
         if let Some(roots) = inputs.roots.get() {
             config.pod_roots = Some(roots.clone());
         }
-        let scope = Scope { all: self.shared.all.clone(), config: Arc::new(config), listener: Listener::Shared };
+        let scope = Scope { state: self.shared.state.clone(), config: Arc::new(config), listener: Listener::Shared };
         Activator { shared: Arc::new(scope) }
     }
 }
 
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers }: Links, shutdown: Shutdown) {
+    let served_routes = activator.shared.released.routes.get();
+    let released_routes = match served_routes {
+        Some(routes) => routes.updates.clone(),
+        None => serve::unchanging(Arc::default()),
+    };
     let shared = activator.shared.clone();
     let mut converter = Converter::default();
-    let (routes, bind) = activator.shared.released.routes.get().cloned().unzip();
-    let (world, routes) =
-        bridge::mirror(world, routes.unwrap_or_else(|| watch::channel(Arc::default()).1), move |snapshot| {
-            let frontends = shared.released.frontends.get().map(|(all, _)| all.borrow().clone());
-            converter.import(snapshot, &frontends.unwrap_or_default())
-        });
-    let routes = bind.map(|bind| Routes::new(bridge::convert(routes.clone(), routes::released::import), bind));
-    let current = move || activator.with_inputs(routes.clone());
-    serve::run_reconfigurable(current, sockets, serve::Links { world, workers }, shutdown).await;
+    let (world, mirrored_routes) = bridge::mirror(world, released_routes, move |snapshot| {
+        let frontends = shared.released.frontends.get().map(|frontends| frontends.updates.borrow().clone());
+        converter.import(snapshot, &frontends.unwrap_or_default())
+    });
+    let routes = served_routes.map(|served| {
+        let converted = bridge::convert(mirrored_routes.clone(), routes::released::import);
+        Routes::new(converted, served.bind)
+    });
+    let links = serve::Links { world, workers };
+    serve::run_reconfigurable(move || activator.with_inputs(routes.clone()), sockets, links, shutdown).await;
 }

@@ -9,7 +9,9 @@ use runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+/// What [`run`] needs from its program.
 pub struct Links {
+    /// The platform's snapshots.
     pub world: watch::Receiver<Arc<Snapshot>>,
     /// The threads that serve connections.
     pub workers: Workers,
@@ -20,36 +22,42 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
     run_reconfigurable(move || activator.clone(), sockets, links, shutdown).await;
 }
 
-/// [`run`] for the released setters, which may be called on a running activator. `current` is asked for the
-/// activator and its settings before each snapshot.
+/// Implements [`run`]. The released setters may change the settings of a running activator, so `current_activator` is
+/// called again before each snapshot is applied.
 pub(crate) async fn run_reconfigurable(
-    current: impl Fn() -> Activator + Send + 'static,
+    current_activator: impl Fn() -> Activator + Send + 'static,
     sockets: Sockets,
     links: Links,
     shutdown: Shutdown,
 ) {
-    let activator = current();
-    let none = || watch::channel(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })).1;
-    let routes = activator.shared.config.routes.as_ref().map_or_else(none, |routes| routes.config.clone());
-    let repeating = activator
-        .shared
-        .behavior
-        .repeat_pokes
-        .then(|| critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), links.world.clone())));
-    let following =
-        critical::spawn("snapshot", sync::run(current, links.world, routes, links.workers.clone(), shutdown.clone()));
-    let reporting = critical::spawn("report", stats::report::run(activator.clone()));
-    let poking = critical::spawn("first request", stats::report::send_pending_pokes(activator.clone()));
-    let settings = activator.shared.config.serve.clone();
-    let mut serving = Vec::new();
-    for listener in sockets.serving {
-        let listener = drain::announcing(listener, &activator.shared, activator.shared.terminating.clone());
-        let service = proxy::service::Proxy(activator.clone());
-        let served = service.serve(listener, links.workers.clone(), settings.clone(), shutdown.clone());
-        serving.push(critical::spawn("listener", served));
+    let activator = current_activator();
+    let Links { world, workers } = links;
+    let routes = match &activator.shared.config.routes {
+        Some(routes) => routes.config.clone(),
+        // The activator counts as synced only once its routes have a version above 0.
+        None => unchanging(Arc::new(RouteConfig { version: 1, ..RouteConfig::default() })),
+    };
+
+    let mut background_tasks = Vec::new();
+    if activator.shared.behavior.repeat_pokes {
+        background_tasks.push(critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), world.clone())));
     }
+    background_tasks.extend([
+        critical::spawn("snapshot", sync::run(current_activator, world, routes, workers.clone(), shutdown.clone())),
+        critical::spawn("report", stats::report::run(activator.clone())),
+        critical::spawn("first request", stats::report::send_pending_pokes(activator.clone())),
+    ]);
+    let settings = activator.shared.config.serve.clone();
+    let mut listeners = Vec::new();
+    for port in sockets.serving {
+        let port = drain::with_announcement(port, &activator.shared, activator.shared.terminating.clone());
+        let service = proxy::service::Proxy(activator.clone());
+        let serving = service.serve(port, workers.clone(), settings.clone(), shutdown.clone());
+        listeners.push(critical::spawn("listener", serving));
+    }
+
     shutdown.draining().await;
-    for listener in serving {
+    for listener in listeners {
         let _ = listener.await;
     }
     tokio::select! {
@@ -57,11 +65,16 @@ pub(crate) async fn run_reconfigurable(
         () = shutdown.stopping() => {}
     }
     activator.shared.tunnels.stop();
-    if let Some(repeating) = repeating {
-        repeating.abort();
+    for task in background_tasks {
+        task.abort();
     }
-    following.abort();
-    reporting.abort();
-    poking.abort();
-    activator.shared.table.all().iter().for_each(|revision| revision.stop_probing());
+    for revision in activator.shared.table.all() {
+        revision.stop_probing();
+    }
+}
+
+/// Returns a receiver that always holds `value`.
+pub(crate) fn unchanging<T>(value: T) -> watch::Receiver<T> {
+    let (_, receiver) = watch::channel(value);
+    receiver
 }

@@ -1,4 +1,6 @@
-//! The route table's one writer: applies the platform's snapshots and routes, and opens their ports.
+//! Applies the platform's snapshots and routes to the route table, and opens their ports.
+//!
+//! Nothing else writes the table.
 
 use crate::Activator;
 use crate::ports::Ports;
@@ -20,21 +22,22 @@ use tokio::sync::watch;
 /// How long a removed upstream keeps its endpoints, for requests that were routed just before.
 const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
 
-/// Follows the platform until it ends. `current` gives the activator whose settings new revisions and ports get.
+/// Applies the platform's updates until it stops publishing snapshots. New revisions and ports get the settings of the
+/// activator that `current_activator` returns at that time.
 pub(crate) async fn run(
-    current: impl Fn() -> Activator,
+    current_activator: impl Fn() -> Activator,
     mut world: watch::Receiver<Arc<Snapshot>>,
     mut routes: watch::Receiver<Arc<RouteConfig>>,
     workers: Workers,
     shutdown: Shutdown,
 ) {
-    let activator = current();
+    let activator = current_activator();
     let shared = activator.shared.clone();
     let mut ports = Ports::new(activator.clone(), workers.clone(), shutdown);
     let mut writer = Writer {
         activator,
         workers,
-        next_number: 0,
+        last_number: 0,
         snapshot: Arc::default(),
         config: Arc::default(),
         additional_ports: BTreeMap::new(),
@@ -43,9 +46,12 @@ pub(crate) async fn run(
         // Routes are published after their revisions, so they must be read before them.
         let config = routes.borrow_and_update().clone();
         let snapshot = world.borrow_and_update().clone();
-        writer.activator = current();
+        writer.activator = current_activator();
         ports.activator = writer.activator.clone();
-        writer.apply(&snapshot, &config).iter().for_each(|added| ports.open_revision(added));
+        let added = writer.apply(&snapshot, &config);
+        for revision in &added {
+            ports.open_revision(revision);
+        }
         ports.set_additional(&writer.additional_ports);
         ports.set_ingress(&config);
         shared.config.routes_applied.send_replace(config.version);
@@ -57,14 +63,17 @@ pub(crate) async fn run(
     }
 }
 
+/// Builds each version of the route table from the previous one.
 struct Writer {
     activator: Activator,
     workers: Workers,
-    next_number: u64,
-    /// The inputs that the table reflects.
+    /// The serial number of the revision that was created last.
+    last_number: u64,
+    /// The snapshot that was applied last.
     snapshot: Arc<Snapshot>,
+    /// The routes that were applied last.
     config: Arc<RouteConfig>,
-    /// Of the few revisions that have any, so that a snapshot needs no second pass over all of them.
+    /// The additional ports of the few revisions that have any. This map saves a second pass over each snapshot.
     additional_ports: BTreeMap<RevisionId, Vec<u16>>,
 }
 
@@ -72,71 +81,93 @@ impl Writer {
     /// Applies what has changed, and returns the new revisions.
     fn apply(&mut self, snapshot: &Arc<Snapshot>, config: &Arc<RouteConfig>) -> Vec<Arc<Revision>> {
         let mut table = Contents::clone(&self.activator.shared.table.load());
-        let (added, gone) = self.apply_revisions(snapshot, &mut table);
-        let set_rules = |revision: &Arc<Revision>| revision.rules.store(config.services.get(&revision.id).cloned());
-        added.iter().for_each(set_rules);
+        let added = self.update_revisions(snapshot, &table);
+        let removed = self.update_membership(snapshot, &added, &mut table);
+        for revision in &added {
+            set_service_rules(revision, config);
+        }
         if !Arc::ptr_eq(config, &self.config) {
-            let ids = config.services.keys().chain(self.config.services.keys());
-            ids.filter_map(|id| table.revisions.get(id)).for_each(set_rules);
-            self.apply_upstreams(config, &mut table);
+            // The old keys are visited too, so that a service loses the rules that were deleted.
+            for id in config.services.keys().chain(self.config.services.keys()) {
+                if let Some(revision) = table.revisions.get(id) {
+                    set_service_rules(revision, config);
+                }
+            }
+            self.update_upstreams(config, &mut table);
             table.set_ports(config);
         }
         self.activator.shared.table.store(table);
-        gone.iter().for_each(|revision| revision.remove());
+        for revision in &removed {
+            revision.remove();
+        }
         self.activator.shared.retirement.applied(snapshot.version);
         self.snapshot = snapshot.clone();
         self.config = config.clone();
         added
     }
 
-    /// Returns the revisions that were added, and those to remove.
-    fn apply_revisions(
-        &mut self,
-        snapshot: &Snapshot,
-        table: &mut Contents,
-    ) -> (Vec<Arc<Revision>>, Vec<Arc<Revision>>) {
+    /// Applies each view that has changed to its revision. Returns the revisions that had to be created, which are not
+    /// in `table` yet.
+    fn update_revisions(&mut self, snapshot: &Snapshot, table: &Contents) -> Vec<Arc<Revision>> {
         let mut added = Vec::new();
         for (id, view) in &snapshot.revisions {
-            if self.snapshot.revisions.get(id).is_some_and(|old| Arc::ptr_eq(old, view)) {
+            let is_unchanged = self.snapshot.revisions.get(id).is_some_and(|old_view| Arc::ptr_eq(old_view, view));
+            if is_unchanged {
                 continue;
             }
-            let existing = table.revisions.get(id).filter(|revision| revision.is_shown_by(view));
-            let revision = existing.cloned().unwrap_or_else(|| {
-                let revision = self.start_revision(id, view);
-                added.push(revision.clone());
-                revision
-            });
-            revision.apply(view);
+            match table.revisions.get(id) {
+                Some(revision) if revision.is_shown_by(view) => revision.apply(view),
+                _ => {
+                    let revision = self.start_revision(id, view);
+                    revision.apply(view);
+                    added.push(revision);
+                }
+            }
             if view.additional_ports.is_empty() {
                 self.additional_ports.remove(id);
             } else {
-                self.additional_ports
-                    .insert(id.clone(), view.additional_ports.iter().map(|port| port.number).collect());
+                let numbers = view.additional_ports.iter().map(|port| port.number).collect();
+                self.additional_ports.insert(id.clone(), numbers);
             }
         }
         self.additional_ports.retain(|id, _| snapshot.revisions.contains_key(id));
-        let previous = &self.snapshot;
-        if added.is_empty()
-            && snapshot.revisions.len() == previous.revisions.len()
-            && snapshot.routes == previous.routes
-        {
-            return Default::default();
-        }
-        let (mut live, gone): (Vec<_>, Vec<_>) =
-            table.revisions.all().cloned().partition(|revision| {
-                snapshot.revisions.get(&revision.id).is_some_and(|view| revision.is_shown_by(view))
-            });
-        live.extend_from_slice(&added);
-        table.revisions = Arc::new(table.revisions.next(live, &gone, &snapshot.routes));
-        (added, gone)
+        added
     }
 
-    fn apply_upstreams(&mut self, config: &RouteConfig, table: &mut Contents) {
+    /// Updates which revisions and hosts `table` has. Returns the revisions that the snapshot no longer shows.
+    fn update_membership(
+        &self,
+        snapshot: &Snapshot,
+        added: &[Arc<Revision>],
+        table: &mut Contents,
+    ) -> Vec<Arc<Revision>> {
+        let has_same_revisions = added.is_empty() && snapshot.revisions.len() == self.snapshot.revisions.len();
+        if has_same_revisions && snapshot.routes == self.snapshot.routes {
+            return Vec::new();
+        }
+        let mut live = Vec::new();
+        let mut removed = Vec::new();
+        for revision in table.revisions.all() {
+            match snapshot.revisions.get(&revision.id) {
+                Some(view) if revision.is_shown_by(view) => live.push(revision.clone()),
+                _ => removed.push(revision.clone()),
+            }
+        }
+        live.extend_from_slice(added);
+        table.revisions = Arc::new(table.revisions.next(live, &removed, &snapshot.routes));
+        removed
+    }
+
+    /// Updates the plain upstreams of `table`. An upstream whose protocol has changed is removed and created again.
+    fn update_upstreams(&mut self, config: &RouteConfig, table: &mut Contents) {
         if config.upstreams == self.config.upstreams {
             return;
         }
         let upstreams = Arc::make_mut(&mut table.upstreams);
-        let removed = upstreams.extract_if(|name, old| config.upstreams.get(name).map(|new| new.protocol) != old.plain);
+        let removed = upstreams.extract_if(|name, upstream| {
+            let new_protocol = config.upstreams.get(name).map(|spec| spec.protocol);
+            new_protocol != upstream.plain
+        });
         for (_, upstream) in removed {
             tokio::spawn(async move {
                 tokio::time::sleep(UPSTREAM_GRACE).await;
@@ -144,13 +175,17 @@ impl Writer {
             });
         }
         for (name, spec) in &config.upstreams {
-            if self.config.upstreams.get(name) != Some(spec) {
-                let create = || Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, None)));
-                plain::set_endpoints(upstreams.entry(name.clone()).or_insert_with(create), &spec.endpoints);
+            if self.config.upstreams.get(name) == Some(spec) {
+                continue;
             }
+            let upstream = upstreams.entry(name.clone()).or_insert_with(|| {
+                Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, None)))
+            });
+            plain::set_endpoints(upstream, &spec.endpoints);
         }
     }
 
+    /// Creates a revision that Zeroscale scales. In a cluster, this also starts probing its pods.
     fn start_revision(&mut self, id: &RevisionId, view: &ServiceView) -> Arc<Revision> {
         let config = &self.activator.shared.config;
         let budget = &self.activator.shared.probe_budget;
@@ -166,11 +201,17 @@ impl Writer {
         revision
     }
 
+    /// Creates the state of a revision or of a plain upstream.
     fn create(&mut self, id: RevisionId, view: &ServiceView, readiness: Option<Box<Readiness>>) -> Revision {
         let shared = &self.activator.shared;
         let config = &self.activator.shared.config;
         let held = (config.as_ref(), shared.budgets.part(config));
-        self.next_number += 1;
-        Revision::new(id, view, self.next_number, held, &shared.retirement, readiness, shared.metrics.clone())
+        self.last_number += 1;
+        Revision::new(id, view, self.last_number, held, &shared.retirement, readiness, shared.metrics.clone())
     }
+}
+
+/// Gives `revision` the rules that `config` has for its service, or none.
+fn set_service_rules(revision: &Revision, config: &RouteConfig) {
+    revision.rules.store(config.services.get(&revision.id).cloned());
 }

@@ -1,4 +1,6 @@
-//! Repeats a poke at zero until a pod appears or the platform reports why none can: a poke may be lost.
+//! Repeats the poke for a revision at zero, because a poke may be lost.
+//!
+//! The pokes go on, with backoff, until a pod appears or the platform reports why none can.
 
 use crate::Activator;
 use crate::stats::report;
@@ -10,54 +12,59 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The first pause; it doubles up to [`PAUSE_MAX`].
-const PAUSE: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How often the revisions are checked. A revision's delay between pokes starts at this value and doubles with each
+/// poke.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The longest delay between two pokes for one revision.
+const DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// A revision's next poke.
-struct Due {
-    at: Instant,
-    pause: Duration,
+/// The backoff of one revision's pokes.
+struct Backoff {
+    next_poke_at: Instant,
+    delay: Duration,
 }
 
-/// Sends all due pokes in one message, and sleeps while nothing is queued at zero.
+/// Sends all pokes that are due in one message. The task sleeps while no request is queued at zero.
 pub(crate) async fn run(activator: Activator, world: watch::Receiver<Arc<Snapshot>>) {
-    let mut pending: HashMap<RevisionId, Due> = HashMap::new();
+    let mut backoffs: HashMap<RevisionId, Backoff> = HashMap::new();
     loop {
-        if pending.is_empty() {
+        if backoffs.is_empty() {
             activator.shared.waits.notified().await;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(CHECK_EVERY).await;
         let snapshot = world.borrow().clone();
         let now = Instant::now();
-        // A queued request is counted, so its revision is tracked.
-        let waiting: HashSet<RevisionId> = activator
-            .shared
-            .tracked
-            .all()
-            .into_iter()
-            .filter(|revision| revision.is_waited_for())
-            .map(|revision| revision.id.clone())
-            .filter(|id| snapshot.revisions.get(id).is_none_or(|view| shows_no_reaction(view)))
-            .collect();
-        pending.retain(|revision, _| waiting.contains(revision));
-        let mut again = Vec::new();
-        for revision in waiting {
-            let due = pending.entry(revision.clone()).or_insert(Due { at: now, pause: PAUSE });
-            if due.at <= now {
-                due.pause = (due.pause * 2).min(PAUSE_MAX);
-                due.at = now + due.pause;
-                again.push(revision);
+        let revisions = revisions_to_wake(&activator, &snapshot);
+        backoffs.retain(|revision, _| revisions.contains(revision));
+        let mut due = Vec::new();
+        for revision in revisions {
+            let backoff = backoffs.entry(revision.clone()).or_insert(Backoff { next_poke_at: now, delay: CHECK_EVERY });
+            if backoff.next_poke_at <= now {
+                backoff.delay = (backoff.delay * 2).min(DELAY_MAX);
+                backoff.next_poke_at = now + backoff.delay;
+                due.push(revision);
             }
         }
-        if !again.is_empty() {
-            report::poke_again(&activator, again);
+        if !due.is_empty() {
+            report::poke_again(&activator, due);
         }
     }
 }
 
-/// Nothing shows that a pod is wanted.
-fn shows_no_reaction(view: &ServiceView) -> bool {
-    let made = view.pods.iter().any(|pod| !pod.is_leaving());
-    !made && view.over_limit == 0 && view.trouble.is_none()
+/// Returns the revisions that have queued requests, but for which `snapshot` shows no effect of a poke.
+fn revisions_to_wake(activator: &Activator, snapshot: &Snapshot) -> HashSet<RevisionId> {
+    // A revision with a queued request is always tracked, so the others need no check.
+    let tracked = activator.shared.tracked.all();
+    tracked
+        .into_iter()
+        .filter(|revision| revision.is_waited_for())
+        .map(|revision| revision.id.clone())
+        .filter(|id| !snapshot.revisions.get(id).is_some_and(|view| has_ordered_pod(view)))
+        .collect()
+}
+
+/// Returns whether a pod has been ordered: it exists, waits for room, or has failed to start.
+fn has_ordered_pod(view: &ServiceView) -> bool {
+    let has_pod = view.pods.iter().any(|pod| !pod.is_leaving());
+    has_pod || view.over_limit > 0 || view.trouble.is_some()
 }

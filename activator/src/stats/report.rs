@@ -1,5 +1,8 @@
-//! Reports each revision's load every second, and pokes the autoscaler for what cannot wait.
+//! Reports each revision's load every second, and pokes the autoscaler about load that cannot wait.
+//!
+//! A regular report leaves out the requests that pokes have announced, so those pokes must be sent before it.
 
+use super::tracked::Activity;
 use crate::Activator;
 use crate::revision::Revision;
 use http_proxy::server::worker::Worker;
@@ -14,69 +17,111 @@ use tokio::sync::Notify;
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
-/// Pokes for revisions with pods are batched this long. No request waits for them, and with 10,000
-/// revisions they would cost a message every few requests.
+/// How long pokes for revisions with pods are collected into one batch. No request waits for these pokes, and with
+/// 10,000 revisions they would otherwise cost a message every few requests.
 const POKE_DELAY: Duration = Duration::from_millis(20);
-
-/// A batch of this size is sent at once.
+/// The number of collected pokes at which the batch is sent at once.
 const PENDING_MAX: usize = 1024;
-/// How long a burst may gather before it is reported.
+
+/// How long a burst may grow before it is reported.
 const BURST_DELAY: Duration = Duration::from_millis(5);
 /// The shortest time between two reports of a burst.
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The load in a repeated poke. The request has been counted already, so the values are tiny. They are not zero,
+/// because the autoscaler would ignore that.
+const STILL_WAITING: MeterReport = MeterReport { average_concurrency: 1e-6, request_count: 1e-6, drop: false };
+
+/// The pokes that [`poke_soon`] has collected.
 #[derive(Default)]
 pub(crate) struct PendingPokes {
     stats: Mutex<Vec<(RevisionId, Stat)>>,
-    some: Notify,
+    /// Notified when the first poke of a batch arrives.
+    batch_started: Notify,
+}
+
+/// Sends a report every second. In a cluster, the task sleeps while no revision is tracked.
+pub(crate) async fn run(activator: Activator) {
+    // Outside a cluster, requests on the direct path are in flight although their revision is not tracked.
+    let tracks_all_requests = activator.shared.config.cluster.is_some();
+    let mut ticks = clock::ticks(REPORT_EVERY, Duration::ZERO);
+    loop {
+        ticks.tick().await;
+        let is_any_tracked = send_report(&activator, tracks_all_requests);
+        if tracks_all_requests && !is_any_tracked {
+            activator.shared.tracked.wait_for_addition().await;
+            // A new timer starts at the next second, whereas the old one would catch up on the missed ticks.
+            ticks = clock::ticks(REPORT_EVERY, Duration::ZERO);
+        }
+    }
+}
+
+/// Reports the past second and updates the gauges. Returns whether any revision is still tracked.
+fn send_report(activator: &Activator, tracks_all_requests: bool) -> bool {
+    let shared = &activator.shared;
+    let mut stats = Vec::new();
+    let mut in_flight = 0;
+    let mut has_queued_requests = false;
+    let is_any_tracked = shared.tracked.visit_and_prune(|revision| {
+        let (running, queued) = revision.level();
+        in_flight += running;
+        let Some(report) = revision.tick() else { return Activity::Idle };
+        has_queued_requests |= queued > 0;
+        stats.push((revision.id.clone(), to_stat(activator, &report)));
+        if report.drop { Activity::Idle } else { Activity::Busy }
+    });
+    if !tracks_all_requests {
+        in_flight = shared.table.all().iter().map(|revision| revision.in_flight()).sum();
+    }
+    shared.metrics.update_gauges(shared.budgets.requests.used(), in_flight);
+    if has_queued_requests {
+        // A revision may have lost its pods since its poke, and then the poke must be repeated.
+        shared.waits.notify_one();
+    }
+    flush_pokes(activator);
+    if !stats.is_empty() {
+        shared.stats.send(StatBatch { at: clock::now(), stats, poke: false });
+    }
+    is_any_tracked
 }
 
 /// Reports a revision's first request at once.
 pub(crate) fn poke(activator: &Activator, revision: &Revision) {
-    announce(activator, revision, &MeterReport::ANNOUNCEMENT);
+    send_poke(activator, revision, &MeterReport::ANNOUNCEMENT);
 }
 
-/// [`poke`] for a revision that has pods.
+/// Reports the first request of a revision that has pods, with the next batch of pokes.
 pub(crate) fn poke_soon(activator: &Activator, revision: &Revision) {
     let pending_pokes = &activator.shared.pending_pokes;
-    let first = (revision.id.clone(), stat(activator, &MeterReport::ANNOUNCEMENT));
-    let waiting = {
+    let poke = (revision.id.clone(), to_stat(activator, &MeterReport::ANNOUNCEMENT));
+    let batch_size = {
         let mut stats = pending_pokes.stats.lock();
-        stats.push(first);
+        stats.push(poke);
         stats.len()
     };
-    match waiting {
-        1 => pending_pokes.some.notify_one(),
-        PENDING_MAX.. => flush_pokes(activator),
-        _ => {}
+    if batch_size == 1 {
+        pending_pokes.batch_started.notify_one();
+    } else if batch_size >= PENDING_MAX {
+        flush_pokes(activator);
     }
 }
 
-/// Sends the batches of [`poke_soon`].
+/// Sends each batch that [`poke_soon`] starts, after [`POKE_DELAY`].
 pub(crate) async fn send_pending_pokes(activator: Activator) {
     loop {
-        activator.shared.pending_pokes.some.notified().await;
+        activator.shared.pending_pokes.batch_started.notified().await;
         tokio::time::sleep(POKE_DELAY).await;
         flush_pokes(&activator);
     }
 }
 
-fn flush_pokes(activator: &Activator) {
-    let stats = std::mem::take(&mut *activator.shared.pending_pokes.stats.lock());
-    if !stats.is_empty() {
-        activator.shared.stats.send(StatBatch { at: clock::now(), stats, poke: true });
-    }
+/// Repeats the poke for revisions that still have queued requests.
+pub(crate) fn poke_again(activator: &Activator, revisions: Vec<RevisionId>) {
+    let stats = revisions.into_iter().map(|revision| (revision, to_stat(activator, &STILL_WAITING))).collect();
+    activator.shared.stats.send(StatBatch { at: clock::now(), stats, poke: true });
 }
 
-/// Sends a report between ticks.
-fn announce(activator: &Activator, revision: &Revision, what: &MeterReport) {
-    // A report subtracts earlier pokes, so those must arrive first.
-    flush_pokes(activator);
-    let stat = stat(activator, what);
-    activator.shared.stats.send(StatBatch { at: clock::now(), stats: vec![(revision.id.clone(), stat)], poke: true });
-}
-
-/// Reports a burst, and its growth until that stops.
+/// Starts a task that reports a burst, and reports it again for as long as it grows.
 pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, worker: &Worker) {
     let activator = activator.clone();
     let revision = revision.clone();
@@ -84,8 +129,8 @@ pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, work
     worker.spawn(async move {
         loop {
             wheel.sleep(BURST_DELAY).await;
-            if let Some(announcement) = revision.announce() {
-                announce(&activator, &revision, &announcement);
+            if let Some(unreported) = revision.announce() {
+                send_poke(&activator, &revision, &unreported);
             }
             wheel.sleep(BURST_INTERVAL).await;
             revision.burst.finish();
@@ -96,62 +141,23 @@ pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, work
     });
 }
 
-/// A repeated poke. The request is counted already, so the values are tiny; zero would be ignored.
-const STILL_WAITING: MeterReport = MeterReport { average_concurrency: 1e-6, request_count: 1e-6, drop: false };
-
-/// Repeats the poke for revisions that still have a queue.
-pub(crate) fn poke_again(activator: &Activator, revisions: Vec<RevisionId>) {
-    let stats = revisions.into_iter().map(|revision| (revision, stat(activator, &STILL_WAITING))).collect();
-    activator.shared.stats.send(StatBatch { at: clock::now(), stats, poke: true });
-}
-
-/// Reports each second; sleeps while there is nothing to report.
-pub(crate) async fn run(activator: Activator) {
-    // Locally, requests on the direct path are in flight without making their revision tracked.
-    let only_tracked = activator.shared.config.cluster.is_some();
-    let mut ticks = clock::ticks(REPORT_EVERY, Duration::ZERO);
-    loop {
-        ticks.tick().await;
-        let reported = tick(&activator, only_tracked);
-        if !reported && only_tracked {
-            activator.shared.tracked.some().await;
-            // Start at the next second instead of catching up.
-            ticks = clock::ticks(REPORT_EVERY, Duration::ZERO);
-        }
-    }
-}
-
-/// Returns false when no revision is tracked any more.
-fn tick(activator: &Activator, only_tracked: bool) -> bool {
-    let shared = &activator.shared;
-    let mut stats = Vec::new();
-    let mut in_flight = 0;
-    let mut waits = false;
-    let any_tracked = shared.tracked.visit(|revision| {
-        let (running, waiting) = revision.level();
-        in_flight += running;
-        let Some(report) = revision.tick() else { return false };
-        waits |= waiting > 0;
-        stats.push((revision.id.clone(), stat(activator, &report)));
-        !report.drop
-    });
-    if !only_tracked {
-        in_flight = shared.table.all().iter().map(|revision| revision.in_flight()).sum();
-    }
-    shared.metrics.level(shared.budgets.requests.used(), in_flight);
-    if waits {
-        // The pods may have gone since the poke.
-        shared.waits.notify_one();
-    }
-    // A report subtracts earlier pokes, so those must arrive first.
+/// Sends one revision's `report` at once.
+fn send_poke(activator: &Activator, revision: &Revision, report: &MeterReport) {
+    // The report leaves out what earlier pokes have announced, so those must arrive first.
     flush_pokes(activator);
-    if !stats.is_empty() {
-        shared.stats.send(StatBatch { at: clock::now(), stats, poke: false });
-    }
-    any_tracked
+    let stat = to_stat(activator, report);
+    activator.shared.stats.send(StatBatch { at: clock::now(), stats: vec![(revision.id.clone(), stat)], poke: true });
 }
 
-fn stat(activator: &Activator, report: &MeterReport) -> Stat {
+/// Sends the pending pokes now.
+fn flush_pokes(activator: &Activator) {
+    let stats = std::mem::take(&mut *activator.shared.pending_pokes.stats.lock());
+    if !stats.is_empty() {
+        activator.shared.stats.send(StatBatch { at: clock::now(), stats, poke: true });
+    }
+}
+
+fn to_stat(activator: &Activator, report: &MeterReport) -> Stat {
     Stat {
         pod_name: activator.shared.config.pod_name.clone(),
         average_concurrency: report.average_concurrency,

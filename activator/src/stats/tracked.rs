@@ -1,4 +1,5 @@
-//! The revisions with requests in the last second. A tick visits only these, since most are idle.
+//! Tracks the revisions that had requests in the last second. A report visits only these, because most revisions are
+//! idle.
 
 use crate::revision::Revision;
 use parking_lot::Mutex;
@@ -11,12 +12,20 @@ pub(crate) struct Tracked {
     added: Notify,
 }
 
+/// Whether a revision needs further reports.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Activity {
+    Busy,
+    Idle,
+}
+
 impl Tracked {
-    /// A revision has its first request after idleness.
+    /// Tracks a revision that has its first request after being idle, unless it is tracked already.
     pub(crate) fn add(&self, revision: &Arc<Revision>) {
         {
             let mut revisions = self.revisions.lock();
-            if !revision.list() {
+            let is_new = revision.list();
+            if !is_new {
                 return;
             }
             revisions.push(revision.clone());
@@ -24,29 +33,40 @@ impl Tracked {
         self.added.notify_one();
     }
 
-    /// Those that are tracked now.
+    /// Returns the revisions that are tracked now.
     pub(crate) fn all(&self) -> Vec<Arc<Revision>> {
         self.revisions.lock().clone()
     }
 
-    /// Visits each revision and drops the idle ones; false if none is left. Only one task may call it.
-    pub(crate) fn visit(&self, mut is_busy: impl FnMut(&Revision) -> bool) -> bool {
-        let all = self.all();
-        let idle: Vec<usize> = (0..all.len()).filter(|at| !is_busy(&all[*at])).collect();
+    /// Calls `visit` on each revision, and stops tracking the idle ones. Returns whether any revision is left.
+    ///
+    /// Only one task may call this method, because it keeps indexes while the list is unlocked.
+    pub(crate) fn visit_and_prune(&self, mut visit: impl FnMut(&Revision) -> Activity) -> bool {
+        let visited = self.all();
+        let mut idle_indexes = Vec::new();
+        for (index, revision) in visited.iter().enumerate() {
+            if visit(revision) == Activity::Idle {
+                idle_indexes.push(index);
+            }
+        }
         let mut revisions = self.revisions.lock();
-        // New entries are at the end. Going backwards keeps the remaining indexes valid.
-        for at in idle.into_iter().rev() {
-            // `add` takes the same lock, so a revision with a new request either stays or is added
-            // again.
-            if !revisions[at].is_reported() && revisions[at].unlist() {
-                revisions.swap_remove(at);
+        // The indexes stay valid, because `add` only appends and this loop removes from the back.
+        for index in idle_indexes.into_iter().rev() {
+            // A request may have arrived since the visit. `add` takes the same lock, so such a revision either stays
+            // here or is added again.
+            if revisions[index].is_reported() {
+                continue;
+            }
+            let was_listed = revisions[index].unlist();
+            if was_listed {
+                revisions.swap_remove(index);
             }
         }
         !revisions.is_empty()
     }
 
     /// Resolves once a revision has been added since the last call.
-    pub(crate) async fn some(&self) {
+    pub(crate) async fn wait_for_addition(&self) {
         self.added.notified().await;
     }
 }

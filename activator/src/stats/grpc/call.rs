@@ -19,9 +19,9 @@ use tower::ServiceBuilder;
 
 const USER_AGENT: &str = concat!("zeroscale-activator/", env!("CARGO_PKG_VERSION"));
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Interval and timeout of HTTP/2 pings.
+/// The interval and the timeout of HTTP/2 pings.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// A receipt holds a single number.
+/// The largest receipt that is accepted. A receipt holds a single number.
 const RECEIPT_BYTES_MAX: usize = 64;
 
 pub(super) enum Event {
@@ -38,7 +38,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Connects without waiting for the response, so that a queued poke saves a round trip.
+    /// Connects and starts the call. It does not wait for the autoscaler's response, which saves a queued poke one
+    /// round trip.
     pub(super) async fn open(address: &str, token_file: Option<&Path>) -> Result<Call, String> {
         let channel = connect(address.to_owned()).await.map_err(|error| root_cause(&error))?;
         let mut client = StatsClient::new(channel).max_decoding_message_size(RECEIPT_BYTES_MAX);
@@ -48,11 +49,13 @@ impl Call {
         *request.metadata_mut() = MetadataMap::from_headers(token.into_iter().collect());
         let events = async move {
             let receipts = client.report(request).await?.into_inner();
-            Ok(stream::iter([Ok(Event::Accepted)]).chain(receipts.map_ok(|receipt| Event::Receipt(receipt.number))))
+            let accepted = stream::iter([Ok(Event::Accepted)]);
+            Ok(accepted.chain(receipts.map_ok(|receipt| Event::Receipt(receipt.number))))
         };
         Ok(Call { batches, events: events.try_flatten_stream().boxed() })
     }
 
+    /// Queues a batch on the call. The channel has room for as many batches as may be without a receipt.
     pub(super) fn send(&self, batch: Batch) -> Result<(), String> {
         match self.batches.try_send(batch) {
             // If the call has ended, `next` reports why.
@@ -61,7 +64,7 @@ impl Call {
         }
     }
 
-    /// Cancel-safe.
+    /// Waits for the next event, or returns why the call has ended. This method is cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Event, String> {
         let event = self.events.next().await.ok_or("the server ended the call")?;
         event.map_err(|status| match status.source() {
@@ -88,7 +91,7 @@ async fn connect(address: String) -> Result<Channel, tonic::transport::Error> {
     endpoint.connect_with_connector(connector).await
 }
 
-/// tonic's own message is only "transport error".
+/// Returns the message of the innermost source, because tonic's own message is only "transport error".
 fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

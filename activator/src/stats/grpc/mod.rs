@@ -25,15 +25,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// How long a receipt may take.
+/// How long a receipt may take before the call counts as broken.
 const RECEIPT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Initial reconnect backoff; it doubles with each failure.
-const PAUSE_FIRST: Duration = Duration::from_millis(50);
-/// Longest backoff when new stats, possibly a poke, are waiting.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Longest backoff otherwise.
-const PAUSE_QUIET_MAX: Duration = Duration::from_secs(10);
-/// Time allowed at shutdown for the remaining batches.
+/// The first delay before reconnecting. It doubles with each failure.
+const BACKOFF_FIRST: Duration = Duration::from_millis(50);
+/// The longest delay while there are new stats, which may include a poke.
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// The longest delay while there are no new stats.
+const BACKOFF_IDLE_MAX: Duration = Duration::from_secs(10);
+/// The time allowed at shutdown for sending the remaining batches.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The autoscalers that the activator is connected to over gRPC.
@@ -43,13 +43,13 @@ pub(crate) const FAILURES: &str = "zeroscale_activator_stats_failures_total";
 /// Batches of stats that a newer batch replaced before gRPC sent them.
 pub(crate) const REPLACED: &str = "zeroscale_activator_stats_replaced_total";
 
-/// Sends stats to the autoscaler at `receiver` (`host:port`) until `end` resolves, then flushes.
-/// `connected` tracks whether a call is established.
+/// Sends stats to the autoscaler at `receiver` (`host:port`) until `end` resolves, and then sends those that remain.
+/// `connected` is true while a call is established.
 pub async fn run(receiver: String, source: StatSource, connected: watch::Sender<bool>, end: impl Future<Output = ()>) {
     run_with_token(receiver, None, source, connected, end).await;
 }
 
-/// Like [`run`], and presents the bearer token in `token_file`.
+/// Does the same as [`run`], and presents the bearer token in `token_file`.
 pub async fn run_with_token(
     receiver: String,
     token_file: Option<PathBuf>,
@@ -57,206 +57,226 @@ pub async fn run_with_token(
     connected: watch::Sender<bool>,
     end: impl Future<Output = ()>,
 ) {
-    let gauges = Gauges { connected: gauge!(CONNECTED), failures: counter!(FAILURES), replaced: counter!(REPLACED) };
-    gauges.connected.increment(0.0);
     let mut uplink = Uplink {
         receiver,
         token_file,
         source,
         outbox: Outbox::default(),
         connected,
-        gauges,
-        failed: None,
-        new_stats: false,
+        metrics: Metrics::new(),
+        outage_began: None,
+        has_new_stats: false,
     };
     let mut end = pin!(end);
     let mut failures = 0u32;
     loop {
-        uplink.new_stats = false;
-        let error = match uplink.connection(end.as_mut()).await {
-            Ended::Broken(error) => error,
-            Ended::Finished => return,
-            Ended::Unreachable => break,
+        uplink.has_new_stats = false;
+        let error = match uplink.connect_and_report(end.as_mut()).await {
+            CallEnd::Broken(error) => error,
+            CallEnd::Flushed => return,
+            CallEnd::UnreachableAtShutdown => break,
         };
-        if uplink.set_connected(false) {
+        let was_connected = uplink.set_connected(false);
+        if was_connected {
             failures = 0;
         }
-        uplink.outbox.broken();
+        uplink.outbox.requeue_unacknowledged();
         uplink.record_failure(&error);
-        let jitter = 0.5 + fastrand::f64() / 2.0;
-        let pause = |longest| pause(failures, longest).mul_f64(jitter);
-        let with_stats = pause(PAUSE_MAX);
-        let quiet = pause(PAUSE_QUIET_MAX);
-        failures = failures.saturating_add(1);
         tokio::select! {
-            () = uplink.wait(with_stats, quiet) => {}
+            () = uplink.back_off(failures) => {}
             () = &mut end => break,
         }
+        failures = failures.saturating_add(1);
     }
-    uplink.collect();
+    // The shutdown came while no call was open, so the remaining stats get one last attempt.
+    uplink.enqueue_available();
     if uplink.outbox.is_empty() {
         return;
     }
-    let _ = timeout(FLUSH_TIMEOUT, uplink.connection(pin!(std::future::ready(())))).await;
+    let already_ended = pin!(std::future::ready(()));
+    let _ = timeout(FLUSH_TIMEOUT, uplink.connect_and_report(already_ended)).await;
 }
 
+/// The link to one autoscaler, which outlives its calls.
 struct Uplink {
+    /// The autoscaler's `host:port`.
     receiver: String,
     token_file: Option<PathBuf>,
     source: StatSource,
     outbox: Outbox,
     connected: watch::Sender<bool>,
-    gauges: Gauges,
-    /// When the current outage began.
-    failed: Option<Instant>,
-    /// Whether stats arrived since the last connection attempt.
-    new_stats: bool,
+    metrics: Metrics,
+    outage_began: Option<Instant>,
+    /// Whether stats have arrived since the last connection attempt began.
+    has_new_stats: bool,
 }
 
 impl Drop for Uplink {
     fn drop(&mut self) {
-        self.gauges.connected.decrement(u8::from(*self.connected.borrow()));
+        if *self.connected.borrow() {
+            self.metrics.connected.decrement(1.0);
+        }
     }
 }
 
-struct Gauges {
+struct Metrics {
     connected: Gauge,
     failures: Counter,
     replaced: Counter,
 }
 
-enum Ended {
-    /// Shut down after the final flush.
-    Finished,
-    /// Shut down while disconnected.
-    Unreachable,
+impl Metrics {
+    fn new() -> Metrics {
+        let connected = gauge!(CONNECTED);
+        // All uplinks share the gauge, so this one must not set it to zero.
+        connected.increment(0.0);
+        Metrics { connected, failures: counter!(FAILURES), replaced: counter!(REPLACED) }
+    }
+}
+
+/// Why a call, or the attempt to open one, has ended.
+enum CallEnd {
+    /// The uplink is shutting down, and has sent its remaining batches or run out of time.
+    Flushed,
+    /// The uplink is shutting down, and could not connect.
+    UnreachableAtShutdown,
+    /// The call failed with this error.
     Broken(String),
 }
 
 impl Uplink {
-    /// Connects, and reports until failure or shutdown.
-    async fn connection(&mut self, mut end: Pin<&mut impl Future<Output = ()>>) -> Ended {
+    /// Opens a call, and reports on it until it fails or the uplink shuts down. The shutdown begins when `end`
+    /// resolves or the source of stats closes.
+    async fn connect_and_report(&mut self, mut end: Pin<&mut impl Future<Output = ()>>) -> CallEnd {
         let receiver = self.receiver.clone();
         let token_file = self.token_file.clone();
-        let mut opened = pin!(Call::open(&receiver, token_file.as_deref()));
-        let mut closing = None;
+        let mut opening = pin!(Call::open(&receiver, token_file.as_deref()));
+        let mut flush_deadline = None;
         let opened = loop {
             tokio::select! {
-                opened = &mut opened => break opened,
-                batch = self.source.next(), if closing.is_none() => match batch {
-                    Some(batch) => self.put(batch),
-                    None => closing = Some(Instant::now() + FLUSH_TIMEOUT),
+                opened = &mut opening => break opened,
+                batch = self.source.next(), if flush_deadline.is_none() => match batch {
+                    Some(batch) => self.enqueue(batch),
+                    None => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
                 },
-                () = &mut end, if closing.is_none() => closing = Some(Instant::now() + FLUSH_TIMEOUT),
+                () = &mut end, if flush_deadline.is_none() => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
             }
         };
-        let call = match opened {
-            Ok(call) => call,
-            _ if closing.is_some() => return Ended::Unreachable,
-            Err(error) => return Ended::Broken(error),
-        };
-        self.report(call, end, closing).await
+        match opened {
+            Ok(call) => self.report(call, end, flush_deadline).await,
+            Err(_) if flush_deadline.is_some() => CallEnd::UnreachableAtShutdown,
+            Err(error) => CallEnd::Broken(error),
+        }
     }
 
-    /// `closing` is the flush deadline, set once shutdown has begun.
+    /// Sends batches on `call` and handles their receipts. `flush_deadline` is set once the shutdown has begun.
     async fn report(
         &mut self,
         mut call: Call,
         mut end: Pin<&mut impl Future<Output = ()>>,
-        mut closing: Option<Instant>,
-    ) -> Ended {
+        mut flush_deadline: Option<Instant>,
+    ) -> CallEnd {
         loop {
             while let Some((number, batch)) = self.outbox.take() {
-                if let Err(error) = call.send(message(number, &batch)) {
-                    return Ended::Broken(error);
+                if let Err(error) = call.send(to_message(number, &batch)) {
+                    return CallEnd::Broken(error);
                 }
             }
-            if closing.is_some_and(|until| self.outbox.is_empty() || Instant::now() >= until) {
-                return Ended::Finished;
+            if flush_deadline.is_some_and(|deadline| self.outbox.is_empty() || Instant::now() >= deadline) {
+                return CallEnd::Flushed;
             }
-            let receipt_due = self.outbox.oldest_sent().map(|sent| sent + RECEIPT_TIMEOUT);
-            let deadline = [receipt_due, closing].into_iter().flatten().min();
+            let receipt_deadline = self.outbox.oldest_sent_at().map(|sent_at| sent_at + RECEIPT_TIMEOUT);
+            let next_deadline = [receipt_deadline, flush_deadline].into_iter().flatten().min();
             tokio::select! {
                 event = call.next() => match event {
-                    Ok(Event::Receipt(number)) => self.outbox.receipt(number),
+                    Ok(Event::Receipt(number)) => self.outbox.acknowledge(number),
                     Ok(Event::Accepted) => {
                         self.set_connected(true);
                     }
-                    Err(error) => return Ended::Broken(error),
+                    Err(error) => return CallEnd::Broken(error),
                 },
-                batch = self.source.next(), if closing.is_none() => match batch {
-                    Some(batch) => self.put(batch),
-                    None => closing = Some(Instant::now() + FLUSH_TIMEOUT),
+                batch = self.source.next(), if flush_deadline.is_none() => match batch {
+                    Some(batch) => self.enqueue(batch),
+                    None => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
                 },
-                () = &mut end, if closing.is_none() => {
-                    self.collect();
-                    closing = Some(Instant::now() + FLUSH_TIMEOUT);
+                () = &mut end, if flush_deadline.is_none() => {
+                    self.enqueue_available();
+                    flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT);
                 }
-                () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                    if receipt_due.is_some_and(|due| Instant::now() >= due) {
-                        return Ended::Broken(format!("no receipt within {}", duration::text(RECEIPT_TIMEOUT)));
+                () = sleep_until(next_deadline.unwrap_or_else(Instant::now)), if next_deadline.is_some() => {
+                    if receipt_deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                        return CallEnd::Broken(format!("no receipt within {}", duration::text(RECEIPT_TIMEOUT)));
                     }
                 }
             }
         }
     }
 
-    /// Backs off while queueing stats; new stats select the shorter delay.
-    async fn wait(&mut self, with_stats: Duration, quiet: Duration) {
+    /// Waits before the next attempt to connect, and queues stats meanwhile. New stats shorten the wait.
+    async fn back_off(&mut self, earlier_failures: u32) {
+        let uncapped = BACKOFF_FIRST.saturating_mul(2_u32.saturating_pow(earlier_failures));
+        let jitter = 0.5 + fastrand::f64() / 2.0;
+        let delay_with_stats = uncapped.min(BACKOFF_MAX).mul_f64(jitter);
+        let idle_delay = uncapped.min(BACKOFF_IDLE_MAX).mul_f64(jitter);
         let began = Instant::now();
         loop {
-            let over = sleep_until(began + if self.new_stats { with_stats } else { quiet });
+            let delay = if self.has_new_stats { delay_with_stats } else { idle_delay };
             tokio::select! {
-                () = over => return,
+                () = sleep_until(began + delay) => return,
                 batch = self.source.next() => match batch {
-                    Some(batch) => self.put(batch),
-                    // The next connection finds that out.
-                    None => return sleep_until(began + with_stats).await,
+                    Some(batch) => self.enqueue(batch),
+                    // The source has closed. The next attempt sees that too, and begins the shutdown.
+                    None => return sleep_until(began + delay_with_stats).await,
                 }
             }
         }
     }
 
     /// Queues the stats that have already arrived.
-    fn collect(&mut self) {
+    fn enqueue_available(&mut self) {
         while let Some(batch) = self.source.try_next() {
-            self.put(batch);
+            self.enqueue(batch);
         }
     }
 
-    fn put(&mut self, batch: StatBatch) {
-        self.new_stats = true;
-        if self.outbox.put(batch) {
-            self.gauges.replaced.increment(1);
+    fn enqueue(&mut self, batch: StatBatch) {
+        self.has_new_stats = true;
+        let replaced_older = self.outbox.put(batch);
+        if replaced_older {
+            self.metrics.replaced.increment(1);
         }
     }
 
     /// Publishes the connection state, and returns whether it changed.
     fn set_connected(&mut self, connected: bool) -> bool {
-        let changed = self.connected.send_if_modified(|before| std::mem::replace(before, connected) != connected);
+        let changed = self.connected.send_if_modified(|state| {
+            let previous = std::mem::replace(state, connected);
+            previous != connected
+        });
         if changed {
-            self.gauges.connected.increment(if connected { 1.0 } else { -1.0 });
+            self.metrics.connected.increment(if connected { 1.0 } else { -1.0 });
         }
         if changed && connected {
-            let without_ms = self.failed.take().map(|since| since.elapsed().as_millis() as u64);
-            tracing::info!(receiver = self.receiver, without_ms, "connected to the autoscaler");
+            let outage_ms = self.outage_began.take().map(|began| began.elapsed().as_millis() as u64);
+            tracing::info!(receiver = self.receiver, without_ms = outage_ms, "connected to the autoscaler");
         }
         changed
     }
 
+    /// Counts a failure. Only the first failure of an outage is logged as a warning.
     fn record_failure(&mut self, error: &str) {
-        self.gauges.failures.increment(1);
+        self.metrics.failures.increment(1);
         let receiver = &self.receiver;
-        if self.failed.is_none() {
+        if self.outage_began.is_none() {
             tracing::warn!(receiver, error, "cannot send stats to the autoscaler");
+            self.outage_began = Some(Instant::now());
         } else {
             tracing::debug!(receiver, error, "the autoscaler is still unreachable");
         }
-        self.failed.get_or_insert_with(Instant::now);
     }
 }
 
-fn message(number: u64, batch: &StatBatch) -> Batch {
+fn to_message(number: u64, batch: &StatBatch) -> Batch {
     let age = clock::now().since(batch.at);
     Batch {
         number,
@@ -264,9 +284,4 @@ fn message(number: u64, batch: &StatBatch) -> Batch {
         poke: batch.poke,
         age_millis: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
     }
-}
-
-/// The backoff after `failures` earlier consecutive failures.
-fn pause(failures: u32, longest: Duration) -> Duration {
-    PAUSE_FIRST.saturating_mul(2_u32.saturating_pow(failures)).min(longest)
 }

@@ -1,97 +1,111 @@
-//! Unsent and unacknowledged batches, in order.
+//! Holds the batches that are unsent or have no receipt yet, in order.
 //!
-//! Only the newest regular batch waits. Pokes are never dropped, but at most one per revision
-//! waits.
+//! A newer regular batch replaces one that is still waiting. A poke is never lost, but each revision has at most one
+//! waiting poke.
 
 use model::revision::RevisionId;
 use model::stat::StatBatch;
 use std::collections::{BTreeSet, VecDeque};
 use tokio::time::Instant;
 
-/// Batches that may be on their way without a receipt.
+/// The most batches that may have been sent without a receipt.
 pub(super) const SENT_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Outbox {
+    /// The unsent batches, oldest first.
     waiting: VecDeque<StatBatch>,
-    /// Revisions with a poke that waits.
+    /// The revisions that have a poke in `waiting`.
     poked: BTreeSet<RevisionId>,
+    /// The sent batches that have no receipt yet, oldest first.
     sent: VecDeque<Sent>,
-    last: u64,
+    /// The sequence number of the batch that was sent last.
+    last_number: u64,
 }
 
 struct Sent {
     number: u64,
     at: Instant,
-    /// `None` when it is not worth sending twice.
+    /// A copy of the batch if it is a poke. A regular batch is not worth sending twice.
     poke: Option<StatBatch>,
 }
 
 impl Outbox {
-    /// Takes a batch in. True when an older one is given up for it.
-    pub(super) fn put(&mut self, mut batch: StatBatch) -> bool {
+    /// Queues a batch, and returns whether it replaced an older one.
+    pub(super) fn put(&mut self, batch: StatBatch) -> bool {
         if batch.poke {
-            batch.stats.retain(|(revision, _)| self.poked.insert(revision.clone()));
-            if !batch.stats.is_empty() {
-                self.waiting.push_back(batch);
+            if let Some(poke) = self.register_poke(batch) {
+                self.waiting.push_back(poke);
             }
             return false;
         }
-        let before = self.waiting.len();
+        let count_before = self.waiting.len();
         self.waiting.retain(|waiting| waiting.poke);
-        let replaced = self.waiting.len() < before;
+        let replaced = self.waiting.len() < count_before;
         self.waiting.push_back(batch);
         replaced
     }
 
-    /// The next to be sent now, with its number: pokes that wait in a row
-    /// travel together.
+    /// Returns the next batch to send with its sequence number, unless too many receipts are outstanding. Consecutive
+    /// pokes are merged into one batch.
     pub(super) fn take(&mut self) -> Option<(u64, StatBatch)> {
         if self.sent.len() >= SENT_MAX {
             return None;
         }
         let mut batch = self.waiting.pop_front()?;
-        while batch.poke && self.waiting.front().is_some_and(|next| next.poke) {
-            let Some(next) = self.waiting.pop_front() else { break };
-            batch.stats.extend(next.stats);
-        }
+        let mut poke = None;
         if batch.poke {
+            while let Some(next) = self.waiting.pop_front_if(|next| next.poke) {
+                batch.stats.extend(next.stats);
+            }
             for (revision, _) in &batch.stats {
                 self.poked.remove(revision);
             }
+            poke = Some(batch.clone());
         }
-        self.last += 1;
-        let poke = batch.poke.then(|| batch.clone());
-        self.sent.push_back(Sent { number: self.last, at: Instant::now(), poke });
-        Some((self.last, batch))
+        self.last_number += 1;
+        self.sent.push_back(Sent { number: self.last_number, at: Instant::now(), poke });
+        Some((self.last_number, batch))
     }
 
-    /// A batch was taken, and all before it.
-    pub(super) fn receipt(&mut self, number: u64) {
+    /// Handles a receipt, which covers the batch `number` and all earlier ones.
+    pub(super) fn acknowledge(&mut self, number: u64) {
         while self.sent.front().is_some_and(|sent| sent.number <= number) {
             self.sent.pop_front();
         }
     }
 
-    /// When the oldest batch left of which nothing is known.
-    pub(super) fn oldest_sent(&self) -> Option<Instant> {
+    /// Returns when the oldest batch without a receipt was sent.
+    pub(super) fn oldest_sent_at(&self) -> Option<Instant> {
         self.sent.front().map(|sent| sent.at)
     }
 
-    /// The connection is lost: pokes without a receipt wait again, first.
-    pub(super) fn broken(&mut self) {
+    /// Handles a lost connection. Pokes without a receipt return to the front of the queue, and other sent batches are
+    /// forgotten.
+    pub(super) fn requeue_unacknowledged(&mut self) {
         while let Some(sent) = self.sent.pop_back() {
-            let Some(mut poke) = sent.poke else { continue };
-            poke.stats.retain(|(revision, _)| self.poked.insert(revision.clone()));
-            if !poke.stats.is_empty() {
+            let Some(poke) = sent.poke else { continue };
+            if let Some(poke) = self.register_poke(poke) {
                 self.waiting.push_front(poke);
             }
         }
     }
 
-    /// True when nothing waits, and all that was sent was taken.
+    /// Returns whether every batch has been sent and acknowledged.
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty() && self.sent.is_empty()
+    }
+
+    /// Marks the revisions of `poke` as poked. Returns the poke without the revisions that were marked already, or
+    /// `None` if no revision is left.
+    fn register_poke(&mut self, mut poke: StatBatch) -> Option<StatBatch> {
+        for (revision, stat) in std::mem::take(&mut poke.stats) {
+            let is_new = self.poked.insert(revision.clone());
+            if is_new {
+                poke.stats.push((revision, stat));
+            }
+        }
+        if poke.stats.is_empty() { None } else { Some(poke) }
     }
 }
 
@@ -137,14 +151,14 @@ mod tests {
         outbox.put(batch(2, false, "a"));
         outbox.put(batch(3, true, "b"));
         assert_eq!(taken(&mut outbox), [(1, 1), (2, 1), (3, 1)]);
-        outbox.receipt(1);
+        outbox.acknowledge(1);
         outbox.put(batch(4, false, "a"));
-        outbox.broken();
+        outbox.requeue_unacknowledged();
         assert_eq!(taken(&mut outbox), [(3, 1), (4, 1)]);
-        outbox.broken();
+        outbox.requeue_unacknowledged();
         outbox.put(batch(5, true, "b"));
         assert_eq!(taken(&mut outbox), [(3, 1)]);
-        outbox.receipt(u64::MAX);
+        outbox.acknowledge(u64::MAX);
         assert!(outbox.is_empty());
     }
 

@@ -1,47 +1,69 @@
 //! The bounded queue of unsent batches. When it is full the oldest report is dropped, never a poke.
 
 use model::revision::RevisionId;
-use model::stat::{Stat, StatBatch};
+use model::stat::StatBatch;
 use std::collections::{HashMap, VecDeque};
 
-/// The most reports kept. After two minutes, the autoscaler's window has usually moved on.
+/// The most reports that are kept. After two minutes, the autoscaler's window has usually moved on.
 const REPORTS_MAX: usize = 120;
-/// The most entries in all reports together, which bounds memory with thousands of revisions.
+/// The most entries in all reports together, which bounds the memory with thousands of revisions.
 const ENTRIES_MAX: usize = 65_536;
 
 #[derive(Default)]
 pub(super) struct Backlog {
+    /// The regular reports and the pokes, oldest first.
     queue: VecDeque<StatBatch>,
+    /// The number of regular reports in the queue.
     reports: usize,
+    /// The number of stats in those reports.
     entries: usize,
-    /// Revisions with a queued poke, and the request count of later pokes merged into it. The map
-    /// avoids searching the queue.
+    /// For each revision with a queued poke, the requests of its later pokes. They are added to the queued poke when
+    /// that leaves the queue, which avoids searching the queue for it.
     poked: HashMap<RevisionId, f64>,
+    /// The number of batches dropped since the last [`Backlog::take_dropped`].
     dropped: u64,
 }
 
 impl Backlog {
-    pub(super) fn push(&mut self, mut batch: StatBatch) {
+    pub(super) fn push(&mut self, batch: StatBatch) {
         if batch.poke {
-            batch.stats.retain(|(revision, stat)| !self.merge(revision, stat));
-            if !batch.stats.is_empty() {
-                self.track_poke(&batch);
-                self.queue.push_back(batch);
-            }
-            return;
+            self.push_poke(batch);
+        } else {
+            self.push_report(batch);
         }
+    }
+
+    /// Queues a poke. The stat of a revision that has a queued poke already is merged into that poke instead.
+    fn push_poke(&mut self, mut poke: StatBatch) {
+        for (revision, stat) in std::mem::take(&mut poke.stats) {
+            match self.poked.get_mut(&revision) {
+                Some(later_requests) => *later_requests += stat.request_count,
+                None => poke.stats.push((revision, stat)),
+            }
+        }
+        if !poke.stats.is_empty() {
+            self.track_poke(&poke);
+            self.queue.push_back(poke);
+        }
+    }
+
+    /// Queues a regular report, and drops the oldest reports while there are too many. The newest always stays.
+    fn push_report(&mut self, report: StatBatch) {
         self.reports += 1;
-        self.entries += batch.stats.len();
-        self.queue.push_back(batch);
-        while self.reports > 1 && (self.reports > REPORTS_MAX || self.entries > ENTRIES_MAX) {
-            let oldest = self.queue.iter().position(|batch| !batch.poke);
-            let Some(mut oldest) = oldest.and_then(|at| self.queue.remove(at)) else { return };
-            self.forget(&mut oldest);
+        self.entries += report.stats.len();
+        self.queue.push_back(report);
+        while self.reports > 1 && self.is_over_limit() {
+            let Some(index) = self.queue.iter().position(|batch| !batch.poke) else { return };
+            self.remove(index);
             self.dropped += 1;
         }
     }
 
-    /// Requeues pokes that may not have arrived, at the front.
+    fn is_over_limit(&self) -> bool {
+        self.reports > REPORTS_MAX || self.entries > ENTRIES_MAX
+    }
+
+    /// Returns pokes that may not have arrived to the front of the queue.
     pub(super) fn put_back(&mut self, pokes: Vec<StatBatch>) {
         for poke in pokes.into_iter().rev() {
             self.track_poke(&poke);
@@ -49,10 +71,9 @@ impl Backlog {
         }
     }
 
+    /// Removes and returns the oldest batch.
     pub(super) fn pop(&mut self) -> Option<StatBatch> {
-        let mut batch = self.queue.pop_front()?;
-        self.forget(&mut batch);
-        Some(batch)
+        self.remove(0)
     }
 
     /// Drops everything, as Knative does with stats that it cannot send.
@@ -61,7 +82,7 @@ impl Backlog {
         *self = Backlog { dropped, ..Backlog::default() };
     }
 
-    /// The number of reports dropped since the last call.
+    /// Returns the number of batches dropped since the last call.
     pub(super) fn take_dropped(&mut self) -> u64 {
         std::mem::take(&mut self.dropped)
     }
@@ -72,8 +93,9 @@ impl Backlog {
         }
     }
 
-    /// Updates the counts for a dequeued batch, and adds the merged requests to a poke.
-    fn forget(&mut self, batch: &mut StatBatch) {
+    /// Removes and returns the batch at `index`. A poke includes the requests that were merged into it.
+    fn remove(&mut self, index: usize) -> Option<StatBatch> {
+        let mut batch = self.queue.remove(index)?;
         if batch.poke {
             for (revision, stat) in &mut batch.stats {
                 stat.request_count += self.poked.remove(revision).unwrap_or(0.0);
@@ -82,13 +104,7 @@ impl Backlog {
             self.reports -= 1;
             self.entries -= batch.stats.len();
         }
-    }
-
-    /// Merges a poke into the revision's queued one, if there is one.
-    fn merge(&mut self, revision: &RevisionId, stat: &Stat) -> bool {
-        let Some(later) = self.poked.get_mut(revision) else { return false };
-        *later += stat.request_count;
-        true
+        Some(batch)
     }
 }
 
@@ -96,6 +112,7 @@ impl Backlog {
 mod tests {
     use super::*;
     use model::moment::Moment;
+    use model::stat::Stat;
 
     fn batch(poke: bool, revision: usize, entries: usize) -> StatBatch {
         let stat = Stat {

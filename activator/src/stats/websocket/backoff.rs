@@ -1,32 +1,38 @@
-//! Reconnect backoff.
+//! Computes the delays between attempts to connect to the autoscaler.
+//!
+//! Strict mode has Knative's delays, which grow to 17 s and then start over. The default mode caps them instead.
 
 use model::compat::Compat;
 use std::time::Duration;
 
-/// Knative's backoff: the first delay, growth factor, jitter, and the steps until it restarts.
-const FIRST: Duration = Duration::from_millis(100);
+/// Knative's delay after the first failure.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+/// Knative's factor by which each further failure lengthens the delay.
 const FACTOR: f64 = 1.3;
+/// Knative's largest random addition, as a fraction of the delay.
 const JITTER: f64 = 0.5;
+/// The number of failures after which Knative's delays start over.
 const STEPS: u32 = 20;
-/// The longest delay while there are new stats, because a request may be waiting for a pod.
-/// Knative's delay grows to 17 s.
-const LONGEST: Duration = Duration::from_secs(1);
-/// The longest delay otherwise.
-const LONGEST_QUIET: Duration = Duration::from_secs(10);
-/// A shorter connection counts as a failed attempt.
-pub(super) const HELD_WELL: Duration = Duration::from_secs(1);
+
+/// The longest delay while there are new stats. It is short, because a request may be waiting for a pod.
+const DELAY_MAX: Duration = Duration::from_secs(1);
+/// The longest delay while there are no new stats.
+const IDLE_DELAY_MAX: Duration = Duration::from_secs(10);
+/// How long a connection must last. In the default mode, a shorter connection counts as a failed attempt.
+const STABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// How long to wait before the next attempt.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Pause {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Delay {
     /// The delay once there are new stats to send.
-    pub(super) with_news: Duration,
-    /// The delay otherwise.
-    pub(super) quiet: Duration,
+    pub(super) with_stats: Duration,
+    /// The delay while there are none.
+    pub(super) idle: Duration,
 }
 
 pub(super) struct Backoff {
     compat: Compat,
+    /// The number of consecutive failed attempts.
     failures: u32,
 }
 
@@ -35,26 +41,30 @@ impl Backoff {
         Backoff { compat, failures: 0 }
     }
 
-    /// The delay after a connection that lasted `held`: none, unless the server closed it at once.
-    pub(super) fn lost_after(&mut self, held: Duration) -> Pause {
-        if self.compat == Compat::Better && held < HELD_WELL {
-            return self.failed();
+    /// Returns the delay after losing a connection that `lasted` this long. It is zero unless the connection counts as
+    /// a failed attempt.
+    pub(super) fn after_lost_connection(&mut self, lasted: Duration) -> Delay {
+        if self.compat == Compat::Better && lasted < STABLE_AFTER {
+            return self.after_failure();
         }
         self.failures = 0;
-        Pause::default()
+        Delay::default()
     }
 
-    /// The delay after a failed attempt.
-    pub(super) fn failed(&mut self) -> Pause {
+    /// Counts a failed attempt, and returns the delay before the next one.
+    pub(super) fn after_failure(&mut self) -> Delay {
         let step = match self.compat {
             Compat::Strict => self.failures % STEPS,
             Compat::Better => self.failures.min(STEPS),
         };
         self.failures = self.failures.wrapping_add(1);
-        let pause = FIRST.mul_f64(FACTOR.powi(i32::try_from(step).unwrap_or_default()));
+        let uncapped = FIRST_DELAY.mul_f64(FACTOR.powi(i32::try_from(step).unwrap_or_default()));
+        let delay = match self.compat {
+            Compat::Strict => Delay { with_stats: uncapped, idle: uncapped },
+            Compat::Better => Delay { with_stats: uncapped.min(DELAY_MAX), idle: uncapped.min(IDLE_DELAY_MAX) },
+        };
         let jitter = 1.0 + JITTER * fastrand::f64();
-        let at_most = |longest| if self.compat == Compat::Better { pause.min(longest) } else { pause };
-        Pause { with_news: at_most(LONGEST).mul_f64(jitter), quiet: at_most(LONGEST_QUIET).mul_f64(jitter) }
+        Delay { with_stats: delay.with_stats.mul_f64(jitter), idle: delay.idle.mul_f64(jitter) }
     }
 }
 
@@ -68,27 +78,29 @@ mod tests {
         for round in 0..2 {
             let mut shortest = 0.1;
             for step in 0..STEPS {
-                let Pause { with_news, quiet } = backoff.failed();
-                assert_eq!(with_news, quiet);
-                let pause = quiet.as_secs_f64();
+                let Delay { with_stats, idle } = backoff.after_failure();
+                assert_eq!(with_stats, idle);
+                let pause = idle.as_secs_f64();
                 assert!((shortest..=shortest * 1.5).contains(&pause), "round {round}, step {step}: {pause}");
                 shortest *= FACTOR;
             }
         }
-        assert_eq!(backoff.lost_after(Duration::ZERO), Pause::default());
+        assert_eq!(backoff.after_lost_connection(Duration::ZERO), Delay::default());
     }
 
     #[test]
     fn delays_are_capped_and_a_short_connection_counts_as_a_failure() {
         let mut backoff = Backoff::new(Compat::Better);
-        let pauses: Vec<_> = (0..60).map(|_| backoff.failed()).collect();
-        assert!(pauses.iter().all(|pause| pause.with_news <= LONGEST.mul_f64(1.5) && pause.with_news <= pause.quiet));
-        assert!(pauses.iter().all(|pause| pause.quiet <= LONGEST_QUIET.mul_f64(1.5)));
+        let pauses: Vec<_> = (0..60).map(|_| backoff.after_failure()).collect();
         assert!(
-            pauses[STEPS as usize..].iter().all(|pause| pause.quiet >= LONGEST_QUIET),
+            pauses.iter().all(|pause| pause.with_stats <= DELAY_MAX.mul_f64(1.5) && pause.with_stats <= pause.idle)
+        );
+        assert!(pauses.iter().all(|pause| pause.idle <= IDLE_DELAY_MAX.mul_f64(1.5)));
+        assert!(
+            pauses[STEPS as usize..].iter().all(|pause| pause.idle >= IDLE_DELAY_MAX),
             "the series does not begin anew"
         );
-        assert_eq!(backoff.lost_after(HELD_WELL), Pause::default());
-        assert!(backoff.lost_after(Duration::ZERO).with_news >= FIRST);
+        assert_eq!(backoff.after_lost_connection(STABLE_AFTER), Delay::default());
+        assert!(backoff.after_lost_connection(Duration::ZERO).with_stats >= FIRST_DELAY);
     }
 }

@@ -1,4 +1,7 @@
 //! Sends batches on one connection, and confirms the delivery of pokes with pings.
+//!
+//! Knative's protocol has no receipts, but the autoscaler reads frames in order. So each ping carries a sequence
+//! number, and its pong confirms every poke that was sent before that ping.
 
 use super::Link;
 use http_proxy::protocol::websocket::client::{Client, Event};
@@ -10,22 +13,28 @@ use runtime::shutdown::Shutdown;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Bytes queued per flush; a single batch may exceed it.
+/// The bytes to queue for one write. The last batch may go beyond this number.
 const WRITE_BYTES: usize = 64 << 10;
-/// Older reports carry a timestamp, or the receiver would add them to its current second.
+/// The age from which a report carries a timestamp. Without one, the autoscaler would add it to its current second.
 const LATE: Duration = Duration::from_secs(1);
-/// Time allowed at shutdown for the remaining batches and the closing handshake.
+/// The time allowed at shutdown for the remaining batches and the closing handshake.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Connection {
     client: Client,
     compat: Compat,
-    /// Sequence number of the next ping.
+    /// The sequence number of the next ping.
     next_ping: u64,
     /// Pings below this number have been acknowledged.
     acknowledged: u64,
-    /// Sent pokes, each with the ping whose pong confirms its delivery.
-    unconfirmed: Vec<(u64, StatBatch)>,
+    /// The sent pokes that no pong has confirmed yet, oldest first.
+    unconfirmed: Vec<SentPoke>,
+}
+
+struct SentPoke {
+    /// The number of the first ping after the poke.
+    ping: u64,
+    batch: StatBatch,
 }
 
 impl Connection {
@@ -36,21 +45,21 @@ impl Connection {
     /// Sends stats until shutdown. If the connection fails, unconfirmed pokes return to the backlog.
     pub(super) async fn run(mut self, link: &mut Link, shutdown: &Shutdown) -> Result<(), String> {
         loop {
-            self.fill(link);
+            self.queue_batches(link);
             tokio::select! {
-                // Write before accepting more stats, and accept them all before shutting down.
+                // The order matters: writing comes before accepting more stats, and accepting them before the shutdown.
                 biased;
                 event = self.client.event() => match event {
                     Ok(Event::Flushed) => {}
                     Ok(Event::PingDue) => self.ping(),
                     Ok(Event::Pong(payload)) => self.confirm(&payload),
                     Err(error) => {
-                        link.backlog.put_back(self.unconfirmed.into_iter().map(|(_, poke)| poke).collect());
+                        link.backlog.put_back(self.unconfirmed.into_iter().map(|poke| poke.batch).collect());
                         return Err(error);
                     }
                 },
                 batch = link.stats.next() => match batch {
-                    Some(batch) => link.take(batch),
+                    Some(batch) => link.backlog.push(batch),
                     None => break,
                 },
                 () = shutdown.draining() => break,
@@ -62,10 +71,13 @@ impl Connection {
         Ok(())
     }
 
+    /// Forgets the pokes that the pong with this payload confirms.
     fn confirm(&mut self, pong: &[u8]) {
         let Ok(number) = pong.try_into().map(u64::from_be_bytes) else { return };
-        self.acknowledged = self.acknowledged.max(number.saturating_add(1).min(self.next_ping));
-        self.unconfirmed.retain(|(ping, _)| *ping > number);
+        // A pong cannot acknowledge a ping that has not been sent.
+        let acknowledged = number.saturating_add(1).min(self.next_ping);
+        self.acknowledged = self.acknowledged.max(acknowledged);
+        self.unconfirmed.retain(|poke| poke.ping > number);
     }
 
     fn ping(&mut self) {
@@ -77,23 +89,24 @@ impl Connection {
     }
 
     /// Queues the next batches once the previous ones have been written.
-    fn fill(&mut self, link: &mut Link) {
+    fn queue_batches(&mut self, link: &mut Link) {
         if !self.client.is_flushed() {
             return;
         }
-        let mut queued = 0;
-        while queued < WRITE_BYTES {
+        let mut queued_bytes = 0;
+        while queued_bytes < WRITE_BYTES {
             let Some(batch) = link.backlog.pop() else { break };
-            let message = proto::encode(&message(&batch));
-            queued += message.len();
+            let message = proto::encode(&to_message(&batch));
+            queued_bytes += message.len();
             self.client.send(message);
             if batch.poke && self.compat == Compat::Better {
-                self.unconfirmed.push((self.next_ping, batch));
+                self.unconfirmed.push(SentPoke { ping: self.next_ping, batch });
             }
         }
         // A pong confirms all earlier pokes, so one ping in flight is enough.
-        let needs_ping = self.unconfirmed.last().is_some_and(|(ping, _)| *ping >= self.next_ping);
-        if needs_ping && self.acknowledged == self.next_ping {
+        let needs_ping = self.unconfirmed.last().is_some_and(|poke| poke.ping >= self.next_ping);
+        let is_ping_in_flight = self.acknowledged != self.next_ping;
+        if needs_ping && !is_ping_in_flight {
             self.ping();
         }
     }
@@ -101,25 +114,26 @@ impl Connection {
     /// Sends the remaining stats, then closes.
     async fn close(&mut self, link: &mut Link) -> Result<(), String> {
         while let Some(batch) = link.stats.try_next() {
-            link.take(batch);
+            link.backlog.push(batch);
         }
-        self.fill(link);
+        self.queue_batches(link);
         while !self.client.is_flushed() {
             self.client.flush().await?;
-            self.fill(link);
+            self.queue_batches(link);
         }
         self.client.close().await;
         Ok(())
     }
 }
 
-/// A batch as it goes out.
-pub(super) fn message(batch: &StatBatch) -> WireStatMessages {
+/// Converts a batch to Knative's wire format.
+fn to_message(batch: &StatBatch) -> WireStatMessages {
     let mut messages = WireStatMessages::from(batch);
-    // A poke is about now, however long it waited.
+    // A poke gets no timestamp, because it asks for a pod now, however long it has waited.
     if !batch.poke && clock::now().since(batch.at) > LATE {
-        let stats = messages.messages.iter_mut().filter_map(|message| message.stat.as_mut());
-        stats.for_each(|stat| stat.timestamp = clock::to_wall(batch.at).unix_seconds());
+        for stat in messages.messages.iter_mut().filter_map(|message| message.stat.as_mut()) {
+            stat.timestamp = clock::to_wall(batch.at).unix_seconds();
+        }
     }
     messages
 }

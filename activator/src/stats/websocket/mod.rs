@@ -1,7 +1,7 @@
 //! Reports stats over Knative's WebSocket stat link. [`super::grpc`] is our own transport.
 //!
-//! One task sends, so batches stay in order; while disconnected they wait in the `backlog`. Pokes
-//! are delivered at least once: one that no pong has confirmed is resent after reconnecting.
+//! One task sends all batches, so they stay in order. While the link is down, they wait in the `backlog`. Pokes are
+//! delivered at least once: a poke that no pong has confirmed is sent again after reconnecting.
 //!
 //! Strict mode, like Knative, drops stats while disconnected.
 
@@ -11,7 +11,7 @@ mod connection;
 
 use crate::metrics::LinkMetrics;
 use backlog::Backlog;
-use backoff::{Backoff, Pause};
+use backoff::{Backoff, Delay};
 use connection::Connection;
 use http_proxy::protocol::websocket::client::Client;
 use model::compat::Compat;
@@ -26,63 +26,57 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// How long a connection and its handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Where the autoscaler takes stats.
+/// The path at which the autoscaler accepts stats.
 const PATH: &str = "/";
 
-/// Whether the autoscaler is reached.
+/// The state of the activator's connection to the autoscaler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Never connected.
+    /// The activator has never been connected.
     NeverYet,
+    /// The activator is connected.
     Up,
-    /// Disconnected after an earlier connection.
+    /// The activator has lost its connection.
     Lost,
 }
 
+/// The settings of the WebSocket link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// `host:port` of the autoscaler.
+    /// The autoscaler's `host:port`.
     pub autoscaler: String,
-    /// Strict: what cannot be sent at once is lost.
+    /// In strict mode, stats that cannot be sent at once are dropped.
     pub compat: Compat,
 }
 
-/// Sends all that comes from `stats`, until `shutdown` drains and what was
-/// there has been sent, or cannot be.
+/// Sends the batches from `stats` to the autoscaler, and publishes the connection's state in `reach`. When `shutdown`
+/// drains, it tries to send the remaining batches and returns.
 pub async fn run(settings: Settings, stats: StatSource, reach: watch::Sender<Reach>, shutdown: Shutdown) {
-    let metrics = LinkMetrics::new();
-    let mut link = Link { backlog: Backlog::default(), stats, settings, metrics, news: false };
-    let mut backoff = Backoff::new(link.settings.compat);
+    let Settings { autoscaler, compat } = settings;
+    let mut link =
+        Link { backlog: Backlog::default(), stats, compat, metrics: LinkMetrics::new(), has_new_stats: false };
+    let mut backoff = Backoff::new(compat);
     loop {
-        link.news = false;
-        let mut pause = Pause::default();
-        match link.meanwhile(&shutdown, open(&link.settings.clone())).await {
-            None => return,
-            Some(Err(error)) => {
-                tracing::warn!(autoscaler = link.settings.autoscaler, error, "the autoscaler cannot be reached");
-                pause = backoff.failed();
-            }
-            Some(Ok(connection)) => {
-                tracing::info!(autoscaler = link.settings.autoscaler, "connected to the autoscaler");
+        link.has_new_stats = false;
+        let Some(connected) = link.queue_stats_during(&shutdown, connect(&autoscaler, compat)).await else { return };
+        let delay = match connected {
+            Ok(connection) => {
+                tracing::info!(autoscaler, "connected to the autoscaler");
                 reach.send_replace(Reach::Up);
-                let since = Instant::now();
-                let ended = connection.run(&mut link, &shutdown).await;
+                let connected_at = Instant::now();
+                let result = connection.run(&mut link, &shutdown).await;
                 reach.send_replace(Reach::Lost);
-                match ended {
-                    Ok(()) => return,
-                    Err(why) => {
-                        link.metrics.lost();
-                        tracing::warn!(
-                            autoscaler = link.settings.autoscaler,
-                            why,
-                            "lost the connection to the autoscaler"
-                        );
-                        pause = backoff.lost_after(since.elapsed()).max(pause);
-                    }
-                }
+                let Err(why) = result else { return };
+                link.metrics.count_lost_connection();
+                tracing::warn!(autoscaler, why, "lost the connection to the autoscaler");
+                backoff.after_lost_connection(connected_at.elapsed())
             }
-        }
-        if link.rest(&shutdown, pause).await.is_none() {
+            Err(error) => {
+                tracing::warn!(autoscaler, error, "the autoscaler cannot be reached");
+                backoff.after_failure()
+            }
+        };
+        if link.back_off(&shutdown, delay).await.is_none() {
             return;
         }
     }
@@ -92,55 +86,51 @@ pub async fn run(settings: Settings, stats: StatSource, reach: watch::Sender<Rea
 struct Link {
     backlog: Backlog,
     stats: StatSource,
-    settings: Settings,
+    compat: Compat,
     metrics: LinkMetrics,
-    /// Whether stats arrived since the last connection attempt.
-    news: bool,
+    /// Whether stats have arrived since the last connection attempt began.
+    has_new_stats: bool,
 }
 
 impl Link {
-    /// Queues stats while `work` runs; `None` on shutdown.
-    async fn meanwhile<F: Future>(&mut self, shutdown: &Shutdown, work: F) -> Option<F::Output> {
+    /// Awaits `work`, and queues stats meanwhile. Returns `None` at shutdown, or when the source of stats closes.
+    async fn queue_stats_during<F: Future>(&mut self, shutdown: &Shutdown, work: F) -> Option<F::Output> {
         let mut work = pin!(work);
         loop {
             tokio::select! {
-                done = &mut work => return Some(done),
+                output = &mut work => return Some(output),
                 () = shutdown.draining() => return None,
-                batch = self.stats.next() => self.keep(batch?),
+                batch = self.stats.next() => self.queue_while_disconnected(batch?),
             }
         }
     }
 
-    /// Backs off, for less time if stats arrive; `None` on shutdown.
-    async fn rest(&mut self, shutdown: &Shutdown, pause: Pause) -> Option<()> {
+    /// Waits before the next attempt to connect, and queues stats meanwhile. New stats shorten the wait. Returns `None`
+    /// at shutdown, or when the source of stats closes.
+    async fn back_off(&mut self, shutdown: &Shutdown, delay: Delay) -> Option<()> {
         let began = Instant::now();
         loop {
-            let span = if self.news { pause.with_news } else { pause.quiet };
+            let wait = if self.has_new_stats { delay.with_stats } else { delay.idle };
             tokio::select! {
-                () = sleep_until(began + span) => return Some(()),
+                () = sleep_until(began + wait) => return Some(()),
                 () = shutdown.draining() => return None,
-                batch = self.stats.next() => self.keep(batch?),
+                batch = self.stats.next() => self.queue_while_disconnected(batch?),
             }
         }
     }
 
-    /// Queues a batch while disconnected.
-    fn keep(&mut self, batch: StatBatch) {
-        self.take(batch);
-        self.news = true;
-        if self.settings.compat == Compat::Strict {
+    fn queue_while_disconnected(&mut self, batch: StatBatch) {
+        self.backlog.push(batch);
+        self.has_new_stats = true;
+        if self.compat == Compat::Strict {
             self.backlog.clear();
         }
-        self.metrics.dropped(self.backlog.take_dropped());
-    }
-
-    fn take(&mut self, batch: StatBatch) {
-        self.backlog.push(batch);
+        self.metrics.count_dropped(self.backlog.take_dropped());
     }
 }
 
-async fn open(settings: &Settings) -> Result<Connection, String> {
-    let connecting = timeout(HANDSHAKE_TIMEOUT, Client::connect(&settings.autoscaler, PATH));
+async fn connect(autoscaler: &str, compat: Compat) -> Result<Connection, String> {
+    let connecting = timeout(HANDSHAKE_TIMEOUT, Client::connect(autoscaler, PATH));
     let client = connecting.await.map_err(|_| format!("no connection within {HANDSHAKE_TIMEOUT:?}"))??;
-    Ok(Connection::new(client, settings.compat))
+    Ok(Connection::new(client, compat))
 }
