@@ -1,6 +1,8 @@
-//! The program's metrics port: metrics, status and health.
+//! The program's metrics port, which serves metrics, status and health.
 
+use crate::wiring::{self, Membership};
 use activator::Activator;
+use activator::env::ProgramSettings;
 use activator::traffic::Status;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -8,55 +10,117 @@ use http::{Method, Request, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
+use observe::config::Metrics;
+use runtime::critical;
+use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use tokio::net::TcpListener;
 
-/// `contact`: whether the API server responds, on a platform that checks it.
-pub(crate) fn respond(
+/// Starts serving the metrics port, if it is enabled. A failure is only logged, because the activator can work without
+/// this port.
+pub(crate) fn spawn(
+    settings: &ProgramSettings,
+    recorder: PrometheusHandle,
+    activator: &Activator,
+    membership: Option<&Membership>,
+    shutdown: &Shutdown,
+) {
+    let listener = match open(settings) {
+        Ok(Some(listener)) => listener,
+        Ok(None) => return,
+        Err(error) => {
+            tracing::error!(error, "the metrics port stays closed");
+            return;
+        }
+    };
+    let activator = activator.clone();
+    let api_server_responds = membership.map(|membership| membership.api_server_responds.clone());
+    let serving = side::serve(listener, shutdown.clone(), move |request| {
+        let api_server_responds = api_server_responds.as_ref().map(|responds| *responds.borrow());
+        let response = respond(&request, &recorder, &activator, api_server_responds);
+        async move { response }
+    });
+    critical::spawn("metrics port", serving);
+}
+
+/// Opens the metrics port, or returns `None` if it is to stay closed.
+fn open(settings: &ProgramSettings) -> Result<Option<TcpListener>, String> {
+    let ports = &settings.ports;
+    let address = match &settings.observe.metrics {
+        Metrics::Prometheus(listener) if listener.tls.is_some() => {
+            tracing::error!(
+                "METRICS_PROMETHEUS_TLS_CERT: this build serves no TLS here; the metrics port stays closed"
+            );
+            return Ok(None);
+        }
+        Metrics::Prometheus(listener) => listener.address(ports.bind)?,
+        Metrics::Off | Metrics::Otlp { .. } => {
+            let Some(port) = ports.metrics else { return Ok(None) };
+            ports.address(port)
+        }
+    };
+    wiring::open_port("metrics", "METRICS_PROMETHEUS_PORT", address).map(Some)
+}
+
+/// Responds to one request. `api_server_responds` is `None` on a platform that does not check the API server.
+fn respond(
     request: &Request<impl Sized>,
     recorder: &PrometheusHandle,
     activator: &Activator,
-    contact: Option<bool>,
+    api_server_responds: Option<bool>,
 ) -> Response<Body> {
-    let method = request.method();
-    let status = match request.uri().path() {
-        "/metrics" if method == Method::GET => None,
-        "/status" if method == Method::GET => return traffic(activator, request.extensions().get()),
-        "/unreachable" if method == Method::GET => {
-            return Response::new(Body::full(activator.unreachable_pods().into()));
-        }
-        "/metrics" | "/status" | "/unreachable" => Some(StatusCode::METHOD_NOT_ALLOWED),
-        "/readyz" if !activator.is_synced() => Some(StatusCode::SERVICE_UNAVAILABLE),
-        "/readyz" | "/livez" => Some(StatusCode::OK),
-        "/api-server" if let Some(is_reached) = contact => {
-            Some(if is_reached { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })
-        }
-        _ => return side::not_found(),
-    };
-    if let Some(status) = status {
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = status;
-        return response;
+    let is_get = request.method() == Method::GET;
+    match request.uri().path() {
+        "/metrics" if is_get => metrics_response(recorder, activator),
+        "/status" if is_get => status_response(activator, request.extensions().get()),
+        "/unreachable" if is_get => Response::new(Body::full(activator.unreachable_pods().into())),
+        "/metrics" | "/status" | "/unreachable" => empty_response(StatusCode::METHOD_NOT_ALLOWED),
+        "/readyz" => health_response(activator.is_synced()),
+        "/livez" => empty_response(StatusCode::OK),
+        "/api-server" if let Some(responds) = api_server_responds => health_response(responds),
+        _ => side::not_found(),
     }
+}
+
+fn metrics_response(recorder: &PrometheusHandle, activator: &Activator) -> Response<Body> {
     activator.read_memory();
     let text =
         recorder.render() + &log_writer::exposition() + &activator.exposition() + &activator.service_exposition();
-    let mut response = Response::new(Body::full(Bytes::from(text)));
-    let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    response.headers_mut().insert(CONTENT_TYPE, plain);
+    text_response(text, "text/plain; version=0.0.4; charset=utf-8")
+}
+
+fn status_response(activator: &Activator, peer: Option<&SocketAddr>) -> Response<Body> {
+    let mut traffic = activator.traffic();
+    // Any pod may reach this port, but the paths and clients of requests are only for users who may port-forward to it.
+    if !peer.is_some_and(is_localhost) {
+        for revision in &mut traffic {
+            revision.outcomes.last_request = None;
+        }
+    }
+    let status = serde_json::json!(Status { traffic, version: env!("CARGO_PKG_VERSION").to_owned() });
+    text_response(format!("{status}\n"), "application/json")
+}
+
+/// Returns whether `peer` is `127.0.0.1` or `::1`. Other loopback addresses do not count, because a mesh's proxy
+/// connects from such an address.
+fn is_localhost(peer: &SocketAddr) -> bool {
+    let ip = peer.ip().to_canonical();
+    ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST
+}
+
+fn health_response(is_healthy: bool) -> Response<Body> {
+    empty_response(if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })
+}
+
+fn empty_response(status: StatusCode) -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = status;
     response
 }
 
-fn traffic(activator: &Activator, peer: Option<&SocketAddr>) -> Response<Body> {
-    let mut traffic = activator.traffic();
-    // Any pod may reach this port, but paths and clients are only for those who may forward it. A mesh's proxy has
-    // another loopback address.
-    let own = [IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST)];
-    if !peer.is_some_and(|peer| own.contains(&peer.ip().to_canonical())) {
-        traffic.iter_mut().for_each(|traffic| traffic.outcomes.last_request = None);
-    }
-    let status = serde_json::json!(Status { traffic, version: env!("CARGO_PKG_VERSION").to_owned() });
-    let mut response = Response::new(Body::full(Bytes::from(format!("{status}\n"))));
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+fn text_response(text: String, content_type: &'static str) -> Response<Body> {
+    let mut response = Response::new(Body::full(Bytes::from(text)));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }

@@ -1,24 +1,23 @@
 //! The program's wiring in Knative's `activator` Deployment.
 
-use crate::Joined;
+use crate::wiring::{self, Joined, Stages, StatsChannels};
 use activator::Activator;
 use activator::config::{AuthServers, Routes};
 use activator::env::ProgramSettings;
-use activator::stats::websocket::Reach;
 use http_proxy::net::tls::{self, Acceptor};
 use http_proxy::server::serve::Port;
 use http_proxy::server::side;
 use kube_watch::knative::Installation;
 use kube_watch::knative::activator::Config;
 use kube_watch::knative::activator::settings::{self, Network};
+use kube_watch::knative::activator::start::{Platform, start};
 use model::compat::Compat;
+use observe::Component;
 use observe::request_log::Template;
-use observe::{Component, Setup};
 use policy::discovery::mesh::MeshMode;
 use runtime::config::env::Env;
 use runtime::critical;
-use runtime::shutdown::Shutdown;
-use runtime::telemetry::stats::StatSource;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use tokio::sync::watch;
@@ -27,8 +26,9 @@ use tokio::task::JoinSet;
 /// The settings that only this platform has.
 #[derive(Clone)]
 pub(crate) struct Options {
+    /// The pod's IP address.
     address: IpAddr,
-    /// Of the HTTPS port. Its certificate comes from a Secret.
+    /// The settings of the HTTPS port. Its certificate comes from a Secret.
     tls: tls::Settings,
 }
 
@@ -48,46 +48,60 @@ pub(crate) struct Connected {
     observability: watch::Receiver<observe::Config>,
 }
 
-/// Reads the config maps into `settings`. Variables that are set take precedence over them.
+/// Connects to the API server, and reads the config maps into `settings`. Environment variables take precedence over
+/// the config maps.
 pub(crate) async fn connect(options: Options, settings: &mut ProgramSettings) -> Result<Connected, String> {
     let mut tasks = JoinSet::new();
     let installation = Installation::connect("activator", &mut tasks).await?;
-    let maps = &installation.config_maps;
-    // Defaults in place of an invalid map could turn encryption off.
-    let first = maps.read("config-network", Network::parse)?;
-    let network = maps.follow("config-network", first, Network::parse);
+    let config_maps = &installation.config_maps;
+    // An invalid `config-network` is an error, because its defaults could turn encryption off.
+    let initial_network = config_maps.read("config-network", Network::parse)?;
+    let network = config_maps.follow("config-network", initial_network, Network::parse);
     if let Some(cluster) = &mut settings.config.cluster {
         if cluster.probing.mesh == MeshMode::Auto {
-            cluster.probing.mesh = first.mesh.mode;
+            cluster.probing.mesh = initial_network.mesh.mode;
         }
-        cluster.probing.passthrough |= first.mesh.pod_addressability;
+        cluster.probing.passthrough |= initial_network.mesh.pod_addressability;
     }
-    let name = variable("CONFIG_OBSERVABILITY_NAME").unwrap_or_else(|| "config-observability".to_owned());
-    let observability = maps.follow(&name, settings.observe.clone(), |data| {
-        let json = variable("OBSERVABILITY_CONFIG").map_or_else(|| settings::observability(data), Ok)?;
-        let config = observe::Config::parse(Component::Activator, &json, variable).map_err(|all| all.join("; "))?;
-        request_log(&config).map(|_| config)
-    });
+    let name = non_empty_variable("CONFIG_OBSERVABILITY_NAME").unwrap_or_else(|| "config-observability".to_owned());
+    let observability = config_maps.follow(&name, settings.observe.clone(), parse_observability);
     settings.observe = observability.borrow().clone();
     Ok(Connected { options, installation, tasks, network, observability })
 }
 
-fn variable(name: &str) -> Option<String> {
+/// Parses the data of `config-observability`, or `OBSERVABILITY_CONFIG` if that is set.
+fn parse_observability(data: &BTreeMap<String, String>) -> Result<observe::Config, String> {
+    let json = match non_empty_variable("OBSERVABILITY_CONFIG") {
+        Some(json) => json,
+        None => settings::observability(data)?,
+    };
+    let config =
+        observe::Config::parse(Component::Activator, &json, non_empty_variable).map_err(|errors| errors.join("; "))?;
+    // An invalid template makes the whole config invalid.
+    compile_request_log(&config)?;
+    Ok(config)
+}
+
+fn non_empty_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn request_log(config: &observe::Config) -> Result<Option<(Template, bool)>, String> {
-    let compiled = config.request_log.as_ref().map(|log| Ok((Template::compile(&log.template)?, log.probes)));
-    compiled.transpose().map_err(|all: Vec<String>| format!("logging.request-log-template: {}", all.join("; ")))
+/// Returns the request log's template and whether probes are logged, or `None` if the request log is off.
+fn compile_request_log(config: &observe::Config) -> Result<Option<(Template, bool)>, String> {
+    let Some(log) = &config.request_log else { return Ok(None) };
+    match Template::compile(&log.template) {
+        Ok(template) => Ok(Some((template, log.probes))),
+        Err(errors) => Err(format!("logging.request-log-template: {}", errors.join("; "))),
+    }
 }
 
-/// Opens the request ports only after the first lists, so that no revision is taken for unknown.
+/// Starts watching Knative's objects, opens the ports, and starts sending stats. The ports open only after the objects
+/// have been listed, so that no existing revision is taken for an unknown one.
 pub(crate) async fn join(
     settings: &mut ProgramSettings,
     Connected { options, installation, mut tasks, network, observability }: Connected,
-    stats: (StatSource, watch::Sender<Reach>),
-    link: &Shutdown,
-    side_ports: &Shutdown,
+    stats: StatsChannels,
+    stages: &Stages,
 ) -> Result<Joined, String> {
     settings.config.time_out_mute_tunnels = true;
     let ports = &settings.ports;
@@ -100,60 +114,57 @@ pub(crate) async fn join(
         network: network.clone(),
         routes_applied: settings.config.routes_applied.subscribe(),
     };
-    let kube_watch::knative::activator::start::Platform { world, routes, certificates, replicas } =
-        kube_watch::knative::activator::start::start(&installation, config, &mut tasks).await;
+    let Platform { world, routes, certificates, replicas } = start(&installation, config, &mut tasks).await;
     settings.config.pod_roots = Some(certificates.roots.clone());
     settings.config.routes = Some(Routes::new(routes, ports.bind));
     // A KIngress cannot name an auth server.
     settings.config.auth_servers = AuthServers::Nowhere;
-    let first = settings.clone();
+    let initial_settings = settings.clone();
     let on_created = Box::new(move |activator| {
-        tasks.spawn(reload(first, activator, network, observability));
+        tasks.spawn(follow_config_maps(initial_settings, activator, network, observability));
         critical::spawn("Kubernetes", async move { tasks.join_next().await });
     });
+
     let acceptor = match &settings.tls {
         Some(files) => Acceptor::new(files),
         None => Acceptor::choosing(&options.tls, move |_| certificates.own()),
     };
-    let mut serving = crate::clear_text_ports(ports)?;
-    let https = crate::open("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?;
-    serving.push(Port::with_tls(https, acceptor.map_err(|error| format!("https: {error}"))?));
-    let profiling = crate::open("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
-    let respond = move |request: http::Request<_>| std::future::ready(replicas.respond(request.uri().path()));
-    critical::spawn("replica port", side::serve(profiling, side_ports.clone(), respond));
-    Ok(Joined {
-        world,
-        serving,
-        linked: crate::report(settings, stats, link),
-        member: None,
-        on_created: Some(on_created),
-    })
+    let mut serving = wiring::open_clear_text_ports(ports)?;
+    let https = wiring::open_port("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?;
+    let acceptor = acceptor.map_err(|error| format!("https: {error}"))?;
+    serving.push(Port::with_tls(https, acceptor));
+    let profiling = wiring::open_port("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
+    let replica_port = side::serve(profiling, stages.side_ports.clone(), move |request| {
+        std::future::ready(replicas.respond(request.uri().path()))
+    });
+    critical::spawn("replica port", replica_port);
+
+    let stats_task = wiring::spawn_stats_task(settings, stats, &stages.link);
+    Ok(Joined { world, serving, stats_task, membership: None, on_created: Some(on_created) })
 }
 
-/// Applies changes to the request log, and warns of those that need a restart, as they do in Knative.
-async fn reload(
+/// Applies changes to the request log. Other changes need a restart, as in Knative, so they only cause a warning.
+async fn follow_config_maps(
     settings: ProgramSettings,
     activator: Activator,
     mut network: watch::Receiver<Network>,
     mut observability: watch::Receiver<observe::Config>,
 ) {
-    let first = &settings.observe;
-    let mesh = network.borrow().mesh;
+    let initial = &settings.observe;
+    let initial_mesh = network.borrow().mesh;
     loop {
         tokio::select! {
-            Ok(()) = network.changed() => if network.borrow().mesh != mesh {
+            Ok(()) = network.changed() => if network.borrow().mesh != initial_mesh {
                 tracing::warn!("the mesh settings of config-network apply after a restart");
             },
             Ok(()) = observability.changed() => {
                 let new = observability.borrow().clone();
-                if (&new.metrics, &new.tracing, &new.sampler) != (&first.metrics, &first.tracing, &first.sampler) {
+                if new.metrics != initial.metrics || new.tracing != initial.tracing || new.sampler != initial.sampler {
                     tracing::warn!("the metrics and tracing settings of config-observability apply after a restart");
                 }
-                let who = settings.identity.clone();
-                let compat = settings.config.compat;
-                let setup = Setup { component: Component::Activator, who, compat, app: None };
-                let log = request_log(&new).unwrap_or_default();
-                activator.replace_observer(settings.config.observer.with_request_log(log, setup));
+                let request_log = compile_request_log(&new).unwrap_or_default();
+                let setup = wiring::telemetry_setup(&settings);
+                activator.replace_observer(settings.config.observer.with_request_log(request_log, setup));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The program's wiring for `ZEROSCALE_PLATFORM=kubernetes`.
 
-use crate::{Joined, Member};
+use crate::wiring::{self, Joined, Membership, StatsChannels};
 use activator::config::{AuthServers, Routes};
 use activator::env::ProgramSettings;
 use activator::stats::grpc;
@@ -17,7 +17,7 @@ use kube_watch::routing::start as publish_routes;
 use model::stat::StatBatch;
 use runtime::config::env::Env;
 use runtime::shutdown::Shutdown;
-use runtime::telemetry::stats::{self, StatSink, StatSource};
+use runtime::telemetry::stats::{self, StatSink};
 use runtime::{clock, critical};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -27,33 +27,36 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How often the state of the links is published, and an idle activator shows that it is alive.
-const REACH_EVERY: Duration = Duration::from_secs(1);
+/// How often the state of the uplinks is published, and how often an idle activator sends a heartbeat.
+const TICK_EVERY: Duration = Duration::from_secs(1);
 
 /// The settings that only this platform has.
 pub(crate) struct Options {
+    /// The file with the token that the activator presents to the autoscalers.
     token_file: PathBuf,
-    /// Set if Ingresses and the Gateway API are served.
+    /// The options for Ingresses and the Gateway API, if they are served.
     ingress: Option<IngressOptions>,
 }
 
 impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
-        // Read in any case, so that an invalid value is reported.
+        // The options are read even if the ingress is off, so that an invalid value is reported.
         let ingress = IngressOptions::read(env);
         let ingress = if env.flag(INGRESS_VARIABLE) { Some(ingress) } else { None };
         Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress }
     }
 }
 
-/// Opens no shared request port: through it any caller could name any service.
+/// Starts watching the cluster, accepting announcements and sending stats.
+///
+/// This platform has no shared request port, because through such a port any caller could name any service.
 pub(crate) fn join(
     settings: &mut ProgramSettings,
     Options { token_file, ingress }: Options,
-    (source, reach): (StatSource, watch::Sender<Reach>),
+    stats: StatsChannels,
     link: &Shutdown,
 ) -> Result<Joined, String> {
-    let listener = crate::open("announcements", "ZEROSCALE_BIND", settings.ports.address(ANNOUNCE_PORT))?;
+    let listener = wiring::open_port("announcements", "ZEROSCALE_BIND", settings.ports.address(ANNOUNCE_PORT))?;
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
     let announcements = Arc::new(Announcements::default());
@@ -65,54 +68,55 @@ pub(crate) fn join(
     settings.config.own_ports = Some(settings.ports.bind);
     settings.config.routes = Some(Routes::new(routes, settings.ports.bind));
     settings.config.auth_servers = AuthServers::Filtered(Arc::new(auth_server_refusal(cluster.clone())));
-    let reporting = report(cluster.autoscalers(), source, token_file, reach, link.clone());
-    let contact = cluster.contact();
-    let pod = settings.config.pod_name.to_string();
-    let member = Some(Member { contact, unlisted: Box::pin(await_unlisted(cluster, pod)) });
+
+    let sending = send_stats(cluster.autoscalers(), stats, token_file, link.clone());
+    let api_server_responds = cluster.contact();
+    let unlisted = Box::pin(await_unlisted(cluster, settings.config.pod_name.to_string()));
     Ok(Joined {
         world,
         serving: Vec::new(),
-        linked: critical::spawn("stats link", reporting),
-        member,
+        stats_task: critical::spawn("stats link", sending),
+        membership: Some(Membership { api_server_responds, unlisted }),
         on_created: None,
     })
 }
 
 /// Sends every batch to every autoscaler replica, until `link` drains.
-async fn report(
+async fn send_stats(
     mut replicas: watch::Receiver<BTreeSet<IpAddr>>,
-    mut source: StatSource,
+    stats: StatsChannels,
     token_file: PathBuf,
-    reach: watch::Sender<Reach>,
     link: Shutdown,
 ) {
-    let mut uplinks = BTreeMap::<IpAddr, (StatSink, watch::Receiver<bool>)>::new();
-    let mut ticks = tokio::time::interval(REACH_EVERY);
-    let mut is_idle = false;
+    let StatsChannels { mut source, reach } = stats;
+    let mut uplinks = BTreeMap::<IpAddr, Uplink>::new();
+    let mut ticks = tokio::time::interval(TICK_EVERY);
+    let mut is_idle_since_last_tick = false;
     replicas.mark_changed();
     loop {
         tokio::select! {
             biased;
             Ok(()) = replicas.changed() => {
                 let replicas = replicas.borrow_and_update();
-                // An uplink ends when its entry is dropped.
                 uplinks.retain(|ip, _| replicas.contains(ip));
                 for ip in replicas.iter() {
-                    uplinks.entry(*ip).or_insert_with(|| connect(*ip, &token_file, &link));
+                    uplinks.entry(*ip).or_insert_with(|| Uplink::spawn(*ip, &token_file, &link));
                 }
             }
             Some(batch) = source.next() => {
-                is_idle = false;
-                uplinks.values().for_each(|(sink, _)| _ = sink.send(batch.clone()));
+                is_idle_since_last_tick = false;
+                for uplink in uplinks.values() {
+                    uplink.sink.send(batch.clone());
+                }
             }
             () = link.draining() => break,
             _ = ticks.tick() => {
-                let any = uplinks.values().any(|(_, connected)| *connected.borrow());
-                reach.send_replace(if any { Reach::Up } else { Reach::Lost });
-                if std::mem::replace(&mut is_idle, true) {
-                    let up = uplinks.values().filter(|(_, connected)| *connected.borrow());
-                    up.for_each(|(sink, _)| _ = sink.send(StatBatch { at: clock::now(), stats: Vec::new(), poke: false }));
+                let is_any_connected = uplinks.values().any(Uplink::is_connected);
+                reach.send_replace(if is_any_connected { Reach::Up } else { Reach::Lost });
+                if is_idle_since_last_tick {
+                    uplinks.values().for_each(Uplink::send_heartbeat);
                 }
+                is_idle_since_last_tick = true;
             }
         }
     }
@@ -120,12 +124,38 @@ async fn report(
     link.finished().await;
 }
 
-fn connect(replica: IpAddr, token_file: &Path, link: &Shutdown) -> (StatSink, watch::Receiver<bool>) {
-    let (sink, source) = stats::link();
-    let (connected, state) = watch::channel(false);
-    let address = SocketAddr::new(replica, STATS_PORT).to_string();
-    let dropped = connected.clone();
-    let end = async move { dropped.closed().await };
-    link.spawn(grpc::run_with_token(address, Some(token_file.to_owned()), source, connected, end));
-    (sink, state)
+/// A handle to the task that sends stats to one autoscaler replica. Dropping it makes the task flush and end.
+struct Uplink {
+    sink: StatSink,
+    connected: watch::Receiver<bool>,
+}
+
+impl Uplink {
+    fn spawn(replica: IpAddr, token_file: &Path, link: &Shutdown) -> Uplink {
+        let (sink, source) = stats::link();
+        let (connected_sender, connected) = watch::channel(false);
+        let address = SocketAddr::new(replica, STATS_PORT).to_string();
+        // The handle owns the channel's only receiver, so the channel closes when the handle is dropped.
+        let sender = connected_sender.clone();
+        let handle_dropped = async move { sender.closed().await };
+        link.spawn(grpc::run_with_token(
+            address,
+            Some(token_file.to_owned()),
+            source,
+            connected_sender,
+            handle_dropped,
+        ));
+        Uplink { sink, connected }
+    }
+
+    fn is_connected(&self) -> bool {
+        *self.connected.borrow()
+    }
+
+    /// Sends an empty batch, which shows a connected autoscaler that this activator is alive.
+    fn send_heartbeat(&self) {
+        if self.is_connected() {
+            self.sink.send(StatBatch { at: clock::now(), stats: Vec::new(), poke: false });
+        }
+    }
 }
