@@ -1,5 +1,5 @@
 //! Pod ejection: a pod that fails a request gets no more until it passes a probe.
-//! [`policy::admission::eject`] decides how many pods may be out, and for how long.
+//! [`policy::admission::eject`] decides how many pods may be ejected, and for how long.
 
 use crate::probing::{free_slots, probe};
 use crate::revision::Revision;
@@ -14,19 +14,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the limiter learns the time while a pod is ejected for errors, since long waits take that pod's slots.
+/// How often the limiter's clock advances while a pod is ejected for server errors. The limiter needs the time during
+/// the ejection too, because requests that have waited long may use the ejected pod's slots.
 const EJECTION_STEP: Duration = Duration::from_millis(100);
 
 /// Counts a failure, and ejects the pod if the policy allows it.
 pub(crate) fn record_failure(revision: &Arc<Revision>, key: PodKey, kind: FailureKind, worker: &Worker) {
     if revision.readiness.is_some() && kind == FailureKind::Unreachable {
-        // It leaves this activator's share too, so that the reachable pods are divided anew.
-        return revision.eject_unreachable(key);
+        // The pod also leaves this activator's share, so that the reachable pods are divided again.
+        revision.eject_unreachable(key);
+        return;
     }
-    eject(revision, key, kind, Condition::failed, worker);
+    eject(revision, key, kind, Condition::record_failure, worker);
 }
 
-/// Counts a 5xx response. An ejection for these ends by time, because the pod's probe may well pass.
+/// Counts a server error, which may eject the pod. Such an ejection lasts for a fixed time, because the pod may well
+/// pass its probes.
 #[cold]
 pub(crate) fn record_server_error(revision: &Arc<Revision>, permit: &Permit, worker: &Worker) {
     let Some(backoff) = permit.note_error() else { return };
@@ -40,54 +43,63 @@ pub(crate) fn record_server_error(revision: &Arc<Revision>, permit: &Permit, wor
         while !has_ended {
             tokio::time::sleep(EJECTION_STEP).await;
             has_ended = Instant::now() >= end;
+            // Any update advances the limiter's clock.
             limiter.update(|_, _| ());
         }
     });
 }
 
-/// Ejects a suspended pod whose failure is counted already, and which then failed a probe.
+/// Ejects a pod that has dropped a request and then failed a probe. The failure has been counted already.
 pub(crate) fn confirm_dead(revision: &Arc<Revision>, key: PodKey, worker: &Worker) {
     eject(revision, key, FailureKind::Reset, Condition::failures, worker);
 }
 
-/// Probes a pod once. One that has been removed fails.
+/// Probes a pod once, and returns whether it passed. A pod that has been removed does not pass.
 pub(crate) async fn passes_probe(revision: &Revision, key: PodKey, worker: &Worker) -> bool {
     let Some(pod) = revision.pods.get(key) else { return false };
     let result = probe::probe(revision, &pod, probe::TIMEOUT, worker).await;
-    if result.outcome == Answer::Passed {
-        pod.condition.identify(&result.headers);
+    if result.outcome != Answer::Passed {
+        return false;
     }
-    result.outcome == Answer::Passed
+    pod.condition.identify_sidecar(&result.headers);
+    true
 }
 
-fn eject(revision: &Arc<Revision>, key: PodKey, kind: FailureKind, failures: fn(&Condition) -> u32, worker: &Worker) {
-    if let Some(ejected) = revision.pods.eject(key, kind, failures) {
-        tracing::debug!(revision = %revision.id, pod = %ejected.pod.name, ?kind, rest = ?ejected.rest, "ejected a pod");
-        worker.spawn(restore_when_ready(revision.clone(), ejected, worker.clone()));
-    }
+/// Ejects a pod if the policy allows it, and spawns the task that restores the pod.
+fn eject(
+    revision: &Arc<Revision>,
+    key: PodKey,
+    kind: FailureKind,
+    count_failures: fn(&Condition) -> u32,
+    worker: &Worker,
+) {
+    let Some(ejected) = revision.pods.eject(key, kind, count_failures) else { return };
+    tracing::debug!(revision = %revision.id, pod = %ejected.pod.name, ?kind, rest = ?ejected.backoff, "ejected a pod");
+    worker.spawn(restore_when_ready(revision.clone(), ejected, worker.clone()));
 }
 
-async fn restore_when_ready(revision: Arc<Revision>, Ejected { key, pod, rest, longest }: Ejected, worker: Worker) {
-    let probing = until_ready(&revision, key, rest, &worker);
-    let restore = match longest {
+async fn restore_when_ready(revision: Arc<Revision>, ejected: Ejected, worker: Worker) {
+    let Ejected { key, pod, backoff, max_pause } = ejected;
+    let probing = probe_until_ready(&revision, key, backoff, &worker);
+    let should_restore = match max_pause {
         None => probing.await,
-        Some(longest) => tokio::select! {
-            ready = probing => ready,
-            () = worker.wheel().sleep(longest) => true,
+        Some(max_pause) => tokio::select! {
+            is_ready = probing => is_ready,
+            () = worker.wheel().sleep(max_pause) => true,
         },
     };
-    if restore {
+    if should_restore {
         tracing::debug!(revision = %revision.id, pod = %pod.name, "restored an ejected pod");
         revision.pods.restore(key);
-        // It may have been full, and nothing watches an ejected pod for free slots.
-        free_slots::watch_full_pods(&revision, &worker);
+        // The pod may be full, and no task polls a pod for free slots while it is ejected.
+        free_slots::poll_full_pods(&revision, &worker);
     }
 }
 
-/// False if the pod is removed first.
-async fn until_ready(revision: &Revision, key: PodKey, rest: Duration, worker: &Worker) -> bool {
-    if !rest.is_zero() {
-        worker.wheel().sleep(rest).await;
+/// Waits for `backoff`, then probes the pod until it passes. Returns false if the pod is removed first.
+async fn probe_until_ready(revision: &Revision, key: PodKey, backoff: Duration, worker: &Worker) -> bool {
+    if !backoff.is_zero() {
+        worker.wheel().sleep(backoff).await;
     }
     let began = Instant::now();
     while revision.pods.get(key).is_some() {

@@ -4,26 +4,27 @@ use crate::probing::probe;
 use crate::revision::Revision;
 use crate::revision::pods::Pod;
 use crate::revision::probe_budget::ProbePermit;
-use crate::revision::readiness::{Due, ProbeResult};
+use crate::revision::readiness::{DueProbes, ProbeResult};
 use http_proxy::server::worker::Worker;
 use policy::discovery::probing::{Answer, Probe};
 use runtime::clock;
 use std::future::pending;
 use std::sync::Arc;
 
-/// Runs until the revision stops probing.
+/// Sends the revision's probes until its probing stops.
 pub(crate) async fn run(revision: Arc<Revision>, worker: Worker) {
     let Some(readiness) = &revision.readiness else { return };
-    let mut spare = None;
-    while let Some(Due { probes, unidentified, next, starved }) = readiness.due(spare.take(), revision.selector()) {
+    let mut spare_permit = None;
+    while let Some(due) = readiness.due_probes(spare_permit.take(), revision.share_callback()) {
+        let DueProbes { probes, unidentified, next_check, needs_permit } = due;
         for (probe, permit) in probes {
-            worker.spawn(send(revision.clone(), probe, permit, worker.clone()));
+            worker.spawn(probe_readiness(revision.clone(), probe, permit, worker.clone()));
         }
         for (pod, permit) in unidentified {
-            worker.spawn(identify(revision.clone(), pod, permit, worker.clone()));
+            worker.spawn(identify_sidecar(revision.clone(), pod, permit, worker.clone()));
         }
         let timer = async {
-            match next {
+            match next_check {
                 Some(at) => worker.wheel().sleep(at.since(clock::now())).await,
                 None => pending().await,
             }
@@ -31,30 +32,34 @@ pub(crate) async fn run(revision: Arc<Revision>, worker: Worker) {
         tokio::select! {
             () = readiness.changed.notified() => {}
             () = timer => {}
-            permit = readiness.budget.acquire(), if starved => spare = permit,
+            permit = readiness.budget.acquire(), if needs_permit => spare_permit = permit,
         }
     }
 }
 
-async fn send(revision: Arc<Revision>, probe: Probe, permit: ProbePermit, worker: Worker) {
+/// Sends one readiness probe, and records its result.
+async fn probe_readiness(revision: Arc<Revision>, probe: Probe, permit: ProbePermit, worker: Worker) {
     let Some(readiness) = &revision.readiness else { return };
     let timeout = readiness.settings.answer_max;
-    let result = match (readiness.pod_at(&probe.to), probe.to.parse()) {
-        (Some(pod), _) => probe::probe(&revision, &pod, timeout, &worker).await,
-        (None, Ok(address)) => probe::over_http(&revision, address, timeout, &worker).await,
-        (None, Err(_)) => ProbeResult::failed(),
+    let result = if let Some(pod) = readiness.pod_at(&probe.to) {
+        probe::probe(&revision, &pod, timeout, &worker).await
+    } else if let Ok(address) = probe.to.parse() {
+        // The address is the cluster IP, or that of a pod which is no longer listed.
+        probe::over_http(&revision, address, timeout, &worker).await
+    } else {
+        ProbeResult::failed()
     };
     drop(permit);
-    readiness.probed(&probe, &result, revision.selector());
+    readiness.record_probe(&probe, &result, revision.share_callback());
 }
 
-/// Learns whose sidecar a pod has that gets requests without a readiness probe.
-async fn identify(revision: Arc<Revision>, pod: Arc<Pod>, permit: ProbePermit, worker: Worker) {
+/// Identifies the sidecar of a pod that gets requests without a readiness probe.
+async fn identify_sidecar(revision: Arc<Revision>, pod: Arc<Pod>, permit: ProbePermit, worker: Worker) {
     let result = probe::over_http(&revision, pod.address, probe::TIMEOUT, &worker).await;
     drop(permit);
     if let Some(readiness) = revision.readiness.as_ref()
         && result.outcome == Answer::Passed
     {
-        readiness.identified(&pod, &result, revision.selector());
+        readiness.record_sidecar(&pod, &result, revision.share_callback());
     }
 }

@@ -1,4 +1,7 @@
-//! Keeps the slot of a request whose client leaves while the app works on it, where no sidecar does so.
+//! Keeps the slot of an abandoned request at a pod without a sidecar.
+//!
+//! The app may keep working on a request after its client has left, so the slot is not free yet. A sidecar handles this
+//! case itself.
 
 use super::context::{RequestContext, Session};
 use crate::revision::Revision;
@@ -10,28 +13,30 @@ use http_proxy::server::abandoned::Call;
 use runtime::clock;
 use tokio::time::Instant;
 
-/// What a call to a pod borrows. The request is abandoned if this is dropped before [`AtPod::finish`].
-pub(super) struct AtPod<'c, T: AsMut<Awaited>> {
+/// Guards a call to a pod. A client that leaves drops its request's future, and with it this guard, which then abandons
+/// the request.
+pub(super) struct AbandonGuard<'c, T: AsMut<Awaited>> {
     pub(super) call: &'c mut T,
     pub(super) deadlines: &'c mut Deadlines,
     pub(super) permit: &'c mut Permit,
     pub(super) revision: &'c Revision,
     pub(super) pod: &'c Pod,
     pub(super) session: &'c Session,
+    /// When the request got its slot.
     pub(super) granted: &'c Instant,
 }
 
-impl<T: AsMut<Awaited>> AtPod<'_, T> {
-    /// The call has ended while its client was there.
-    pub(super) fn finish(self) {
+impl<T: AsMut<Awaited>> AbandonGuard<'_, T> {
+    /// Ends the guard without abandoning the request, because the call has ended with its client still there.
+    pub(super) fn disarm(self) {
         std::mem::forget(self);
     }
 }
 
-impl<T: AsMut<Awaited>> Drop for AtPod<'_, T> {
+impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, T> {
     #[cold]
     fn drop(&mut self) {
-        let AtPod { call, deadlines, permit, revision, pod, session, granted } = self;
+        let AbandonGuard { call, deadlines, permit, revision, pod, session, granted } = self;
         if !holds_slots(session, revision, pod) {
             return;
         }
@@ -42,7 +47,7 @@ impl<T: AsMut<Awaited>> Drop for AtPod<'_, T> {
     }
 }
 
-/// The head of a pod's response has arrived.
+/// Records how long the pod took to begin a response. These times decide how long an abandoned request keeps its slot.
 #[inline]
 pub(super) fn note_response(ctx: &RequestContext, pod: &Pod) {
     if holds_slots(&ctx.session, &ctx.revision, pod) {
@@ -50,8 +55,9 @@ pub(super) fn note_response(ctx: &RequestContext, pod: &Pod) {
     }
 }
 
-/// A plain upstream has no limit.
+/// Returns whether the activator keeps the slots of this pod's abandoned requests. A plain upstream has no concurrency
+/// limit to protect.
 #[inline]
 fn holds_slots(session: &Session, revision: &Revision, pod: &Pod) -> bool {
-    !pod.condition.has_sidecar() && revision.plain.is_none() && session.activator.shared.behavior.hold_abandoned
+    !pod.condition.has_sidecar() && !revision.is_plain() && session.activator.shared.behavior.hold_abandoned
 }

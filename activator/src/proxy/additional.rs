@@ -1,4 +1,4 @@
-//! Phase 5 on an additional port, whose requests go to the app directly.
+//! Phase 5 for a request on an additional port, which bypasses the sidecar and goes to another port of the app.
 
 use super::context::{InboundRequest, RequestContext};
 use super::upstream::{self, AttemptOutcome, Target};
@@ -7,27 +7,34 @@ use http_proxy::admission::limiter::{Permit, RequeueCause};
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
+/// Makes one attempt at the app's port that the additional port `port` leads to.
 pub(super) async fn send(
     ctx: &mut RequestContext,
     request: &InboundRequest,
     permit: &mut Permit,
     port: u16,
 ) -> AttemptOutcome {
-    let closed =
-        || AttemptOutcome::Error(Refusal::because(ReasonCode::ConnectFailed, "the app's port is closed"), None);
     let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
-    let Some((number, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return closed() };
-    let pod = pod.app_at(number);
+    let Some((app_port, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return port_closed() };
+    let pod = pod.app_at(app_port);
     let outcome = upstream::send(ctx, request, permit, Some(&Target { pod, protocol })).await;
-    if !matches!(outcome, AttemptOutcome::NotServed(RequeueCause::Ejected))
-        || !ejection::passes_probe(&ctx.revision, permit.pod(), &ctx.session.downstream.worker).await
-    {
+    if !matches!(outcome, AttemptOutcome::NotServed(RequeueCause::Ejected)) {
         return outcome;
     }
-    // The pod serves its main port, so it must not be ejected. It may have started just before the probe.
-    if std::mem::replace(&mut ctx.found_port_closed, true) {
-        closed()
-    } else {
-        AttemptOutcome::NotServed(RequeueCause::Gone)
+
+    // The connection has failed. That ejects the pod only if its main port fails too.
+    let serves_main_port = ejection::passes_probe(&ctx.revision, permit.pod(), &ctx.session.downstream.worker).await;
+    if !serves_main_port {
+        return outcome;
     }
+    if ctx.found_port_closed {
+        return port_closed();
+    }
+    // The app may have started just before the probe, so the request is requeued once.
+    ctx.found_port_closed = true;
+    AttemptOutcome::NotServed(RequeueCause::Gone)
+}
+
+fn port_closed() -> AttemptOutcome {
+    AttemptOutcome::Error(Refusal::because(ReasonCode::ConnectFailed, "the app's port is closed"), None)
 }

@@ -2,8 +2,9 @@
 
 use super::context::{Admission, Session, Slot};
 use super::{client, memory, reject};
+use crate::revision::Revision;
+use crate::revision::load::{Entered, InFlightGuard};
 use crate::revision::wake::Wake;
-use crate::revision::{Entered, InFlightGuard, Revision};
 use crate::stats::report;
 use http::{Response, StatusCode};
 use http_proxy::admission::limiter::Acquisition;
@@ -15,12 +16,20 @@ use routes::Affinity;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+/// A request that counts as load.
+pub(super) struct Counted {
+    pub(super) in_flight: InFlightGuard,
+    /// The wake-up that the request waits for.
+    pub(super) wake: Option<Arc<Wake>>,
+}
+
+/// Reserves the request's memory and requests a slot, or returns the response that refuses the request.
 pub(super) fn admit(
     session: &mut Session,
     revision: &Arc<Revision>,
     head: &impl RequestHead,
 ) -> Result<Admission, Box<Response<Body>>> {
-    let Some(memory) = memory::running(session, revision) else {
+    let Some(memory) = memory::charge_running(session, revision) else {
         revision.note_failure(ReasonCode::MemoryFull);
         return Err(Box::new(memory::refuse(session)));
     };
@@ -34,31 +43,34 @@ pub(super) fn admit(
     if let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
         && let Some(rules) = &*revision.rules.load()
         && let Some(key) = rules.affinity.as_ref().and_then(|affinity| affinity_key(affinity, session, head))
-        && let Some(pod) = revision.pods.for_key(&key)
+        && let Some(pod) = revision.pods.for_affinity(&key)
     {
         permit.prefer(pod);
     }
     Ok(admission)
 }
 
+/// Returns what identifies the client's session: a cookie, a header, or else the client's address.
 fn affinity_key<'h>(affinity: &Affinity, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
-    match (&affinity.cookie, &affinity.header) {
-        (Some(name), _) => cookie(name, head).map(Cow::from),
-        (None, Some(name)) => head.header(name).map(Cow::from),
-        (None, None) => {
-            // A Service goes by the connection's address, whatever the request claims.
-            let is_ingress = session.activator.shared.is_ingress();
-            let address = if is_ingress { client::address(session, head) } else { session.downstream.ip() };
-            Some(address.to_string().into_bytes().into())
-        }
+    if let Some(name) = &affinity.cookie {
+        return cookie(name, head).map(Cow::from);
     }
+    if let Some(name) = &affinity.header {
+        return head.header(name).map(Cow::from);
+    }
+    // A Kubernetes Service uses the connection's address, whatever the request's headers claim.
+    let is_ingress = session.activator.shared.is_ingress();
+    let address = if is_ingress { client::address(session, head) } else { session.downstream.ip() };
+    Some(address.to_string().into_bytes().into())
 }
 
+/// Returns the value of the first cookie with this name.
 fn cookie<'h>(name: &str, head: &'h impl RequestHead) -> Option<&'h [u8]> {
     let mut cookies = head.header_values("cookie").flat_map(|line| line.split(|byte| *byte == b';'));
     cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
 }
 
+/// Asks the revision's limiter for a slot, and counts the request if the activator reports it as load.
 fn request_slot(
     session: &mut Session,
     revision: &Arc<Revision>,
@@ -66,7 +78,7 @@ fn request_slot(
 ) -> Result<Admission, Refusal> {
     let shared = &session.activator.shared;
     let arrived = session.arrived_at;
-    if revision.plain.is_some() {
+    if revision.is_plain() {
         let slot = Slot::Requested(revision.limiter.ask_at(arrived));
         if slot.must_wait() && revision.is_at_zero() {
             let refusal = Refusal::because(ReasonCode::ConnectFailed, "the backend has no ready endpoints");
@@ -82,26 +94,25 @@ fn request_slot(
     {
         return Ok(Admission::uncounted(Slot::Requested(Acquisition::Go(permit))));
     }
-    let (in_flight, wake) = count(session, revision, || Some(client::sample(session, head).text()));
+    let Counted { in_flight, wake } = count(session, revision, || Some(client::sample(session, head).text()));
     session.telemetry.queued();
-    let slot = Slot::Requested(match shared.behavior.reorder_queue {
-        true => revision.limiter.ask_for(arrived, || client::address(session, head)),
-        false => revision.limiter.ask_at(arrived),
-    });
-    Ok(Admission { slot, in_flight: Some(in_flight), wake, memory: None })
+    let acquisition = if shared.behavior.reorder_queue {
+        revision.limiter.ask_for(arrived, || client::address(session, head))
+    } else {
+        revision.limiter.ask_at(arrived)
+    };
+    Ok(Admission { slot: Slot::Requested(acquisition), in_flight: Some(in_flight), wake, memory: None })
 }
 
-/// Counts the request. The first one after idleness, and a burst that the pods
-/// cannot take, are reported without waiting for the next tick. `describe` names a request that wakes the revision.
-pub(super) fn count(
-    session: &Session,
-    revision: &Arc<Revision>,
-    describe: impl FnOnce() -> Option<String>,
-) -> (InFlightGuard, Option<Arc<Wake>>) {
+/// Counts the request as load.
+///
+/// The first request after idleness is reported without waiting for the next tick, and so is a burst that the pods
+/// cannot take. `describe` is called for a request that wakes the revision, to name it in the log.
+pub(super) fn count(session: &Session, revision: &Arc<Revision>, describe: impl FnOnce() -> Option<String>) -> Counted {
     let activator = &session.activator;
     let shared = &session.activator.shared;
-    let Entered { in_flight, poke, starts_wake, wake, burst } = revision.enter();
-    if poke {
+    let Entered { in_flight, needs_poke, starts_wake, wake, starts_burst } = revision.enter();
+    if needs_poke {
         shared.tracked.add(revision);
         if wake.is_none() && shared.behavior.batch_pokes {
             report::poke_soon(activator, revision);
@@ -109,28 +120,33 @@ pub(super) fn count(
             report::poke(activator, revision);
         }
     }
-    if (poke || starts_wake) && wake.is_some() {
+    if (needs_poke || starts_wake) && wake.is_some() {
         shared.waits.notify_one();
     }
     if starts_wake {
         shared.metrics.waking();
         revision.events.lock().starts.wakes += 1;
-        wake.iter().for_each(|wake| wake.signalled());
+        if let Some(wake) = &wake {
+            wake.mark_signalled();
+        }
     }
-    // A dozing pod wakes with the first request after idleness, which only the autoscaler can tell from any other.
-    if (starts_wake || poke && shared.config.on_first_request.is_some())
+    // The first request after idleness may wake a dozing pod. Only the autoscaler knows whether it does, so a listener
+    // is told of every such request.
+    let may_end_doze = needs_poke && shared.config.on_first_request.is_some();
+    if (starts_wake || may_end_doze)
         && let Some(request) = describe()
     {
-        name_waker(session, revision, request);
+        report_waking_request(session, revision, request);
     }
-    if burst && shared.behavior.report_bursts {
+    if starts_burst && shared.behavior.report_bursts {
         report::follow_burst(activator, revision, &session.downstream.worker);
     }
-    (in_flight, wake)
+    Counted { in_flight, wake }
 }
 
+/// Passes the description of a waking request to the configured listener, or else logs it.
 #[cold]
-fn name_waker(session: &Session, revision: &Revision, request: String) {
+fn report_waking_request(session: &Session, revision: &Revision, request: String) {
     match &session.activator.shared.config.on_first_request {
         Some(listener) => listener(&revision.id, request),
         None => tracing::info!(revision = %revision.id, "woken by {request}"),

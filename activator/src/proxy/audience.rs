@@ -1,4 +1,6 @@
-//! Between matching and the guards: keeps a rule to the clients that it is for.
+//! Restricts a matched rule to its audience, before the rule's guards run.
+//!
+//! A rule may be only for clients on this machine, or only for *siblings*: the other services on this machine.
 
 use super::client;
 use super::context::Session;
@@ -13,7 +15,7 @@ use http_proxy::server::refusal::Refusal;
 use routes::rule::Audience;
 use std::sync::atomic::Ordering;
 
-/// The rule that serves this client in place of the one that matched.
+/// Returns the rule that serves this client, which is `found` if the client is in that rule's audience.
 #[inline]
 pub(super) fn narrow<'t>(
     session: &Session,
@@ -21,9 +23,10 @@ pub(super) fn narrow<'t>(
     head: &impl RequestHead,
     found: Found<'t>,
 ) -> Result<Found<'t>, Box<Refusal>> {
-    match found.0.spec().audience {
+    let (rule, _) = found;
+    match rule.spec().audience {
         Audience::ThisMachine if !client::is_on_this_machine(session, head) => {
-            port.find_public(head).inspect_err(|_| log_refusal(session, head, found.0))
+            port.find_public(head).inspect_err(|_| log_refusal(session, head, rule))
         }
         Audience::Siblings { skips_guards } if !may_be_sibling(session, head, port.spec.public_port, skips_guards) => {
             Err(Box::new(Refusal::new(ReasonCode::InternalPort)))
@@ -32,23 +35,29 @@ pub(super) fn narrow<'t>(
     }
 }
 
-/// A page of another origin gains nothing here unless there are guards to skip. It cannot send forwarding headers
-/// without a preflight, which is refused. A sibling that passes on its visitor's headers has those that we added.
+/// Returns whether the request may come from a sibling, rather than from another machine or from a web page in a local
+/// browser.
 fn may_be_sibling(session: &Session, head: &impl RequestHead, port: u16, skips_guards: bool) -> bool {
-    let is_other_page = skips_guards && !session.forwarded && browser::is_cross_origin(head, port);
-    session.downstream.ip().is_loopback() && !is_other_page && !browser::is_rebound(head, port)
+    // A page of another origin gains nothing from this port, unless the port skips the service's guards.
+    //
+    // A sibling that passes on its visitor's headers looks like such a page, but it also sends the forwarding headers
+    // that the ingress has added. A page cannot send those without a preflight, and the preflight is refused.
+    let is_foreign_page = skips_guards && !session.forwarded && browser::is_cross_origin(head, port);
+    session.downstream.ip().is_loopback() && !is_foreign_page && !browser::is_rebound(head, port)
 }
 
-/// The client gets the same response as for an unknown name, so only the log can tell the owner.
+/// Logs a rule's first refusal. The client gets the same response as for an unknown host, so only the log can tell the
+/// owner what is wrong.
 #[cold]
 fn log_refusal(session: &Session, head: &impl RequestHead, rule: &LiveRule) {
     if rule.has_logged_refusal.swap(true, Ordering::Relaxed) {
         return;
     }
     let host = bare_host(head.host());
-    let proxy_advice = match session.forwarded {
-        true => ". A proxy counts as an outside client, unless it is in --trusted-proxies and sets X-Forwarded-For",
-        false => "",
+    let proxy_advice = if session.forwarded {
+        ". A proxy counts as an outside client, unless it is in --trusted-proxies and sets X-Forwarded-For"
+    } else {
+        ""
     };
     tracing::warn!(
         service = &*rule.route.name,

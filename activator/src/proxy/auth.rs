@@ -1,4 +1,6 @@
-//! The guards that must wait: a password's first check, and external auth. Both fail closed.
+//! The guards that have to wait: the first check of a password, and the call to an external auth server.
+//!
+//! Both fail closed: a request is refused if its check cannot be made.
 
 use super::context::{InboundRequest, Session};
 use super::route::{self, Unverified};
@@ -26,33 +28,37 @@ use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
+/// The result of a guard. `Err` is the response that stops the request.
 type Check<T = ()> = Result<T, Box<Response<Body>>>;
 
-/// Long enough for an auth server that scales from zero.
+/// The timeout of a call to an auth server. It is long enough for a server that scales from zero.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// An auth server's body is read only to reuse the connection.
+/// The limits on reading an auth server's response body, which is read only so that the connection can be reused.
 const BODY_BYTES_MAX: usize = 64 << 10;
 const BODY_TIMEOUT: Duration = Duration::from_millis(100);
-/// They are about the body or the connection, which an auth server does not get.
-const NOT_PASSED: [HeaderName; 8] =
+/// The headers that an auth server does not get, because they describe the client's body or connection.
+const OMITTED_HEADERS: [HeaderName; 8] =
     [CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
-/// Authenticates the client, as long as there is memory for its request to wait.
+/// Authenticates the client. The request is refused if there is no memory for it to wait.
 pub(super) async fn verify(session: &mut Session, found: &Unverified, request: &mut InboundRequest) -> Check {
     let Some(guards) = &found.rule.guards else { return Ok(()) };
     let Some(authority) = &guards.authority else { return Ok(()) };
-    let bytes = memory::of_auth(request, guards.spec.external_auth.is_some());
+    let bytes = memory::auth_bytes(request, guards.spec.external_auth.is_some());
     let mut held = HeldMemory::new(&authority.memory, bytes, None, request.interim.clone());
     tokio::select! {
         biased;
         _ = poll_fn(|cx| held.poll_failed(cx)) => {}
-        // Boxed, so that a refused request never takes the memory of a call.
-        decided = async { Box::pin(decide(session, found, guards, authority, &mut request.parts)).await } => return decided,
+        // The future is boxed when it is first polled, so that a refused request never takes the memory of a call.
+        result = async { Box::pin(authenticate(session, found, guards, authority, &mut request.parts)).await } => {
+            return result;
+        }
     }
     Err(unavailable(session, "too many requests are waiting to be authenticated"))
 }
 
-async fn decide(
+/// Checks the password and then asks the auth server, as far as the rule has these guards.
+async fn authenticate(
     session: &mut Session,
     found: &Unverified,
     guards: &LiveGuards,
@@ -73,25 +79,32 @@ async fn decide(
             }
         }
     }
-    let granted = match &guards.spec.external_auth {
-        Some(auth) => Some((auth, ask(session, found, authority, auth, head).await?)),
+    let approval = match &guards.spec.external_auth {
+        Some(auth) => Some((auth, ask_auth_server(session, found, authority, auth, head).await?)),
         None => None,
     };
     if guards.spec.basic_auth.is_some() {
         guard::remove_credentials(head);
     }
-    if let Some((auth, response)) = granted {
-        // Also those that the server did not send, or a client could supply them.
-        head.remove_headers(|sent| auth.response_headers.iter().any(|name| is_same_name(name.as_ref(), sent)));
-        for name in &auth.response_headers {
-            response.get_all(name).iter().for_each(|value| head.append_header(name.as_str(), value.as_bytes()));
-        }
+    if let Some((auth, response)) = approval {
+        copy_response_headers(auth, &response, head);
     }
     Ok(())
 }
 
-/// The auth server's headers, if it lets the request pass.
-async fn ask(
+/// Copies the configured headers from the auth server's response to the client's request.
+fn copy_response_headers(auth: &ExternalAuth, response: &HeaderMap, head: &mut Parts) {
+    // A header is removed even if the server did not send it, because otherwise a client could supply it.
+    head.remove_headers(|sent| auth.response_headers.iter().any(|name| is_same_name(name.as_ref(), sent)));
+    for name in &auth.response_headers {
+        for value in response.get_all(name) {
+            head.append_header(name.as_str(), value.as_bytes());
+        }
+    }
+}
+
+/// Calls the auth server, and returns its response headers if it lets the request pass.
+async fn ask_auth_server(
     session: &mut Session,
     found: &Unverified,
     authority: &Authority,
@@ -100,7 +113,7 @@ async fn ask(
 ) -> Check<HeaderMap> {
     let mut request = subrequest(session, auth, head);
     // The server's URL may lead back to this route.
-    loops::mark(session, &mut request, loops::passes(head))?;
+    loops::add_pass(session, &mut request, loops::passes(head))?;
     let call = async {
         match &auth.server {
             AuthServer::SameHost => call_own_route(session, found, request).await,
@@ -108,16 +121,30 @@ async fn ask(
         }
     };
     let result = timeout(TIMEOUT, call).await.unwrap_or_else(|_| Err("no response within 30 s".into()));
-    let (status, fields) = match result {
-        Ok((status, fields)) if status.is_success() || matches!(status.as_u16(), 401 | 403) => (status, fields),
-        failed => {
-            let error = failed.map_or_else(|error| error, |(status, _)| format!("it responded with {status}"));
-            tracing::warn!(route = %found.rule.route.name, error, "the auth server failed");
-            return Err(unavailable(session, "the auth server failed"));
-        }
+    let error = match result {
+        Ok((status, fields)) if is_verdict(status) => return apply_verdict(session, auth, head, status, fields),
+        Ok((status, _)) => format!("it responded with {status}"),
+        Err(error) => error,
     };
-    let all = |name: HeaderName| fields.get_all(&name).into_iter().map(move |value| (name.clone(), value.clone()));
-    session.guarded.get_or_insert_default().added.extend(all(SET_COOKIE));
+    tracing::warn!(route = %found.rule.route.name, error, "the auth server failed");
+    Err(unavailable(session, "the auth server failed"))
+}
+
+/// Returns whether an auth server's status allows or denies the request. Any other status is a failure of the server.
+fn is_verdict(status: StatusCode) -> bool {
+    status.is_success() || status == StatusCode::UNAUTHORIZED || status == StatusCode::FORBIDDEN
+}
+
+/// Returns the auth server's headers if it allows the request, or else the response for the client. The client gets
+/// the server's cookies in both cases.
+fn apply_verdict(
+    session: &mut Session,
+    auth: &ExternalAuth,
+    head: &Parts,
+    status: StatusCode,
+    fields: HeaderMap,
+) -> Check<HeaderMap> {
+    session.guarded.get_or_insert_default().added_headers.extend(headers_named(&fields, SET_COOKIE));
     if status.is_success() {
         return Ok(fields);
     }
@@ -125,23 +152,31 @@ async fn ask(
         return Err(Box::new(reject::counted(session, ReasonCode::AuthDenied)));
     }
     let mut response = reject::counted(session, Refusal::because(ReasonCode::Unauthorized, "the client must sign in"));
-    match auth.sign_in.as_ref().and_then(|url| HeaderValue::try_from(variables::expand(url, head)).ok()) {
-        Some(location) => {
-            *response.status_mut() = StatusCode::FOUND;
-            response.headers_mut().insert(LOCATION, location);
-        }
-        None => response.headers_mut().extend(all(WWW_AUTHENTICATE)),
+    if let Some(sign_in_url) = &auth.sign_in
+        && let Ok(location) = HeaderValue::try_from(variables::expand(sign_in_url, head))
+    {
+        *response.status_mut() = StatusCode::FOUND;
+        response.headers_mut().insert(LOCATION, location);
+    } else {
+        response.headers_mut().extend(headers_named(&fields, WWW_AUTHENTICATE));
     }
     Err(Box::new(response))
 }
 
-/// The client's headers, and those by which nginx and Traefik describe a request to an auth server.
+fn headers_named(fields: &HeaderMap, name: HeaderName) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
+    fields.get_all(&name).into_iter().map(move |value| (name.clone(), value.clone()))
+}
+
+/// Builds the request to the auth server. It has the client's headers, and the headers in which nginx and Traefik
+/// describe the original request.
 fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
     let mut request = head.clone();
     request.method = auth.method.clone();
     request.extensions.clear();
     request.set_target(&variables::expand(&auth.target, head));
-    NOT_PASSED.iter().for_each(|name| _ = request.headers.remove(name));
+    for name in &OMITTED_HEADERS {
+        request.headers.remove(name);
+    }
     headers::remove_revision(&mut request.headers);
     let scheme = if variables::is_https(head) { "https" } else { "http" };
     let url = format!("{scheme}://{}{}", head.host(), head.target());
@@ -161,10 +196,13 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
         ("x-forwarded-for", &client),
     ];
     request.remove_headers(|sent| described.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent)));
-    described.iter().for_each(|(name, value)| request.append_header(name, value.as_bytes()));
+    for (name, value) in described {
+        request.append_header(name, value.as_bytes());
+    }
     request
 }
 
+/// Sends the request to an auth server at another origin.
 async fn call_remote(
     session: &Session,
     authority: &Authority,
@@ -173,7 +211,9 @@ async fn call_remote(
     mut head: Parts,
 ) -> Result<(StatusCode, HeaderMap), String> {
     let uri: Uri = format!("{origin}{}", head.target()).parse().map_err(|_| "its URL is invalid for this request")?;
-    [HOST, ORIGINAL_HOST, PROXY_REQUEST].iter().for_each(|name| _ = head.headers.remove(name));
+    for name in [HOST, ORIGINAL_HOST, PROXY_REQUEST] {
+        head.headers.remove(name);
+    }
     // HTTP/2 may split the cookies over several fields, and HTTP/1.1 may not.
     let cookies = head.header_values("cookie").collect::<Vec<_>>().join(&b"; "[..]);
     if !cookies.is_empty() {
@@ -184,7 +224,8 @@ async fn call_remote(
     *request.uri_mut() = uri;
     *request.headers_mut() = head.headers;
     let allowed = &session.activator.shared.config.auth_servers;
-    Ok(without_body(authority.client.send(request, allowed, &auth.namespace).await?).await)
+    let response = authority.client.send(request, allowed, &auth.namespace).await?;
+    Ok(discard_body(response).await)
 }
 
 /// Passes the request through this port's routes, so the auth server may be a service that scales to zero.
@@ -204,14 +245,16 @@ async fn call_own_route(
         }
         Err(response) => *response,
     };
-    // Only the auth server may let a request pass, and not a fixed response for its path.
+    // Only the auth server may let a request pass. A reason code marks a response that Zeroscale has generated, such as
+    // a static response for the server's path.
     match response.headers().get(REASON) {
         Some(reason) => Err(format!("its route responded with the reason {reason:?}")),
-        None => Ok(without_body(response).await),
+        None => Ok(discard_body(response).await),
     }
 }
 
-async fn without_body<B>(response: Response<B>) -> (StatusCode, HeaderMap)
+/// Returns a response's status and headers, after a brief attempt to read its body to the end.
+async fn discard_body<B>(response: Response<B>) -> (StatusCode, HeaderMap)
 where
     B: hyper::body::Body<Error: std::error::Error + Send + Sync + 'static>,
 {

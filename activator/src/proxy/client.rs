@@ -1,4 +1,7 @@
-//! Who is behind a request, when its peer may be a proxy.
+//! Identifies the client of a request, whose peer may be a proxy.
+//!
+//! Three questions are answered here: which address the client has, whether it runs on this machine, and whether it is
+//! the *owner*, who runs Zeroscale and may see an app's command and output.
 
 use super::context::Session;
 use crate::traffic::last_request::Sample;
@@ -8,93 +11,130 @@ use http_proxy::message::view::RequestHead;
 use routes::rule::Audience;
 use std::net::IpAddr;
 
-/// The client's address, after trusted proxies.
+/// Headers that reveal a proxy, but that are not among the forwarding headers behind [`Session::forwarded`].
+const PROXY_HEADERS: [&str; 3] = ["x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
+
+/// Returns the client's address: the peer's, or the address that trusted proxies have forwarded.
 pub(super) fn address(session: &Session, head: &impl RequestHead) -> IpAddr {
     session.activator.shared.trust().client(session.downstream.ip(), head)
 }
 
-/// The request as `status` and the log show it.
+/// Describes the request for `zeroscale status` and the log.
 #[cold]
 pub(super) fn sample(session: &Session, head: &impl RequestHead) -> Sample {
-    Sample::new(session.arrived_at, head.method(), head.path_and_query().0, address(session, head))
+    let (path, _query) = head.path_and_query();
+    Sample::new(session.arrived_at, head.method(), path, address(session, head))
 }
 
-/// True if the client runs on this machine. A proxy that shows in the request must be listed, and must say so.
+/// Returns whether the client runs on this machine. If the request has passed a proxy, that proxy must be listed as
+/// trusted, and must name a local client in `X-Forwarded-For`.
 pub(super) fn is_on_this_machine(session: &Session, head: &impl RequestHead) -> bool {
     if !peer_is_on_this_machine(session) {
         return false;
     }
-    if !shows_proxy(session, head) {
+    if !has_passed_proxy(session, head) {
         return true;
     }
-    // The last entry is the peer. A client may have sent any entry but the proxy's, so all must be local.
+    if !peer_is_listed_proxy(session) {
+        return false;
+    }
     let entries = str::from_utf8(head.header("x-forwarded-for").unwrap_or_default()).unwrap_or_default();
-    let is_here = |entry: &str| entry.trim().parse().is_ok_and(|address| is_own_address(session, address));
-    let is_listed = session.activator.shared.trust().is_listed_proxy(session.downstream.ip());
-    is_listed && entries.contains(',') && entries.split(',').all(is_here)
+    // The last entry is the proxy itself, so a single entry means that the proxy has named no client.
+    if !entries.contains(',') {
+        return false;
+    }
+    // A client may have forged any entry but the one that the proxy has added, so all entries must be local.
+    entries.split(',').all(|entry| entry.trim().parse().is_ok_and(|address| is_local_address(session, address)))
 }
 
-/// True for a proxy on this machine whose clients all seem to have its address.
+/// Returns whether the peer is an untrusted proxy on this machine, whose clients all seem to have its address.
 pub(super) fn is_unlisted_local_proxy(session: &Session, head: &impl RequestHead) -> bool {
-    peer_is_on_this_machine(session)
-        && shows_proxy(session, head)
-        && !session.activator.shared.trust().is_listed_proxy(session.downstream.ip())
+    peer_is_on_this_machine(session) && has_passed_proxy(session, head) && !peer_is_listed_proxy(session)
 }
 
 fn peer_is_on_this_machine(session: &Session) -> bool {
-    is_own_address(session, session.downstream.ip())
+    is_local_address(session, session.downstream.ip())
 }
 
-/// A listener on another address than loopback sees that address as the source of this machine's connections.
-fn is_own_address(session: &Session, address: IpAddr) -> bool {
+fn peer_is_listed_proxy(session: &Session) -> bool {
+    session.activator.shared.trust().is_listed_proxy(session.downstream.ip())
+}
+
+/// Returns whether an address belongs to this machine.
+fn is_local_address(session: &Session, address: IpAddr) -> bool {
     let address = address.to_canonical();
     let Some(routes) = &session.activator.shared.config.routes else { return address.is_loopback() };
-    let is_bound = routes.bind.to_canonical() == address && !address.is_unspecified();
-    address.is_loopback() || is_bound || routes.host_addresses.contains(&address)
+    // A local connection to a listener that is not on loopback has the listener's address as its source.
+    let is_listener_address = routes.bind.to_canonical() == address && !address.is_unspecified();
+    address.is_loopback() || is_listener_address || routes.host_addresses.contains(&address)
 }
 
-fn shows_proxy(session: &Session, head: &impl RequestHead) -> bool {
+/// Returns whether the request's headers show that it has passed a proxy.
+fn has_passed_proxy(session: &Session, head: &impl RequestHead) -> bool {
     session.forwarded || head.header("via").is_some()
 }
 
-/// Further headers that show a proxy, and that header trust does not remove.
-const PROXY_HEADERS: [&str; 3] = ["x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
-
-/// Keeps what [`is_owner`] needs of the head, for a request that must wait.
+/// Stores what [`is_owner`] needs to know of the head, which is not at hand once the request waits.
 pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
-    let peer = session.downstream.ip();
-    // An ingress has put the client's host there, before a rule could rewrite it.
-    let host = head.header("x-forwarded-host").and_then(|host| str::from_utf8(host).ok()).unwrap_or(head.host());
-    session.seems_local = peer.is_loopback()
-        && !shows_proxy(session, head)
-        && !session.is_http10
-        && !session.activator.shared.trust().is_listed_proxy(peer)
-        && is_local_name(&bare_host(host))
-        // With CORS, a page of another origin can read the response in the owner's browser.
-        && head.header("origin").is_none_or(|origin| is_origin_of(origin, host))
-        // An ingress sets this header itself, and has noted a client's as `forwarded`.
-        && (session.activator.shared.is_ingress() || head.header("x-real-ip").is_none())
-        && PROXY_HEADERS.iter().all(|name| head.header(name).is_none());
+    session.seems_local = seems_local(session, head);
 }
 
-/// True if the client may see an app's command and output. A proxy or an app on this machine need not show in the
-/// request, and may pass the response on. So the request must not have come by an address that is meant for them,
-/// and the peer must be a process of our own user that is no app.
+/// Returns whether nothing in the request points to a remote client, a proxy or a foreign web page.
+fn seems_local(session: &Session, head: &impl RequestHead) -> bool {
+    if !session.downstream.ip().is_loopback() {
+        return false;
+    }
+    // HTTP/1.0 is what nginx forwards by default.
+    if has_passed_proxy(session, head) || session.is_http10 || peer_is_listed_proxy(session) {
+        return false;
+    }
+    // An ingress has copied the client's host into this header, before a rule could rewrite the host.
+    let forwarded_host = head.header("x-forwarded-host").and_then(|host| str::from_utf8(host).ok());
+    let host = forwarded_host.unwrap_or(head.host());
+    if !is_local_name(&bare_host(host)) {
+        return false;
+    }
+    // With CORS, a page of another origin can read the response in the owner's browser.
+    if head.header("origin").is_some_and(|origin| !is_origin_of(origin, host)) {
+        return false;
+    }
+    // An ingress sets this header itself. If the client sent one, the ingress has set `session.forwarded`.
+    if !session.activator.shared.is_ingress() && head.header("x-real-ip").is_some() {
+        return false;
+    }
+    PROXY_HEADERS.iter().all(|name| head.header(name).is_none())
+}
+
+/// Returns whether the client may see an app's command and output. [`note_origin`] must have been called.
+///
+/// A proxy or an app on this machine may leave no trace in the request, and may pass the response on. The request must
+/// therefore not have used an address that is meant for them. The peer must also be a process of the user who runs
+/// Zeroscale, and not one of the apps.
 pub(super) fn is_owner(session: &Session) -> bool {
     let audience = session.matched.as_ref().map(|matched| matched.rule.spec().audience);
-    if !session.seems_local || matches!(audience, Some(Audience::Public | Audience::Siblings { .. })) {
+    let is_address_for_others = matches!(audience, Some(Audience::Public | Audience::Siblings { .. }));
+    if !session.seems_local || is_address_for_others {
         return false;
     }
     let Some(socket) = session.downstream.socket_of_own_user() else { return false };
-    !session.activator.shared.config.may_be_app.as_ref().is_some_and(|may_be_app| may_be_app(socket))
+    match &session.activator.shared.config.may_be_app {
+        Some(may_be_app) => !may_be_app(socket),
+        None => true,
+    }
 }
 
+/// Returns whether the value of an `Origin` header names `host`.
 fn is_origin_of(origin: &[u8], host: &str) -> bool {
     let authority = origin.strip_prefix(b"http://").or(origin.strip_prefix(b"https://"));
     authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host.as_bytes()))
 }
 
+/// Returns whether a host name or an IP literal can only mean this machine.
 fn is_local_name(host: &str) -> bool {
-    let address = host.trim_matches(['[', ']']).parse().map(|address: IpAddr| address.to_canonical());
-    browser::is_loopback_name(host) || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+    if browser::is_loopback_name(host) {
+        return true;
+    }
+    let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() else { return false };
+    let address = address.to_canonical();
+    address.is_loopback() || address.is_unspecified()
 }

@@ -1,12 +1,13 @@
-//! The state of one request, shared by its phases. Thousands may be queued, so it is kept small.
+//! The state of one request, shared by its phases. Thousands of requests may be queued, so the state is kept small.
 
 use super::access_log::AccessLog;
 use super::guarded::Guarded;
 use super::hold::Held;
 use crate::Activator;
+use crate::revision::Revision;
+use crate::revision::load::InFlightGuard;
 use crate::revision::start_failure::Trial;
 use crate::revision::wake::{ColdStart, Wake};
-use crate::revision::{InFlightGuard, Revision};
 use crate::routing::filters::Matched;
 use http::request::Parts;
 use http_proxy::admission::budget::{Budget, Charge};
@@ -28,38 +29,35 @@ use runtime::clock;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// What every request has, whether it reaches a revision or not.
+/// The state that every request has, whether it reaches a revision or not.
 pub(super) struct Session {
     pub(super) activator: Activator,
     pub(super) downstream: Arc<Downstream>,
     pub(super) telemetry: RequestTelemetry,
     pub(super) arrived: Instant,
-    /// The same time. It is converted once, because that costs about 100 instructions.
+    /// `arrived` as a [`Moment`]. It is stored because the conversion costs about 100 instructions.
     pub(super) arrived_at: Moment,
-    /// Our own responses become a gRPC status.
+    /// Whether the request is a gRPC call, for which generated responses become a gRPC status.
     pub(super) is_grpc: bool,
-    /// It came with forwarding headers, or as nginx forwards by default.
+    /// Whether the request came with forwarding headers, or in the form that nginx forwards by default.
     pub(super) forwarded: bool,
     pub(super) is_http10: bool,
-    /// Nothing in it shows a remote client. Set only if it must wait.
+    /// Whether nothing in the request points to a remote client. It is set only if the request must wait or has no
+    /// route.
     pub(super) seems_local: bool,
-    /// The memory of its head, as far as the codec has not charged it.
+    /// The bytes of the request head that the codec has not charged to the memory limit.
     pub(super) head_bytes: u16,
     /// The progress of a body that is still to be read.
     pub(super) upload: Option<Upload>,
-    /// Set on an ingress port.
+    /// The rule that the request has matched on an ingress port.
     pub(super) matched: Option<Matched>,
     pub(super) log: Option<Box<AccessLog>>,
     pub(super) guarded: Option<Box<Guarded>>,
+    /// Whether a browser gets the waiting page instead of a refusal.
     pub(super) may_get_waiting_page: bool,
 }
 
 impl Session {
-    /// The memory of the request's line for the access log.
-    pub(super) fn log_bytes(&self) -> usize {
-        self.log.as_ref().map_or(0, |log| log.memory())
-    }
-
     pub(super) fn new(
         activator: Activator,
         downstream: Arc<Downstream>,
@@ -85,32 +83,38 @@ impl Session {
         }
     }
 
-    /// The request's rule, if that sets timeouts of its own.
-    pub(super) fn rule_with_timeouts(&self) -> Option<&Rule> {
-        Some(self.matched.as_ref()?.rule.spec()).filter(|rule| {
-            rule.request_timeout.or(rule.backend_timeout).or(rule.read_timeout).or(rule.send_timeout).is_some()
-        })
+    /// Returns the bytes that the request's line for the access log has allocated.
+    pub(super) fn log_bytes(&self) -> usize {
+        self.log.as_ref().map_or(0, |log| log.memory())
     }
 
-    /// When the rule's request timeout ends.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.arrived.checked_add(self.rule_with_timeouts()?.request_timeout.filter(|timeout| !timeout.is_zero())?)
+    /// Returns the matched rule, if it sets any timeout of its own.
+    pub(super) fn rule_with_timeouts(&self) -> Option<&Rule> {
+        let rule = self.matched.as_ref()?.rule.spec();
+        let any_timeout = rule.request_timeout.or(rule.backend_timeout).or(rule.read_timeout).or(rule.send_timeout);
+        if any_timeout.is_some() { Some(rule) } else { None }
+    }
+
+    /// Returns when the matched rule's request timeout ends. A timeout of zero never ends.
+    pub(super) fn rule_deadline(&self) -> Option<Instant> {
+        let timeout = self.rule_with_timeouts()?.request_timeout?;
+        if timeout.is_zero() { None } else { self.arrived.checked_add(timeout) }
     }
 }
 
-/// A request that a revision has admitted.
+/// The state of a request that a revision has admitted.
 pub(super) struct RequestContext {
     pub(super) session: Session,
     pub(super) revision: Arc<Revision>,
-    /// Set if the request had to wait for its current slot.
+    /// Tells the limiter whether the client stays for its response, if the request had to wait for its current slot.
     pub(super) waiting_client: Option<Box<WaitingClient>>,
     pub(super) admission: Admission,
-    /// When it got its current slot.
+    /// When the request got its current slot.
     pub(super) granted: Instant,
-    /// Set once a request that waited for a wake-up has a slot.
+    /// The timings of a request that waited for a wake-up, once it has a slot.
     pub(super) cold_start: Option<Box<ColdStart>>,
     pub(super) attempts: Attempts,
-    /// A pod that serves its main port has refused the request on an additional one.
+    /// Whether a pod that serves its main port has refused this request on an additional port.
     pub(super) found_port_closed: bool,
     has_response: bool,
 }
@@ -132,21 +136,22 @@ impl RequestContext {
         })
     }
 
-    /// A response begins.
+    /// Records that the request gets a response, so that dropping it does not count as a client that has left.
     #[inline]
-    pub(super) fn responds(&mut self) {
+    pub(super) fn mark_responded(&mut self) {
         self.has_response = true;
     }
 
-    /// The request loses its slot for another reason than that its client has given up.
-    pub(super) fn client_stayed(&mut self) {
+    /// Keeps the end of the current slot from counting as a client that has given up. Call it when the request fails or
+    /// is requeued.
+    pub(super) fn dismiss_waiting_client(&mut self) {
         if let Some(mut client) = self.waiting_client.take() {
             client.dismiss();
         }
     }
 }
 
-/// A connection drops its request when the client leaves.
+/// Counts a client that has left. Its connection then drops the request before there is a response.
 impl Drop for RequestContext {
     #[inline]
     fn drop(&mut self) {
@@ -157,19 +162,20 @@ impl Drop for RequestContext {
     }
 }
 
-/// What a request holds of its revision.
+/// The resources of its revision that a request holds.
 pub(super) struct Admission {
     pub(super) slot: Slot,
-    /// `None` on the direct path, where the sidecar alone counts the request, and for a plain upstream.
+    /// Counts the request as load. It is `None` for a plain upstream, and on the direct path, where the sidecar alone
+    /// counts the request.
     pub(super) in_flight: Option<InFlightGuard>,
-    /// The wake-up that it waits for.
+    /// The wake-up that the request waits for.
     pub(super) wake: Option<Arc<Wake>>,
-    /// `None` once the response has taken it over.
+    /// The request's charge on the memory limit; `None` once the response has taken it over.
     pub(super) memory: Option<Charge>,
 }
 
 impl Admission {
-    /// For a request that the activator does not report as load.
+    /// Returns the admission of a request that the activator does not report as load.
     pub(super) fn uncounted(slot: Slot) -> Admission {
         Admission { slot, in_flight: None, wake: None, memory: None }
     }
@@ -195,9 +201,10 @@ impl Slot {
 pub(super) struct Queued {
     pub(super) position: Waiting,
     pub(super) timeout: Sleep,
-    /// Which timeout that is.
-    pub(super) reason: ReasonCode,
+    /// The reason code for when `timeout` expires.
+    pub(super) timeout_reason: ReasonCode,
     pub(super) held: Held,
+    /// Set if the request waits although pods cannot be started.
     pub(super) _trial: Option<Trial>,
 }
 
@@ -205,6 +212,7 @@ pub(super) struct Queued {
 pub(super) struct Granted {
     pub(super) permit: Permit,
     pub(super) queued: Queued,
+    /// The timer that wakes the request to ask for memory again.
     pub(super) _retry: Sleep,
 }
 
@@ -212,28 +220,29 @@ pub(super) struct Granted {
 pub(super) struct InboundRequest {
     pub(super) parts: Parts,
     pub(super) idempotent: bool,
-    /// `None` if it is empty.
+    /// The body, unless it is empty.
     pub(super) body: Option<ReplayBody>,
     /// Sends 1xx responses to the client.
     pub(super) interim: Option<Interim>,
-    /// Set when the client asks for another protocol.
+    /// Yields the client's connection, if the client asks for another protocol.
     pub(super) upgrade: Option<OnUpgrade>,
 }
 
 impl InboundRequest {
+    /// Moves a request from the fast path to the general path, and charges its body to `budget`.
     pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
         let interim = Some(request.interim());
         let (parts, body) = request.into_general();
-        let body = (!body.is_empty()).then(|| ReplayBody::whole(body, &PrefixBudget::shared(budget)));
+        let body = if body.is_empty() { None } else { Some(ReplayBody::whole(body, &PrefixBudget::shared(budget))) };
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 
-    /// When it may be sent again after an app has received it.
+    /// Returns when the request may be sent again although an app may have read it.
     pub(super) fn repeat(&self, compat: Compat) -> Repeat {
         head::repeat(&self.parts.method, self.idempotent, self.body.is_some(), compat)
     }
 
-    /// True while its whole body can be sent again.
+    /// Returns whether the whole body can still be sent again.
     pub(super) fn is_buffered(&self) -> bool {
         self.body.as_ref().is_none_or(ReplayBody::can_be_sent_again)
     }

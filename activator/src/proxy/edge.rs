@@ -1,5 +1,7 @@
 //! The headers that the ingress sets to tell an app about its client.
-//! `X-Forwarded-For` is set on every listener, when the request is received.
+//!
+//! Apps believe these headers, so a client's own values are removed first. A trusted proxy's values stay.
+//! `X-Forwarded-For` is not handled here, because every listener sets it when the request is received.
 
 use super::access_log::AccessLog;
 use super::client;
@@ -15,9 +17,9 @@ const REQUEST_ID: &str = "x-request-id";
 const PROTO: &str = "x-forwarded-proto";
 const REAL_IP: &str = "x-real-ip";
 
-/// Other headers in which apps look for the client's address. A load balancer that does not set
-/// one passes the client's on, so they never keep their value.
-const OTHER_ADDRESSES: [&str; 8] = [
+/// Other headers in which apps look for the client's address. Their values are not kept even from a trusted proxy,
+/// because a proxy that does not set such a header passes the client's value on.
+const ADDRESS_ALIASES: [&str; 8] = [
     "cf-connecting-ip",
     "client-ip",
     "fastly-client-ip",
@@ -27,97 +29,132 @@ const OTHER_ADDRESSES: [&str; 8] = [
     "x-envoy-external-address",
     "x-original-forwarded-for",
 ];
-/// The same for the scheme. ingress-nginx sets the first two.
-const OTHER_SCHEMES: [&str; 3] = ["x-scheme", "x-forwarded-scheme", "x-url-scheme"];
-/// CGI turns `Proxy` into the variable `HTTP_PROXY`, which redirects an app's own requests.
+/// Other headers in which apps look for the scheme, with the same treatment. ingress-nginx sets the first two.
+const SCHEME_ALIASES: [&str; 3] = ["x-scheme", "x-forwarded-scheme", "x-url-scheme"];
+/// Further headers that are removed whoever sends them. CGI turns `Proxy` into the variable `HTTP_PROXY`, which
+/// redirects an app's own requests.
 const NEVER_PASSED: [&str; 3] = [REAL_IP, "proxy", "x-original-forwarded-host"];
 
+/// The result of [`identify`].
 pub(super) struct Identified {
     pub(super) log: Option<Box<AccessLog>>,
-    /// A proxy's headers were removed.
+    /// Whether headers were removed that show a proxy.
     pub(super) forwarded: bool,
 }
 
-/// Sets the forwarding headers and a request id, unless a trusted proxy has. Starts the access log entry.
+/// Sets the forwarding headers and a request id, unless a trusted proxy has set them, and starts the access log entry.
+/// `port` is the public port of the listener.
 pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16) -> Identified {
     let downstream = &session.downstream;
     let settings = &session.activator.shared.config.ingress;
-    let trusted = settings.trust.proxies.contains(downstream.ip());
-    let replaced = if trusted { present_relatives(head) } else { Vec::new() };
-    let had_claims = Cell::new(false);
-    head.remove_headers(|name| {
-        if is_relative(name) {
-            had_claims.set(true);
-            return true;
-        }
-        // A trusted proxy replaces its own spelling of these headers, and passes a client's other one on.
-        let is_removed = is_claim(name) && (!trusted || name.contains(&b'_'));
-        had_claims.set(had_claims.get() || is_removed && describes_client(name));
-        is_removed
-    });
-    let is_offloaded = !downstream.tls && (downstream.had_tls_at_balancer() || trusted && is_forwarded_https(head));
+    let is_trusted = settings.trust.proxies.contains(downstream.ip());
+    // An app may rely on the aliases that its trusted proxy sends, so they are set again below, with our values.
+    let aliases = if is_trusted { aliases_in(head) } else { Vec::new() };
+    let forwarded = remove_untrusted_headers(head, is_trusted);
+
+    let is_tls_offloaded =
+        !downstream.tls && (downstream.had_tls_at_balancer() || (is_trusted && is_forwarded_https(head)));
+    let proto = if downstream.tls || is_tls_offloaded { "https" } else { "http" };
     let host = head.host_bytes().to_vec();
-    let port = match is_offloaded {
-        true => 443,
-        false if trusted => port_at_proxy(head).unwrap_or(port),
-        false => port,
+    let port = if is_tls_offloaded {
+        443
+    } else if is_trusted {
+        port_at_proxy(head).unwrap_or(port)
+    } else {
+        port
     };
-    let id = [random_hex(), random_hex()];
+    let new_id = [random_hex(), random_hex()];
     for (name, value) in [
-        (PROTO, if downstream.tls || is_offloaded { "https" } else { "http" }.as_bytes()),
+        (PROTO, proto.as_bytes()),
         ("x-forwarded-host", &host),
         ("x-forwarded-port", itoa::Buffer::new().format(port).as_bytes()),
-        (REQUEST_ID, id.as_flattened()),
+        (REQUEST_ID, new_id.as_flattened()),
     ] {
-        if !(value.is_empty() || trusted && head.header(name).is_some()) {
+        let is_set_by_proxy = is_trusted && head.header(name).is_some();
+        if !is_set_by_proxy && !value.is_empty() {
             head.append_header(name, value);
         }
     }
     if let Some(address) = peer_line(client::address(session, head)) {
         head.append_header(REAL_IP, address.as_bytes());
-        for name in replaced {
-            let value = if OTHER_SCHEMES.contains(&name) { scheme(head).as_bytes() } else { address.as_bytes() };
+        for name in aliases {
+            let value = if SCHEME_ALIASES.contains(&name) { scheme(head).as_bytes() } else { address.as_bytes() };
             head.append_header(name, value);
         }
     }
-    let log = settings.access_log.then(|| {
-        let id = trusted.then(|| head.header(REQUEST_ID)).flatten().unwrap_or(id.as_flattened());
-        AccessLog::begin(head, id, downstream.tls, session.arrived)
-    });
-    Identified { log, forwarded: had_claims.get() }
+
+    if !settings.access_log {
+        return Identified { log: None, forwarded };
+    }
+    let id_from_proxy = if is_trusted { head.header(REQUEST_ID) } else { None };
+    let id = id_from_proxy.unwrap_or(new_id.as_flattened());
+    Identified { log: Some(AccessLog::begin(head, id, downstream.tls, session.arrived)), forwarded }
 }
 
-/// The port that the client has used, for a proxy that names the scheme and no port.
+/// Removes the headers that an app must not believe. Returns whether any of them shows a proxy.
+#[inline]
+fn remove_untrusted_headers(head: &mut impl RequestHead, is_trusted: bool) -> bool {
+    let shows_proxy = Cell::new(false);
+    head.remove_headers(|name| {
+        if is_always_removed(name) {
+            shows_proxy.set(true);
+            return true;
+        }
+        if !is_reserved_for_proxies(name) {
+            return false;
+        }
+        // A trusted proxy replaces the usual spelling of these headers, but passes on a client's with underscores.
+        if is_trusted && !name.contains(&b'_') {
+            return false;
+        }
+        if !shows_proxy.get() && describes_client(name) {
+            shows_proxy.set(true);
+        }
+        true
+    });
+    shows_proxy.get()
+}
+
+/// Returns the port that the client has used at a proxy, judging by the forwarded host and scheme. Returns `None` if
+/// the proxy names no scheme.
 #[inline(never)]
 fn port_at_proxy(head: &impl RequestHead) -> Option<u16> {
     head.header(PROTO)?;
-    let host = head.header("x-forwarded-host").and_then(|host| str::from_utf8(host).ok()).unwrap_or(head.host());
-    let named = host.split(',').next().and_then(|host| host.trim().rsplit_once(':')?.1.parse().ok());
-    Some(named.unwrap_or(if variables::is_https(head) { 443 } else { 80 }))
+    let forwarded_hosts = head.header("x-forwarded-host").and_then(|hosts| str::from_utf8(hosts).ok());
+    let first_host = forwarded_hosts.unwrap_or(head.host()).split(',').next().unwrap_or_default();
+    if let Some((_, port)) = first_host.trim().rsplit_once(':')
+        && let Ok(port) = port.parse()
+    {
+        return Some(port);
+    }
+    Some(if variables::is_https(head) { 443 } else { 80 })
 }
 
 /// Sets the headers in which ingress-nginx names the scheme.
 #[inline(never)]
 pub(super) fn send_scheme(head: &mut impl RequestHead) {
     let scheme = scheme(head);
-    OTHER_SCHEMES[..2].iter().for_each(|name| head.set_header(name, scheme.as_bytes()));
+    for name in &SCHEME_ALIASES[..2] {
+        head.set_header(name, scheme.as_bytes());
+    }
 }
 
 fn scheme(head: &impl RequestHead) -> &'static str {
     if variables::is_https(head) { "https" } else { "http" }
 }
 
-/// An app may rely on those that its own proxy sends, so they are kept with our value.
-fn present_relatives(head: &impl RequestHead) -> Vec<&'static str> {
-    OTHER_ADDRESSES.into_iter().chain(OTHER_SCHEMES).filter(|name| head.header(name).is_some()).collect()
+/// Returns the names of the address and scheme aliases that the request has.
+fn aliases_in(head: &impl RequestHead) -> Vec<&'static str> {
+    ADDRESS_ALIASES.into_iter().chain(SCHEME_ALIASES).filter(|name| head.header(name).is_some()).collect()
 }
 
-fn is_relative(name: &[u8]) -> bool {
-    let mut all = NEVER_PASSED.iter().chain(&OTHER_ADDRESSES).chain(&OTHER_SCHEMES);
-    all.any(|relative| is_same_name(name, relative.as_bytes()))
+/// Returns whether a header, in any spelling, is removed even if a trusted proxy sends it.
+fn is_always_removed(name: &[u8]) -> bool {
+    let mut removed_names = NEVER_PASSED.iter().chain(&ADDRESS_ALIASES).chain(&SCHEME_ALIASES);
+    removed_names.any(|removed| is_same_name(name, removed.as_bytes()))
 }
 
-/// True if a proxy names the scheme only in the standard `Forwarded` header, and as `https`.
+/// Returns whether a proxy names the scheme only in the standard `Forwarded` header, and as `https`.
 fn is_forwarded_https(head: &impl RequestHead) -> bool {
     if head.header(PROTO).is_some() {
         return false;
@@ -127,12 +164,13 @@ fn is_forwarded_https(head: &impl RequestHead) -> bool {
     pairs.any(|pair| pair.eq_ignore_ascii_case(b"proto=https") || pair.eq_ignore_ascii_case(b"proto=\"https\""))
 }
 
-/// Whether apps believe this header because they expect their proxy to set it, in any spelling.
-fn is_claim(name: &[u8]) -> bool {
-    const OURS: &[u8] = b"x-zeroscale-";
-    matches!(name, [b'x' | b'X', ..])
-        && !name.eq_ignore_ascii_case(b"x-forwarded-for")
-        && (describes_client(name)
-            || is_same_name(name, REQUEST_ID.as_bytes())
-            || name.get(..OURS.len()).is_some_and(|start| is_same_name(start, OURS)))
+/// Returns whether apps believe this header, in any spelling, because they expect their proxy to set it.
+fn is_reserved_for_proxies(name: &[u8]) -> bool {
+    const ZEROSCALE_PREFIX: &[u8] = b"x-zeroscale-";
+    if !matches!(name, [b'x' | b'X', ..]) || name.eq_ignore_ascii_case(b"x-forwarded-for") {
+        return false;
+    }
+    describes_client(name)
+        || is_same_name(name, REQUEST_ID.as_bytes())
+        || name.get(..ZEROSCALE_PREFIX.len()).is_some_and(|prefix| is_same_name(prefix, ZEROSCALE_PREFIX))
 }

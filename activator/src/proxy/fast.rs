@@ -1,9 +1,10 @@
-//! The fast path: the first attempt of a simple HTTP/1 request, sent as bytes on
-//! a pooled connection. Anything more continues in the general loop.
+//! The fast path: makes the first attempt of a simple HTTP/1 request by sending its bytes on a pooled connection.
+//!
+//! A request that needs more, such as a new connection or a retry, continues on the general path in [`super::forward`].
 
-use super::abandon::{self, AtPod};
+use super::abandon::{self, AbandonGuard};
 use super::context::{InboundRequest, RequestContext, Slot};
-use super::hold::Holding;
+use super::hold::HeldParts;
 use super::upstream::{Attempt, AttemptOutcome};
 use super::{conclude, queue, respond};
 use crate::revision::pods::Pod;
@@ -19,49 +20,55 @@ use policy::admission::retry::Repeat;
 use runtime::clock;
 use std::future::{poll_fn, ready};
 
+/// Forwards an admitted request.
 pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {
     if !ctx.admission.slot.must_wait() {
+        // The first await yields the attempt, and the second runs it.
         return acquire(ctx, request).await.await;
     }
-    // The general path charges a queued body to the buffer budget.
+    // A queued body must be charged to the budget for held bytes, which only the general path does.
     if request.body_bytes() > 0 {
-        return general(ctx, request).await;
+        return to_general_path(ctx, request).await;
     }
     request.shrink();
     // `Held` lets the connection drop most of its own state while the request is queued.
     Some(Answered::Held(Box::pin(acquire(ctx, request))))
 }
 
-/// Waits for a slot, and returns the rest of the request's work.
+/// Waits for a slot, and returns a future that does the rest of the request's work.
 #[expect(clippy::manual_async_fn, reason = "`async fn` stores its arguments twice, enlarging the future")]
-#[expect(clippy::async_yields_async, reason = "the rest is boxed only once the request has left the queue")]
+#[expect(clippy::async_yields_async, reason = "the remaining work is boxed only once the request has left the queue")]
 fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Output = Answering<Body>> {
     async move {
-        let rest: Answering<Body> = match poll_fn(|cx| queue::poll_acquire(&mut ctx, || holding(&request), cx)).await {
+        let acquired = poll_fn(|cx| queue::poll_acquire(&mut ctx, || held_parts(&request), cx)).await;
+        let remaining_work: Answering<Body> = match acquired {
             Ok(permit) => Box::pin(attempt(ctx, request, permit)),
-            Err(refusal) => Box::pin(ready(Some(Answered::Whole(Box::new(queue::give_up(&mut ctx, refusal)))))),
+            Err(refusal) => {
+                let response = Box::new(queue::give_up(&mut ctx, refusal));
+                Box::pin(ready(Some(Answered::Whole(response))))
+            }
         };
-        rest
+        remaining_work
     }
 }
 
-fn holding(request: &FastRequest) -> Holding {
-    let fields: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
-    let head_bytes = request.target().len() + request.host_bytes().len() + fields;
-    Holding { head_bytes, body: None, client: Some(request.interim()) }
+fn held_parts(request: &FastRequest) -> HeldParts {
+    let field_bytes: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
+    let head_bytes = request.target().len() + request.host_bytes().len() + field_bytes;
+    HeldParts { head_bytes, body: None, client: Some(request.interim()) }
 }
 
+/// Makes one attempt at the permit's pod, and relays the response or continues on the general path.
 async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut permit: Permit) -> Option<Answered<Body>> {
     let Some(attempt) = Attempt::new(&mut ctx, &permit).filter(|attempt| is_eligible(&ctx, &attempt.pod)) else {
-        return unsent(ctx, request, permit).await;
+        return attempt_on_general_path(ctx, request, permit).await;
     };
     ctx.session.telemetry.at_pod_fast(&mut request, &attempt.pod.name, attempt.pod.address, clock::at(ctx.granted));
     let counted = ctx.admission.in_flight.is_some();
-    match attempt.pod.condition.has_sidecar() {
-        true => {
-            request.address_sidecar(&attempt.pod.host, attempt.pod.secret.as_ref(), attempt.nonce.as_ref(), counted)
-        }
-        false => request.to_app(counted),
+    if attempt.pod.condition.has_sidecar() {
+        request.address_sidecar(&attempt.pod.host, attempt.pod.secret.as_ref(), attempt.nonce.as_ref(), counted);
+    } else {
+        request.to_app(counted);
     }
     let worker = &ctx.session.downstream.worker;
     let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
@@ -70,57 +77,61 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut per
         let RequestContext { session, revision, attempts, granted, .. } = &mut *ctx;
         let pod = &attempt.pod;
         let call = &mut Awaited::default();
-        let at_pod = AtPod { call, deadlines: &mut deadlines, permit: &mut permit, revision, pod, session, granted };
+        let guard =
+            AbandonGuard { call, deadlines: &mut deadlines, permit: &mut permit, revision, pod, session, granted };
         let pool = session.downstream.worker.pool();
         let result = tokio::select! {
             biased;
-            result = pool.send_fast(pod.address, request, attempts, at_pod.call, *granted) => Ok(result),
-            reason = at_pod.deadlines.expired() => Err(reason),
+            result = pool.send_fast(pod.address, request, attempts, guard.call, *granted) => Ok(result),
+            reason = guard.deadlines.expired() => Err(reason),
         };
-        at_pod.finish();
+        guard.disarm();
         result
     };
     let (outcome, request) = match result {
         Ok(FastOutcome::Fast(response, home)) => {
-            attempt.pod.condition.succeeded();
+            attempt.pod.condition.record_success();
             abandon::note_response(&ctx, &attempt.pod);
             return Some(Answered::Relay(respond::relay(&mut ctx, permit, response, home, deadlines)));
         }
-        Ok(FastOutcome::NotSent(request)) => return unsent(ctx, request, permit).await,
+        Ok(FastOutcome::NotSent(request)) => return attempt_on_general_path(ctx, request, permit).await,
         Ok(FastOutcome::General(result, request)) => (attempt.outcome(&ctx, *result, deadlines, true), Some(request)),
-        // The request was dropped with the call. A timeout is never retried, so it is not missed.
+        // The request was dropped with the call. It is not needed, because a timeout is never retried.
         Err(reason) => (AttemptOutcome::TimedOut(reason), None),
     };
     let repeat = request.as_ref().map_or(Repeat::Never, FastRequest::repeat);
     let response = Box::pin(conclude(&mut ctx, permit, outcome, repeat, &mut None)).await.map(Box::new);
     match response {
         Some(response) => Some(Answered::Whole(response)),
-        None => general(ctx, request?).await,
+        None => to_general_path(ctx, request?).await,
     }
 }
 
-/// Cold starts add timing headers, mesh passthrough rewrites the request, a response may be watched
-/// for going quiet, and an HTTP/2 app may need it translated, so these use the general path.
+/// Returns whether the request and its response can be relayed as bytes.
 fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
-    ctx.cold_start.is_none()
-        && !ctx.revision.is_passed_through()
-        && !ctx.revision.watches_streams()
-        && Some(Protocol::H2c)
-            != match pod.condition.has_sidecar() {
-                true => ctx.session.matched.as_ref().and_then(Matched::protocol),
-                false => ctx.revision.protocol(),
-            }
+    // A cold start adds timing headers, mesh passthrough rewrites the request, and a response that may go quiet must
+    // be watched.
+    if ctx.cold_start.is_some() || ctx.revision.uses_passthrough() || ctx.revision.watches_streams() {
+        return false;
+    }
+    let protocol = if pod.condition.has_sidecar() {
+        ctx.session.matched.as_ref().and_then(Matched::protocol)
+    } else {
+        ctx.revision.protocol()
+    };
+    // A request for an HTTP/2 app may have to be translated.
+    protocol != Some(Protocol::H2c)
 }
 
-/// Lets the general path make this attempt, in the same slot.
-fn unsent(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) -> Answering<Body> {
+/// Lets the general path make an attempt that has not been sent, in the same slot.
+fn attempt_on_general_path(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) -> Answering<Body> {
     ctx.session.telemetry.not_at_pod();
     ctx.admission.slot = Slot::Requested(Acquisition::Go(permit));
-    general(ctx, request)
+    to_general_path(ctx, request)
 }
 
-/// The one exit to the general loop. Boxed, so that it does not enlarge every fast request.
-fn general(ctx: Box<RequestContext>, request: FastRequest) -> Answering<Body> {
+/// Moves the request to the general path. The future is boxed, so that it does not enlarge every fast request.
+fn to_general_path(ctx: Box<RequestContext>, request: FastRequest) -> Answering<Body> {
     let request = InboundRequest::from_fast(request, &ctx.revision.budgets.bytes);
     Box::pin(async move { Some(Answered::Whole(Box::new(super::forward(ctx, request).await))) })
 }

@@ -1,6 +1,6 @@
-//! Between matching and admission: the rule's guards. A request that one stops wakes nothing and is not load.
+//! Runs the matched rule's guards, before admission. A request that a guard stops wakes nothing and is not load.
 //!
-//! Those that must wait for a hash or for another server are in [`super::auth`].
+//! The guards that have to wait for a password hash or for another server are in [`super::auth`].
 
 use super::context::Session;
 use super::{client, reject, respond, wake_rules};
@@ -24,25 +24,27 @@ use routes::guards::{BasicAuth, Guards, HttpsRedirect};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
+/// The result of a guard. `Err` is the response that stops the request.
 type Check<T = ()> = Result<T, Box<Response<Body>>>;
 
-/// Longer credentials cannot be right.
+/// The longest `Authorization` header that can hold valid credentials.
 const CREDENTIALS_BYTES_MAX: usize = 1024;
 
 /// What is left to do for a request that no guard has stopped.
-#[derive(PartialEq)]
 pub(super) enum Next {
     Admit,
     Authenticate,
 }
 
+/// Who has sent the request that the guards check.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Sender {
     Client,
-    /// Our own request to an auth server behind this ingress. Its client has been counted already.
+    /// The activator, which calls an auth server behind this ingress. The client has been counted already.
     Auth,
 }
 
+/// Runs the guards that need not wait.
 #[inline(never)]
 pub(super) fn check(
     session: &mut Session,
@@ -55,27 +57,36 @@ pub(super) fn check(
     if spec.refuses_all() {
         return Err(Box::new(reject::counted(session, ReasonCode::RouteClosed)));
     }
-    if spec.deny.as_ref().is_some_and(|it| it.contains(client))
-        || spec.allow.as_ref().is_some_and(|it| !it.contains(client))
-    {
+    if is_address_denied(spec, client) {
         return Err(Box::new(reject::counted(session, ReasonCode::AddressDenied)));
     }
-    if (spec.allow.is_some() || spec.deny.is_some()) && client::is_unlisted_local_proxy(session, head) {
+    let has_address_list = spec.allow.is_some() || spec.deny.is_some();
+    if has_address_list && client::is_unlisted_local_proxy(session, head) {
         warn_of_proxy(session);
     }
-    // Set early, so that a script may also read a refusal.
-    let is_preflight = spec.cors.as_ref().is_some_and(|cors| allow_origin(session, cors, head));
+    // The CORS headers are prepared before the remaining guards, so that a script may also read their refusals.
+    let is_preflight = match &spec.cors {
+        Some(cors) => prepare_cors_headers(session, cors, head),
+        None => false,
+    };
     if sender == Sender::Client {
-        spec.https_redirect.map_or(Ok(()), |when| require_https(session, when, head))?;
-        limit(session, guards, client)?;
+        if let Some(redirect) = spec.https_redirect {
+            require_https(session, redirect, head)?;
+        }
+        limit_client(session, guards, client)?;
     }
-    if let Some(fixed) = spec.responses.iter().find(|fixed| path::may_match(&fixed.path, head.path_and_query().0)) {
-        return Err(Box::new(wake_rules::static_response(session, &fixed.response)));
+    for fixed in &spec.responses {
+        let (request_path, _query) = head.path_and_query();
+        if path::may_match(&fixed.path, request_path) {
+            return Err(Box::new(wake_rules::static_response(session, &fixed.response)));
+        }
     }
     if is_preflight {
         return Err(preflight_response(session));
     }
-    spec.max_body_bytes.map_or(Ok(()), |max| limit_body(session, max, head))?;
+    if let Some(max_bytes) = spec.max_body_bytes {
+        limit_body(session, max_bytes, head)?;
+    }
     if let Some(auth) = &spec.basic_auth {
         let Some(credentials) = credentials(head) else { return Err(challenge(session, guards, auth, head)) };
         if !guards.verified.contains(&credentials) {
@@ -86,6 +97,13 @@ pub(super) fn check(
         }
     }
     Ok(if spec.external_auth.is_some() { Next::Authenticate } else { Next::Admit })
+}
+
+fn is_address_denied(spec: &Guards, client: IpAddr) -> bool {
+    if spec.deny.as_ref().is_some_and(|denied| denied.contains(client)) {
+        return true;
+    }
+    spec.allow.as_ref().is_some_and(|allowed| !allowed.contains(client))
 }
 
 #[cold]
@@ -103,15 +121,15 @@ fn is_encrypted(session: &Session, head: &impl RequestHead) -> bool {
     session.downstream.tls || variables::is_https(head)
 }
 
-fn require_https(session: &Session, when: HttpsRedirect, head: &impl RequestHead) -> Check {
+fn require_https(session: &Session, redirect: HttpsRedirect, head: &impl RequestHead) -> Check {
     if is_encrypted(session, head) {
         return Ok(());
     }
     let table = session.activator.shared.table.load();
     let port = table.https_port();
-    let is_redirected = match when {
+    let is_redirected = match redirect {
         HttpsRedirect::Always => true,
-        HttpsRedirect::WithCertificate => port.is_some_and(|it| it.certificate(&bare_host(head.host())).is_some()),
+        HttpsRedirect::WithCertificate => port.is_some_and(|port| port.certificate(&bare_host(head.host())).is_some()),
         HttpsRedirect::Never => false,
     };
     if is_redirected { Err(redirect_to_https(session, port, head)) } else { Ok(()) }
@@ -128,7 +146,8 @@ fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl Re
     Box::new(respond::local(session, ReasonCode::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
 }
 
-fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
+/// Counts the request against its client's rate limits and connection limit.
+fn limit_client(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
     let spec = &guards.spec;
     let key = client_key(client);
     if spec.unlimited.as_ref().is_some_and(|ranges| ranges.contains(client)) {
@@ -140,8 +159,9 @@ fn limit(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> Check {
         return Err(over_limit(session, spec, refusal));
     }
     if let Some(connections) = &guards.connections {
-        let refusal = || over_limit(session, spec, Refusal::new(ReasonCode::TooManyConnections));
-        let connection = connections.acquire(key).ok_or_else(refusal)?;
+        let Some(connection) = connections.acquire(key) else {
+            return Err(over_limit(session, spec, Refusal::new(ReasonCode::TooManyConnections)));
+        };
         session.guarded.get_or_insert_default()._connection = Some(connection);
     }
     Ok(())
@@ -152,17 +172,23 @@ fn over_limit(session: &Session, spec: &Guards, mut refusal: Refusal) -> Box<Res
     Box::new(reject::counted(session, refusal))
 }
 
-/// Notes the CORS headers for the response, and returns whether the request is a preflight.
-fn allow_origin(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> bool {
+/// Stores the CORS headers for the response, and returns whether the request is a preflight.
+fn prepare_cors_headers(session: &mut Session, cors: &Cors, head: &impl RequestHead) -> bool {
     let origin = head.header("origin");
-    let method = if head.method() == Method::OPTIONS { head.header("access-control-request-method") } else { None };
-    let preflight =
-        origin.and(method).map(|it| [it, head.header("access-control-request-headers").unwrap_or_default()]);
+    let preflight = if head.method() == Method::OPTIONS
+        && origin.is_some()
+        && let Some(requested_method) = head.header("access-control-request-method")
+    {
+        let requested_headers = head.header("access-control-request-headers").unwrap_or_default();
+        Some([requested_method, requested_headers])
+    } else {
+        None
+    };
     let guarded = session.guarded.get_or_insert_default();
-    guarded.set = cors.headers(origin, preflight);
-    guarded.exposes_all = !guarded.set.is_empty() && cors.exposes_all_by_name();
+    guarded.cors_headers = cors.headers(origin, preflight);
+    guarded.exposes_all = !guarded.cors_headers.is_empty() && cors.exposes_all_by_name();
     if cors.origins != AllowedOrigins::Star {
-        guarded.added.push((VARY, HeaderValue::from_static("Origin")));
+        guarded.added_headers.push((VARY, HeaderValue::from_static("Origin")));
     }
     preflight.is_some()
 }
@@ -172,16 +198,25 @@ fn preflight_response(session: &Session) -> Box<Response<Body>> {
     Box::new(respond::local(session, reason, reason.status(), [], String::new()))
 }
 
-/// The codecs hold a body to its declared length, so only one without is counted.
-fn limit_body(session: &Session, max: u64, head: &impl RequestHead) -> Check {
-    match head.header("content-length").and_then(|length| str::from_utf8(length).ok()?.parse::<u64>().ok()) {
-        Some(length) if length > max => return Err(Box::new(reject::body_too_large(session))),
-        Some(_) => {}
-        None => session.upload.iter().for_each(|upload| upload.limit(max)),
+/// Refuses a body whose declared length exceeds `max_bytes`, and limits a body of unknown length while it is read. The
+/// codecs already hold a body to its declared length.
+fn limit_body(session: &Session, max_bytes: u64, head: &impl RequestHead) -> Check {
+    if let Some(length) = content_length(head) {
+        if length > max_bytes {
+            return Err(Box::new(reject::body_too_large(session)));
+        }
+    } else if let Some(upload) = &session.upload {
+        upload.limit(max_bytes);
     }
     Ok(())
 }
 
+fn content_length(head: &impl RequestHead) -> Option<u64> {
+    let value = head.header("content-length")?;
+    str::from_utf8(value).ok()?.parse().ok()
+}
+
+/// Returns the request's credentials for basic auth, if it has valid ones.
 pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
     let value = head.header("authorization").filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
     let (scheme, encoded) = str::from_utf8(value).ok()?.split_once(' ')?;
@@ -191,12 +226,13 @@ pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
     STANDARD_NO_PAD.decode(encoded.trim().trim_end_matches('=')).ok().map(Credentials)
 }
 
-/// The password is the ingress's to know, and not the app's.
+/// Removes the password, which is meant for the ingress and not for the app.
 pub(super) fn remove_credentials(head: &mut impl RequestHead) {
     head.remove_headers(|name| is_same_name(name, b"authorization"));
 }
 
-/// Asks for a password, but not in clear text if the route is also served over TLS.
+/// Returns the response that asks for a password. If the route is also served over TLS, an unencrypted request is
+/// redirected there instead, so that the password is not sent in clear text.
 pub(super) fn challenge(
     session: &Session,
     guards: &LiveGuards,

@@ -8,32 +8,36 @@ use http_proxy::protocol::h1::Interim;
 
 /// The parts of a request that take memory while it waits.
 #[derive(Default)]
-pub(super) struct Holding {
+pub(super) struct HeldParts {
     pub(super) head_bytes: usize,
     pub(super) body: Option<ReplayBody>,
+    /// A handle to the client's connection.
     pub(super) client: Option<Interim>,
 }
 
-/// A request's place among the held requests of all revisions.
-pub(super) struct Place(Charge);
-
-/// A place, and the memory of the request in it.
-pub(super) struct Held {
-    pub(super) memory: HeldMemory,
-    _place: Charge,
+/// Room for one request within the limit on the held requests of all revisions.
+pub(super) struct Reservation {
+    charge: Charge,
 }
 
-impl Place {
-    /// `None` if all places are taken.
-    pub(super) fn take(revision: &Revision) -> Option<Place> {
-        let mut place = Charge::new(revision.budgets.requests.clone());
-        place.resize(1).then_some(Place(place))
+/// A held request's charges on both limits. Dropping it releases them.
+pub(super) struct Held {
+    pub(super) memory: HeldMemory,
+    _reservation: Charge,
+}
+
+impl Reservation {
+    /// Reserves room for one request, or returns `None` if the limit is reached.
+    pub(super) fn take(revision: &Revision) -> Option<Reservation> {
+        let mut charge = Charge::new(revision.budgets.requests.clone());
+        let fits = charge.resize(1);
+        if fits { Some(Reservation { charge }) } else { None }
     }
 
-    /// `log_bytes` is the memory of the request's line for the access log.
-    pub(super) fn hold(self, revision: &Revision, holding: Holding, log_bytes: usize) -> Held {
-        let head_bytes = holding.head_bytes + log_bytes;
-        let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, holding.body, holding.client);
-        Held { memory, _place: self.0 }
+    /// Holds a request in the reserved room. `log_bytes` is the memory of the request's line for the access log.
+    pub(super) fn hold(self, revision: &Revision, parts: HeldParts, log_bytes: usize) -> Held {
+        let head_bytes = parts.head_bytes + log_bytes;
+        let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, parts.body, parts.client);
+        Held { memory, _reservation: self.charge }
     }
 }

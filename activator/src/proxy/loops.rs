@@ -1,7 +1,8 @@
-//! Ends a request that a route leads back to an ingress, by counting its passes in `CDN-Loop` (RFC 8586).
+//! Stops a request that a route keeps leading back to an ingress. Each pass adds an entry to `CDN-Loop` (RFC 8586).
 //!
-//! A request without forwarding headers has passed no proxy yet, so it is left as it is. If it
-//! comes back it has `X-Forwarded-For`, unless the route changes headers.
+//! A request without forwarding headers has passed no proxy yet, so it gets no entry. If it comes back, it has
+//! `X-Forwarded-For` and is counted from then on. A route that changes headers could remove that sign, so such a route
+//! counts every request.
 
 use super::context::Session;
 use super::reject;
@@ -14,38 +15,49 @@ use routes::Target;
 use routes::rule::Rule;
 
 const HEADER: &str = "cdn-loop";
-const OURS: &[u8] = b"zeroscale";
-/// Far more than any chain of ingresses.
+/// The entry that each pass adds.
+const ENTRY: &[u8] = b"zeroscale";
+/// The number of passes after which a request is refused. It is far more than any chain of ingresses has.
 const PASSES_MAX: usize = 10;
 
-/// The passes so far. Call it before a route's filters can change the header.
+/// Returns the number of passes so far. Call it before a route's filters can change the header.
 pub(super) fn passes(head: &impl RequestHead) -> usize {
     let entries = head.header_values(HEADER).flat_map(|line| line.split(|byte| *byte == b','));
-    entries.filter(|entry| entry.trim_ascii() == OURS).count()
+    entries.filter(|entry| entry.trim_ascii() == ENTRY).count()
 }
 
-/// [`passes`] if the rule may lead to a plain upstream. A request for a revision is not counted, so it is not scanned.
+/// Returns the [`passes`] if the rule may lead to a plain upstream, and otherwise 0. Passes to a revision are not
+/// counted, so its requests need not be scanned.
 #[inline]
 pub(super) fn passes_for(rule: &Rule, head: &impl RequestHead) -> usize {
     let only_revisions = rule.backends.iter().all(|backend| matches!(backend.target, Target::Revision(_)));
     if only_revisions { 0 } else { passes(head) }
 }
 
-/// Counts this pass of a request for a plain upstream, or refuses it.
+/// Counts this pass of a request for a plain upstream, if the request may be in a loop.
 #[inline]
-pub(super) fn count(session: &Session, head: &mut impl RequestHead, before: usize) -> Result<(), Box<Response<Body>>> {
-    if !(session.forwarded || session.matched.as_ref().is_some_and(Matched::changes_request_headers)) {
-        return Ok(());
-    }
-    mark(session, head, before)
+pub(super) fn count(
+    session: &Session,
+    head: &mut impl RequestHead,
+    earlier_passes: usize,
+) -> Result<(), Box<Response<Body>>> {
+    let may_be_in_loop = session.forwarded || session.matched.as_ref().is_some_and(Matched::changes_request_headers);
+    if may_be_in_loop { add_pass(session, head, earlier_passes) } else { Ok(()) }
 }
 
-/// Counts this pass in any case.
-pub(super) fn mark(session: &Session, head: &mut impl RequestHead, before: usize) -> Result<(), Box<Response<Body>>> {
-    if before >= PASSES_MAX {
+/// Counts this pass, or refuses a request that has made too many.
+pub(super) fn add_pass(
+    session: &Session,
+    head: &mut impl RequestHead,
+    earlier_passes: usize,
+) -> Result<(), Box<Response<Body>>> {
+    if earlier_passes >= PASSES_MAX {
         return Err(refuse(session));
     }
-    (passes(head)..=before).for_each(|_| head.append_header(HEADER, OURS));
+    // A filter may have removed the earlier entries, so they are added again.
+    for _ in passes(head)..=earlier_passes {
+        head.append_header(HEADER, ENTRY);
+    }
     Ok(())
 }
 

@@ -1,5 +1,6 @@
-//! What a request draws on the process's memory limit. The amounts are rounded up from measurements
-//! of floods: see `docs/design/connections.md`.
+//! Charges requests to the process's memory limit.
+//!
+//! The amounts are rounded up from measurements of floods: see `docs/design/connections.md`.
 
 use super::context::{InboundRequest, Session};
 use crate::revision::Revision;
@@ -17,46 +18,48 @@ const WAITING_BYTES: usize = 2 << 10;
 const RUNNING_BYTES: usize = 14 << 10;
 /// The read buffers of a request body that is still arriving.
 const UPLOAD_BYTES: usize = 24 << 10;
-/// What the two copy buffers of an upgraded connection add.
+/// The two copy buffers of an upgraded connection.
 const TUNNEL_BYTES: usize = 6 << 10;
 /// A call to an auth server, with its connection's buffers.
 const AUTH_CALL_BYTES: usize = 24 << 10;
-/// The codecs charge what a head has beyond this.
+/// The most that a request is charged for its head. The codecs charge the remainder of a larger head.
 const HEAD_BYTES_MAX: usize = 8 << 10;
 
-/// The part of a head's memory that its request pays for.
-pub(super) fn own_head_bytes(bytes: usize) -> u16 {
+/// Returns how much of a head of this size is charged to its request.
+pub(super) fn charged_head_bytes(bytes: usize) -> u16 {
     bytes.min(HEAD_BYTES_MAX) as u16
 }
 
-/// Pays for a request at a pod; `None` if there is no memory for it.
+/// Charges for a request at a pod. Returns `None` if there is no memory for it.
 #[inline]
-pub(super) fn running(session: &Session, revision: &Revision) -> Option<Charge> {
+pub(super) fn charge_running(session: &Session, revision: &Revision) -> Option<Charge> {
     let upload = if session.upload.is_some() { UPLOAD_BYTES } else { 0 };
     let mut charge = Charge::new(revision.budgets.running.clone());
-    charge.resize(RUNNING_BYTES + upload + usize::from(session.head_bytes)).then_some(charge)
+    let fits = charge.resize(RUNNING_BYTES + upload + usize::from(session.head_bytes));
+    fits.then_some(charge)
 }
 
-/// Pays for a held request. It replaces a larger charge, so it is never refused.
-pub(super) fn waiting(revision: &Revision) -> Charge {
+/// Charges for a held request. This charge replaces a larger one, so it is never refused.
+pub(super) fn charge_waiting(revision: &Revision) -> Charge {
     let mut charge = Charge::new(revision.budgets.waiting.clone());
     charge.overdraw(WAITING_BYTES);
     charge
 }
 
-/// What a request holds in addition once it has taken over its connection.
-pub(super) fn of_tunnel(session: &Session) -> usize {
+/// Returns the additional bytes that a request uses once its connection is upgraded.
+pub(super) fn tunnel_bytes(session: &Session) -> usize {
     if session.downstream.tls { TUNNEL_BYTES + TLS_BYTES } else { TUNNEL_BYTES }
 }
 
-/// What a request holds while it is authenticated. A call to a server copies the head twice, and
-/// repeats the target in several headers.
-pub(super) fn of_auth(request: &InboundRequest, calls_server: bool) -> usize {
+/// Returns the bytes that a request uses while its client is authenticated. A call to an auth server copies the head
+/// twice, and repeats the target in several headers.
+pub(super) fn auth_bytes(request: &InboundRequest, calls_server: bool) -> usize {
     let fields = memory_of_fields(&request.parts.headers);
     let target = request.parts.target().len();
     if calls_server { AUTH_CALL_BYTES + 3 * fields + 11 * target } else { 2 * WAITING_BYTES + fields + target }
 }
 
+/// Counts and returns the response to a request for which there is no memory.
 #[cold]
 pub(super) fn refuse(session: &Session) -> Response<Body> {
     session.activator.shared.metrics.responded(ReasonCode::MemoryFull);

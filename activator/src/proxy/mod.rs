@@ -1,7 +1,17 @@
 //! The activator's request path, one file per phase.
 //!
-//! [`service`] takes a request from its connection. Most HTTP/1 requests stay
-//! bytes and go through [`fast`], which runs the same phases for one attempt.
+//! [`service`] takes a request from its connection, and passes it through these phases:
+//!
+//! 1. [`receive`] removes untrusted headers and responds to probes.
+//! 2. [`route`] chooses the revision, and runs the matched rule's guards.
+//! 3. [`admit`] counts the request, wakes the revision and requests a slot.
+//! 4. [`queue`] waits for the slot.
+//! 5. [`upstream`] makes one attempt at a pod.
+//! 6. [`retry`] accepts the result, or sends the request back to phase 4.
+//! 7. [`respond`] streams the response.
+//!
+//! [`forward`] is the loop over phases 4 to 7. Most HTTP/1 requests stay in their wire format and go through [`fast`]
+//! instead, which runs the same phases for one attempt.
 
 mod abandon;
 mod access_log;
@@ -49,13 +59,17 @@ use policy::admission::retry::Repeat;
 use retry::Verdict;
 use upstream::AttemptOutcome;
 
-/// Admits a request that has been routed, or finishes the response to it.
+/// Admits a request that has been routed. `Err` is the finished response, if routing or admission has produced one.
 fn admit_routed(
     mut session: Session,
-    revision: route::Outcome,
+    routed: route::Outcome,
     head: &impl RequestHead,
 ) -> Result<Box<RequestContext>, Box<Response<Body>>> {
-    match revision.and_then(|revision| Ok((admit::admit(&mut session, &revision, head)?, revision))) {
+    let admitted = routed.and_then(|revision| {
+        let admission = admit::admit(&mut session, &revision, head)?;
+        Ok((admission, revision))
+    });
+    match admitted {
         Ok((admission, revision)) => Ok(RequestContext::new(session, revision, admission)),
         Err(response) => Err(Box::new(respond::finish(&mut session, *response))),
     }
@@ -66,7 +80,7 @@ async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>)
     loop {
         let permit;
         (request, permit) = queue::acquire(&mut ctx, request).await;
-        // Boxed, so that a queued request does not carry the state of an attempt.
+        // The attempt is boxed, so that a queued request does not carry the state of an attempt.
         let attempt = match permit {
             Ok(mut permit) => Box::pin(async {
                 let outcome = match ctx.session.activator.shared.listener {

@@ -1,32 +1,38 @@
-//! Offers: our sidecar serves an offered request at once or hands it back. A handback must repeat the
-//! attempt's nonce, so that an app cannot forge one and have a request run twice.
+//! Offers: Zeroscale's sidecar either serves an offered request at once, or hands it back.
+//!
+//! A handback must repeat the attempt's nonce, so that an app cannot forge a handback and have a request run twice.
 
 use http::header::{HeaderMap, HeaderValue};
 use http_proxy::message::headers;
 
-/// 64 random bits in hex, new for each attempt.
+/// Returns a new nonce for one attempt.
 pub(crate) fn nonce() -> HeaderValue {
     HeaderValue::from_bytes(&random_hex()).unwrap_or_else(|_| HeaderValue::from_static("0"))
 }
 
+/// Returns 64 random bits as hexadecimal digits.
 pub(super) fn random_hex() -> [u8; 16] {
     let bits = fastrand::u64(..);
-    std::array::from_fn(|at| b"0123456789abcdef"[(bits >> (4 * at) & 15) as usize])
+    std::array::from_fn(|index| {
+        let digit = (bits >> (4 * index)) & 0xf;
+        b"0123456789abcdef"[digit as usize]
+    })
 }
 
 /// Why a sidecar handed a request back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Handback {
-    /// No slot is free there.
+    /// The pod has no free slot.
     Full,
     /// The app refused the connection; nothing was sent.
     NotSent,
 }
 
-/// The handback in a response, if it carries this nonce.
+/// Returns the handback in a response, if it carries this nonce. The header's value is `NONCE REASON ...`.
 pub(crate) fn handback(fields: &HeaderMap, nonce: &HeaderValue) -> Option<Handback> {
-    let mark = fields.get(headers::HANDBACK)?.as_bytes();
-    let mut words = mark.strip_prefix(nonce.as_bytes())?.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
+    let value = fields.get(headers::HANDBACK)?.as_bytes();
+    let after_nonce = value.strip_prefix(nonce.as_bytes())?;
+    let mut words = after_nonce.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
     match words.next()? {
         b"full" => Some(Handback::Full),
         b"not-sent" => Some(Handback::NotSent),

@@ -12,59 +12,66 @@ use model::moment::Moment;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The head of the app's response has arrived `at` that time.
+/// Records the head of an app's response, which arrived at the time `at`.
 #[inline]
-pub(super) fn responded(ctx: &RequestContext, permit: &Permit, status: u16, is_server_error: bool, at: Moment) {
+pub(super) fn record_response(ctx: &RequestContext, permit: &Permit, status: u16, is_server_error: bool, at: Moment) {
     if !is_server_error {
         permit.note_success();
     } else if ctx.session.activator.shared.behavior.retry {
         ejection::record_server_error(&ctx.revision, permit, &ctx.session.downstream.worker);
     }
-    if ctx.revision.plain.is_none() {
+    if !ctx.revision.is_plain() {
         ctx.revision.note_response(status, is_server_error, ctx.session.arrived_at, at);
     }
 }
 
-/// The reason code of a response that a sidecar has sent in place of the app's.
+/// Returns the reason code of an error response that a sidecar has sent in place of the app's.
 #[inline]
-pub(super) fn of_sidecar(ctx: &RequestContext, status: StatusCode, fields: &HeaderMap) -> Option<ReasonCode> {
-    let may_be_ours = status.is_server_error() && ctx.revision.plain.is_none();
-    if may_be_ours { ReasonCode::from_name(fields.get(REASON)?.as_bytes()) } else { None }
+pub(super) fn sidecar_reason(ctx: &RequestContext, status: StatusCode, fields: &HeaderMap) -> Option<ReasonCode> {
+    if !status.is_server_error() || ctx.revision.is_plain() {
+        return None;
+    }
+    ReasonCode::from_name(fields.get(REASON)?.as_bytes())
 }
 
-/// Notes a response that a timeout cuts off, or that its pod breaks off.
-pub(super) struct Cutoff(pub(super) Arc<Revision>);
+/// A meter that records a response which a timeout cuts off, or which its pod breaks off.
+pub(super) struct Cutoff {
+    pub(super) revision: Arc<Revision>,
+}
 
 impl Meter for Cutoff {
     fn passed(&mut self, _: usize) {}
 
     fn ended(&mut self, how: Ended, _: Instant) {
         match how {
-            Ended::Limit(reason) => self.0.note_reason(reason.into()),
-            Ended::Broken => self.0.note_reason(ReasonCode::BadAnswer),
+            Ended::Limit(reason) => self.revision.note_reason(reason.into()),
+            Ended::Broken => self.revision.note_reason(ReasonCode::BadAnswer),
             Ended::Whole | Ended::Left => {}
         }
     }
 }
 
-/// A meter with a [`Cutoff`] beside it, without the box that a pair of meters has.
-pub(super) struct WithCutoff<M>(pub(super) M, pub(super) Cutoff);
+/// Combines a meter with a [`Cutoff`]. The general pair of meters would need a box for that.
+pub(super) struct WithCutoff<M> {
+    pub(super) meter: M,
+    pub(super) cutoff: Cutoff,
+}
 
 impl<M: Meter> Meter for WithCutoff<M> {
     fn passed(&mut self, bytes: usize) {
-        self.0.passed(bytes);
+        self.meter.passed(bytes);
     }
 
     fn trailers(&mut self, fields: &HeaderMap) {
-        self.0.trailers(fields);
+        self.meter.trailers(fields);
     }
 
     fn stalled(&mut self) {
-        self.0.stalled();
+        self.meter.stalled();
     }
 
     fn ended(&mut self, how: Ended, at: Instant) {
-        self.0.ended(how, at);
-        self.1.ended(how, at);
+        self.meter.ended(how, at);
+        self.cutoff.ended(how, at);
     }
 }

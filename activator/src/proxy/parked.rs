@@ -1,7 +1,12 @@
-//! Packs a queued request's head into one allocation. A header map takes three times the space, and
-//! keeps the connection's read buffer alive.
+//! Packs a queued request's head into one allocation. A header map takes three times the space, and keeps the
+//! connection's read buffer alive.
+//!
+//! The head becomes a sequence of pieces: the path and query, the scheme, the authority, and then the name and the
+//! value of each header. Each piece follows a varint prefix. The prefix is the piece's length shifted left by one, and
+//! its lowest bit marks a sensitive header value.
 
 use super::context::InboundRequest;
+use super::hold::HeldParts;
 use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::uri::{self, Authority, PathAndQuery, Scheme};
@@ -10,23 +15,22 @@ use http_proxy::body::replay::ReplayBody;
 use http_proxy::message::target::AsItCame;
 use http_proxy::protocol::h1::{Interim, OnUpgrade};
 
+/// An [`InboundRequest`] with its head packed.
 pub(super) struct Parked {
-    /// Length-prefixed pieces: path and query, scheme, authority, then header names and values.
+    /// The encoded pieces.
     bytes: Box<[u8]>,
-    fields: u32,
+    header_count: u32,
     version: Version,
     idempotent: bool,
     method: Method,
     extensions: Extensions,
-    pub(super) body: Option<ReplayBody>,
-    pub(super) interim: Option<Interim>,
+    body: Option<ReplayBody>,
+    interim: Option<Interim>,
     upgrade: Option<OnUpgrade>,
 }
 
-/// Lengths are varints; this is the continuation bit.
-const MORE: u8 = 1 << 7;
-/// The lowest bit of a length marks a sensitive value.
-const SENSITIVE: usize = 1;
+/// The bit that is set in every byte of a varint but the last.
+const CONTINUATION_BIT: u8 = 1 << 7;
 
 impl Parked {
     pub(super) fn new(inbound: Box<InboundRequest>) -> Box<Parked> {
@@ -35,50 +39,54 @@ impl Parked {
         let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
         let scheme = uri.scheme_str().unwrap_or("");
         let authority = uri.authority().map_or("", Authority::as_str);
-        let whole = [path, scheme, authority];
-        let mut length: usize = whole.iter().map(|part| encoded_len(part.len())).sum();
+        let uri_parts = [path, scheme, authority];
+        let mut length: usize = uri_parts.iter().map(|part| encoded_len(part.len())).sum();
         for (name, value) in &headers {
             length += encoded_len(name.as_str().len()) + encoded_len(value.len());
         }
         let mut bytes = Vec::with_capacity(length);
-        for part in whole {
-            put(&mut bytes, part.as_bytes(), 0);
+        for part in uri_parts {
+            encode(&mut bytes, part.as_bytes(), false);
         }
         for (name, value) in &headers {
-            put(&mut bytes, name.as_str().as_bytes(), 0);
-            put(&mut bytes, value.as_bytes(), if value.is_sensitive() { SENSITIVE } else { 0 });
+            encode(&mut bytes, name.as_str().as_bytes(), false);
+            encode(&mut bytes, value.as_bytes(), value.is_sensitive());
         }
-        let fields = headers.len() as u32;
+        let header_count = headers.len() as u32;
         let bytes = bytes.into_boxed_slice();
-        Box::new(Parked { bytes, fields, version, idempotent, method, extensions, body, interim, upgrade })
+        Box::new(Parked { bytes, header_count, version, idempotent, method, extensions, body, interim, upgrade })
     }
 
-    pub(super) fn head_bytes(&self) -> usize {
-        // A raw target is kept beside the escaped one, and is no longer.
-        self.bytes.len() * if self.extensions.get::<AsItCame>().is_some() { 2 } else { 1 }
+    /// Returns the parts that take memory while the request waits.
+    pub(super) fn held_parts(&self) -> HeldParts {
+        // The raw target may be kept beside the escaped one. It is not longer, so it at most doubles the size.
+        let has_raw_target = self.extensions.get::<AsItCame>().is_some();
+        let head_bytes = if has_raw_target { 2 * self.bytes.len() } else { self.bytes.len() };
+        HeldParts { head_bytes, body: self.body.clone(), client: self.interim.clone() }
     }
 
+    /// Unpacks the request.
     pub(super) fn resume(self) -> Box<InboundRequest> {
-        let Parked { bytes, fields, version, idempotent, method, extensions, body, interim, upgrade } = self;
-        let mut pieces = Pieces(Bytes::from(bytes));
-        let mut part = || pieces.next().map(|(part, _)| part).filter(|part| !part.is_empty());
-        // These came from a valid URI, so they parse.
-        let mut whole = uri::Parts::default();
-        whole.path_and_query = part().and_then(|path| PathAndQuery::from_maybe_shared(path).ok());
-        whole.scheme = part().and_then(|scheme| Scheme::try_from(&scheme[..]).ok());
-        whole.authority = part().and_then(|authority| Authority::from_maybe_shared(authority).ok());
-        let uri = Uri::from_parts(whole).unwrap_or_default();
-        let mut headers = HeaderMap::with_capacity(fields as usize);
-        while let Some((name, _)) = pieces.next()
-            && let Some((value, mark)) = pieces.next()
+        let Parked { bytes, header_count, version, idempotent, method, extensions, body, interim, upgrade } = self;
+        let mut pieces = Pieces { remaining: Bytes::from(bytes) };
+        // The pieces came from a valid URI and a header map, so they all parse.
+        let mut uri_parts = uri::Parts::default();
+        uri_parts.path_and_query = pieces.next_uri_part().and_then(|path| PathAndQuery::from_maybe_shared(path).ok());
+        uri_parts.scheme = pieces.next_uri_part().and_then(|scheme| Scheme::try_from(&scheme[..]).ok());
+        uri_parts.authority = pieces.next_uri_part().and_then(|authority| Authority::from_maybe_shared(authority).ok());
+        let uri = Uri::from_parts(uri_parts).unwrap_or_default();
+        let mut headers = HeaderMap::with_capacity(header_count as usize);
+        while let Some(name) = pieces.next()
+            && let Some(Piece { bytes: value, is_sensitive }) = pieces.next()
         {
-            // These came from a header map, so they parse.
-            if let (Ok(name), Ok(mut value)) = (HeaderName::from_bytes(&name), HeaderValue::from_maybe_shared(value)) {
-                value.set_sensitive(mark != 0);
+            if let Ok(name) = HeaderName::from_bytes(&name.bytes)
+                && let Ok(mut value) = HeaderValue::from_maybe_shared(value)
+            {
+                value.set_sensitive(is_sensitive);
                 let _ = headers.try_append(name, value);
             }
         }
-        let mut parts = Request::new(()).into_parts().0;
+        let (mut parts, ()) = Request::new(()).into_parts();
         parts.method = method;
         parts.uri = uri;
         parts.version = version;
@@ -88,32 +96,53 @@ impl Parked {
     }
 }
 
-/// The bytes that [`put`] writes for a piece of this length.
+/// Returns the number of bytes that [`encode`] writes for a piece of this length.
 fn encoded_len(length: usize) -> usize {
-    let bits = usize::BITS - (length << 1 | 1).leading_zeros();
-    bits.div_ceil(7) as usize + length
+    let prefix = (length << 1) | 1;
+    let prefix_bits = usize::BITS - prefix.leading_zeros();
+    prefix_bits.div_ceil(7) as usize + length
 }
 
-fn put(bytes: &mut Vec<u8>, piece: &[u8], mark: usize) {
-    let mut left = piece.len() << 1 | mark;
-    while left >= usize::from(MORE) {
-        bytes.push(left as u8 | MORE);
-        left >>= 7;
+/// Appends a piece and its prefix to `bytes`.
+fn encode(bytes: &mut Vec<u8>, piece: &[u8], is_sensitive: bool) {
+    let mut prefix = (piece.len() << 1) | usize::from(is_sensitive);
+    while prefix >= usize::from(CONTINUATION_BIT) {
+        bytes.push(prefix as u8 | CONTINUATION_BIT);
+        prefix >>= 7;
     }
-    bytes.push(left as u8);
+    bytes.push(prefix as u8);
     bytes.extend_from_slice(piece);
 }
 
-struct Pieces(Bytes);
+struct Piece {
+    bytes: Bytes,
+    is_sensitive: bool,
+}
+
+/// Decodes the pieces that [`encode`] has written.
+struct Pieces {
+    remaining: Bytes,
+}
+
+impl Pieces {
+    /// Returns the next piece as a part of the URI, where an empty piece stands for a missing part.
+    fn next_uri_part(&mut self) -> Option<Bytes> {
+        let piece = self.next()?;
+        if piece.bytes.is_empty() { None } else { Some(piece.bytes) }
+    }
+}
 
 impl Iterator for Pieces {
-    type Item = (Bytes, usize);
+    type Item = Piece;
 
-    fn next(&mut self) -> Option<(Bytes, usize)> {
-        let last = self.0.iter().position(|byte| byte & MORE == 0)?;
-        let length = self.0.split_to(last + 1);
-        let length = length.iter().rev().fold(0, |length, byte| length << 7 | usize::from(byte & !MORE));
-        Some((self.0.split_to(length >> 1), length & SENSITIVE))
+    fn next(&mut self) -> Option<Piece> {
+        let varint_end = self.remaining.iter().position(|byte| byte & CONTINUATION_BIT == 0)?;
+        let varint = self.remaining.split_to(varint_end + 1);
+        let mut prefix = 0;
+        for byte in varint.iter().rev() {
+            prefix = (prefix << 7) | usize::from(byte & !CONTINUATION_BIT);
+        }
+        Some(Piece { bytes: self.remaining.split_to(prefix >> 1), is_sensitive: prefix & 1 != 0 })
     }
 }
 

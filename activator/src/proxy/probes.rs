@@ -13,21 +13,23 @@ use http_proxy::server::downstream::Downstream;
 use http_proxy::server::probe;
 use http_proxy::server::refusal::Refusal;
 
+const PLAIN_TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+
 /// The kinds of probe, in Knative's order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Probe {
-    /// The kubelet: should this process get requests, should it live?
+    /// The kubelet's readiness or liveness probe.
     Health,
-    /// An ingress: is the path programmed? The hash is echoed.
+    /// An ingress checks that its route leads here. The response echoes this hash.
     Ingress(Option<HeaderValue>),
-    /// An autoscaler: is the activator in the path?
+    /// An autoscaler checks that the activator is in the request path.
     Activator,
     /// An unknown value of the probe header.
     Unexpected(String),
 }
 
 impl Probe {
-    /// Untrusted headers must have been removed.
+    /// Returns the kind of probe that a request is, if any. Untrusted headers must have been removed.
     pub(crate) fn detect(fields: &HeaderMap, activator: &Activator, downstream: &Downstream) -> Option<Probe> {
         if activator.shared.may_be_kubelet(downstream) && is_kubelet(fields) {
             return Some(Probe::Health);
@@ -49,7 +51,7 @@ impl Probe {
             Probe::Ingress(hash) => probe::ingress(hash.as_ref()),
             Probe::Activator => {
                 let mut response = Response::new(Body::full(Bytes::from_static(b"activator")));
-                response.headers_mut().insert(CONTENT_TYPE, PLAIN);
+                response.headers_mut().insert(CONTENT_TYPE, PLAIN_TEXT);
                 response
             }
             Probe::Unexpected(value) => {
@@ -60,8 +62,6 @@ impl Probe {
     }
 }
 
-const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-
 fn is_kubelet(fields: &HeaderMap) -> bool {
     let agent = fields.get(USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
     agent.starts_with(b"kube-probe/") || fields.get(headers::KUBELET_PROBE).is_some_and(|mark| !mark.is_empty())
@@ -71,15 +71,16 @@ fn unhealthy(problem: &'static str) -> Response<Body> {
     let mut response = Response::new(Body::full(Bytes::from(format!("{problem}\n"))));
     *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
     let fields = response.headers_mut();
-    fields.insert(CONTENT_TYPE, PLAIN);
+    fields.insert(CONTENT_TYPE, PLAIN_TEXT);
     fields.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }
 
 /// Escapes HTML, as Knative does when it echoes a value.
 pub(super) fn escape_html(text: &str) -> String {
-    text.chars().fold(String::new(), |mut out, char| {
-        match char {
+    let mut out = String::new();
+    for character in text.chars() {
+        match character {
             '&' => out.push_str("&amp;"),
             '<' => out.push_str("&lt;"),
             '>' => out.push_str("&gt;"),
@@ -87,8 +88,8 @@ pub(super) fn escape_html(text: &str) -> String {
             '\'' => out.push_str("&#39;"),
             other => out.push(other),
         }
-        out
-    })
+    }
+    out
 }
 
 #[cfg(test)]

@@ -1,7 +1,11 @@
 //! Phase 4: wait for a slot, within the wait limit.
+//!
+//! The request's [`Slot`] is the state of this phase. It starts as `Requested`, with the limiter's verdict. A request
+//! that must wait becomes `Queued`, and then `Granted` if it has a slot but no memory to run yet. Each poll takes the
+//! state out of the context, and puts it back only if the request must wait longer.
 
 use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
-use super::hold::{Holding, Place};
+use super::hold::{HeldParts, Reservation};
 use super::parked::Parked;
 use super::{client, memory, reject, respond, successor, waiting_page, wake_rules};
 use crate::probing::free_slots;
@@ -24,40 +28,39 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a request that has a slot looks for the memory to run.
+/// How often a request that has a slot asks again for the memory to run.
 const MEMORY_RETRY: Duration = Duration::from_millis(100);
 
-/// [`poll_acquire`] for the general path, which packs the request while it waits.
+/// Waits for a slot on the general path. The request is packed while it waits, and is returned with the result.
 pub(super) async fn acquire(
     ctx: &mut RequestContext,
     request: Box<InboundRequest>,
 ) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
     let Slot::Requested(Acquisition::Wait(position)) = &ctx.admission.slot else {
-        return (request, poll_fn(|cx| poll_acquire(ctx, Holding::default, cx)).await);
+        return (request, poll_fn(|cx| poll_acquire(ctx, HeldParts::default, cx)).await);
     };
     // The limiter does not know the client of a request that a pod has handed back.
     if ctx.session.activator.shared.behavior.reorder_queue {
         position.identify(client::address(&ctx.session, &request.parts));
     }
     let parked = Parked::new(request);
-    let holding =
-        || Holding { head_bytes: parked.head_bytes(), body: parked.body.clone(), client: parked.interim.clone() };
-    let permit = poll_fn(|cx| poll_acquire(ctx, holding, cx)).await;
+    let permit = poll_fn(|cx| poll_acquire(ctx, || parked.held_parts(), cx)).await;
     (parked.resume(), permit)
 }
 
-/// Resolves to a slot or a refusal, and buffers the start of the body meanwhile.
+/// Polls for a slot or a refusal, and buffers the start of the body meanwhile. `held_parts` is called when the request
+/// enters the queue.
 pub(super) fn poll_acquire(
     ctx: &mut RequestContext,
-    holding: impl Fn() -> Holding,
+    held_parts: impl Fn() -> HeldParts,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Permit, Refusal>> {
     let result = loop {
         let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
             Slot::Requested(Acquisition::Go(permit)) => Ok(permit),
-            Slot::Requested(Acquisition::Refuse(why)) => Err(refusal(ctx, why)),
+            Slot::Requested(Acquisition::Refuse(why)) => Err(limiter_refusal(ctx, why)),
             Slot::Requested(Acquisition::Wait(_)) if successor::exists(ctx) => Err(Refused::RevisionRemoved.into()),
-            Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position, holding()) {
+            Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position, held_parts()) {
                 Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
                 Err(refusal) => Err(refusal),
             },
@@ -65,22 +68,25 @@ pub(super) fn poll_acquire(
             Slot::Granted(granted) => ready!(poll_memory(ctx, granted.permit, granted.queued, cx)),
             Slot::Taken => unreachable!("a request acquires a slot only after admission or requeueing"),
         };
-        match result {
-            Err(Refusal { reason: ReasonCode::RevisionRemoved, .. }) if successor::move_request(ctx) => {}
-            result => break result,
+        // A request whose revision has been replaced starts over at the successor.
+        let is_revision_removed = matches!(result, Err(Refusal { reason: ReasonCode::RevisionRemoved, .. }));
+        if is_revision_removed && successor::move_request(ctx) {
+            continue;
         }
+        break result;
     };
-    match (&result, ctx.admission.wake.take()) {
-        (Err(refusal), _) => ctx.session.telemetry.waited(Some(&refusal.text)),
-        (Ok(_), Some(wake)) => ctx.cold_start = Some(Box::new(ColdStart::granted(wake, ctx.session.arrived))),
-        (Ok(_), None) => {}
+    let wake = ctx.admission.wake.take();
+    if let Err(refusal) = &result {
+        ctx.session.telemetry.waited(Some(&refusal.text));
+    } else if let Some(wake) = wake {
+        ctx.cold_start = Some(Box::new(ColdStart::granted(wake, ctx.session.arrived)));
     }
     Poll::Ready(result)
 }
 
-/// The response to a request that got no slot.
+/// Returns the response to a request that got no slot.
 pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
-    ctx.responds();
+    ctx.mark_responded();
     if ctx.revision.is_paused() {
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);
@@ -93,26 +99,32 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
     reject::reject(ctx, refusal)
 }
 
-fn enqueue(ctx: &mut RequestContext, position: Waiting, holding: Holding) -> Result<Queued, Refusal> {
-    ctx.admission.memory = Some(memory::waiting(&ctx.revision));
+/// Charges the request as a held one, and starts its timeout.
+fn enqueue(ctx: &mut RequestContext, position: Waiting, parts: HeldParts) -> Result<Queued, Refusal> {
+    ctx.admission.memory = Some(memory::charge_waiting(&ctx.revision));
     let revision = &ctx.revision;
     let downstream = &ctx.session.downstream;
-    let trial = start_failure(ctx).map(|failure| revision.trial().ok_or(failure)).transpose()?;
-    let (mut deadline, reason) = deadline(ctx);
+    // While pods cannot be started, only a trial may wait.
+    let trial = match start_failure(ctx) {
+        Some(failure) => Some(revision.begin_trial().ok_or(failure)?),
+        None => None,
+    };
+    let (mut deadline, timeout_reason) = deadline(ctx);
     if trial.is_some() {
         deadline = deadline.min(Instant::now() + TRIAL_MAX);
     }
-    let place = Place::take(revision).ok_or_else(|| Refusal::new(ReasonCode::QueueFull))?;
-    let held = place.hold(revision, holding, ctx.session.log_bytes());
-    free_slots::watch_full_pods(revision, &downstream.worker);
+    let reservation = Reservation::take(revision).ok_or_else(|| Refusal::new(ReasonCode::QueueFull))?;
+    let held = reservation.hold(revision, parts, ctx.session.log_bytes());
+    free_slots::poll_full_pods(revision, &downstream.worker);
     let timeout = downstream.worker.wheel().sleep_until(deadline);
-    Ok(Queued { position, timeout, reason, held, _trial: trial })
+    Ok(Queued { position, timeout, timeout_reason, held, _trial: trial })
 }
 
+/// Polls a queued request for a slot, for a failure to hold it, and for its timeout.
 fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_>) -> Poll<Result<Permit, Refusal>> {
     match Pin::new(&mut queued.position).poll(cx) {
         Poll::Ready(Ok(permit)) => return poll_memory(ctx, permit, queued, cx),
-        Poll::Ready(Err(why)) => return Poll::Ready(Err(refusal(ctx, why))),
+        Poll::Ready(Err(why)) => return Poll::Ready(Err(limiter_refusal(ctx, why))),
         Poll::Pending => {}
     }
     match queued.held.memory.poll_failed(cx) {
@@ -121,21 +133,23 @@ fn poll_queued(ctx: &mut RequestContext, mut queued: Queued, cx: &mut Context<'_
         Poll::Pending => {}
     }
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
-        return Poll::Ready(Err(timed_out(ctx, queued.reason)));
+        return Poll::Ready(Err(timeout_refusal(ctx, queued.timeout_reason)));
     }
     ctx.admission.slot = Slot::Queued(queued);
     Poll::Pending
 }
 
-/// A request takes several times more memory at a pod than in the queue, so a long queue that gets
-/// its slots all at once runs in batches.
+/// Polls a request that has a slot for the memory to run.
+///
+/// A request takes several times more memory at a pod than in the queue. A long queue that gets all its slots at once
+/// therefore runs in batches.
 fn poll_memory(
     ctx: &mut RequestContext,
     permit: Permit,
     mut queued: Queued,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Permit, Refusal>> {
-    if let Some(running) = memory::running(&ctx.session, &ctx.revision) {
+    if let Some(running) = memory::charge_running(&ctx.session, &ctx.revision) {
         ctx.admission.memory = Some(running);
         ctx.granted = Instant::now();
         if ctx.session.activator.shared.behavior.reorder_queue {
@@ -144,9 +158,10 @@ fn poll_memory(
         return Poll::Ready(Ok(permit));
     }
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
-        return Poll::Ready(Err(timed_out(ctx, queued.reason)));
+        return Poll::Ready(Err(timeout_refusal(ctx, queued.timeout_reason)));
     }
     let mut retry = ctx.session.downstream.worker.wheel().sleep(MEMORY_RETRY);
+    // Polling the timer registers the waker.
     if Pin::new(&mut retry).poll(cx).is_ready() {
         cx.waker().wake_by_ref();
     }
@@ -154,17 +169,21 @@ fn poll_memory(
     Poll::Pending
 }
 
-/// The wait limit, or an earlier timeout that queueing counts towards.
-fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Instant, ReasonCode) {
+/// Returns when the request stops waiting, and for which reason. That is its wait limit, or an earlier timeout that
+/// includes the time in the queue.
+fn deadline(ctx: &RequestContext) -> (Instant, ReasonCode) {
+    let RequestContext { session, revision, .. } = ctx;
     let shared = &session.activator.shared;
-    let wait_max = match (revision.plain, session.may_get_waiting_page) {
-        (Some(_), _) => plain::WAIT_MAX,
-        (_, true) => waiting_page::PAGE_AFTER,
-        _ => revision.wait_limit().unwrap_or(shared.config.wait_max),
+    let wait_max = if revision.is_plain() {
+        plain::WAIT_MAX
+    } else if session.may_get_waiting_page {
+        waiting_page::PAGE_AFTER
+    } else {
+        revision.wait_limit().unwrap_or(shared.config.wait_max)
     };
     let mut deadline = (session.arrived + wait_max, ReasonCode::WaitTimeout);
-    if let Some(of_route) = session.deadline() {
-        deadline = deadline.min((of_route, ReasonCode::TotalTimeout));
+    if let Some(rule_deadline) = session.rule_deadline() {
+        deadline = deadline.min((rule_deadline, ReasonCode::TotalTimeout));
     }
     if shared.behavior.charge_wait {
         let wheel = session.downstream.worker.wheel();
@@ -176,28 +195,36 @@ fn deadline(RequestContext { session, revision, .. }: &RequestContext) -> (Insta
     deadline
 }
 
+/// Returns the refusal for a request while its revision's pods cannot be started.
 fn start_failure(ctx: &RequestContext) -> Option<Refusal> {
     ctx.revision.start_failure(|| client::is_owner(&ctx.session))
 }
 
-fn timed_out(ctx @ RequestContext { session, revision, .. }: &RequestContext, reason: ReasonCode) -> Refusal {
+/// Returns the refusal for a request whose [`deadline`] has passed.
+fn timeout_refusal(ctx: &RequestContext, reason: ReasonCode) -> Refusal {
     if let Some(failure) = start_failure(ctx) {
         return failure;
     }
-    let refusal = match reason {
-        ReasonCode::WaitTimeout if revision.plain.is_some() => return Refusal::new(ReasonCode::ConnectFailed),
-        ReasonCode::WaitTimeout if revision.is_at_pod_limit() => Refusal::new(ReasonCode::NoRoom),
-        ReasonCode::WaitTimeout if revision.is_at_zero() => {
-            Refusal::because(ReasonCode::WaitTimeout, "no instance became ready within the wait limit")
-        }
-        ReasonCode::WaitTimeout => Refusal::new(ReasonCode::WaitTimeout),
-        reason => return reject::timed_out(reason),
+    if reason != ReasonCode::WaitTimeout {
+        return reject::timed_out(reason);
+    }
+    let revision = &ctx.revision;
+    if revision.is_plain() {
+        return Refusal::new(ReasonCode::ConnectFailed);
+    }
+    let refusal = if revision.is_at_pod_limit() {
+        Refusal::new(ReasonCode::NoRoom)
+    } else if revision.is_at_zero() {
+        Refusal::because(ReasonCode::WaitTimeout, "no instance became ready within the wait limit")
+    } else {
+        Refusal::new(ReasonCode::WaitTimeout)
     };
-    let as_knative = session.activator.shared.behavior.knative_responses;
+    let as_knative = ctx.session.activator.shared.behavior.knative_responses;
     if as_knative { refusal.with_status(StatusCode::GATEWAY_TIMEOUT) } else { refusal }
 }
 
-fn refusal(ctx: &RequestContext, why: Refused) -> Refusal {
+/// Returns the refusal for a request that the limiter has refused, with the cause of a start failure if there is one.
+fn limiter_refusal(ctx: &RequestContext, why: Refused) -> Refusal {
     let failure = match why {
         Refused::StartFailed | Refused::StartTimeout => start_failure(ctx),
         _ => None,

@@ -28,21 +28,23 @@ use observe::{RequestFacts, RequestTelemetry};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Headers that we add and that a request log template sees, as in Knative.
-static LOGGED: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST];
+/// The headers that the activator adds and that a request log template can show, as in Knative.
+static LOGGED_HEADERS: [HeaderName; 2] = [headers::ORIGINAL_HOST, headers::PROXY_REQUEST];
 
-/// The codec has sanitized a fast request already, and sends probes to the general path.
+/// Starts the session of a request on the fast path. The codec has removed its untrusted headers already, and sends
+/// probes to the general path.
 pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &FastRequest) -> Session {
     let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
     let shared = &session.activator.shared;
     session.telemetry =
         shared.observed(|observer| observer.begin_fast(request, &session.downstream, session.arrived_at));
     session.forwarded = request.was_forwarded();
-    session.head_bytes = memory::own_head_bytes(request.head_bytes() + request.body_bytes());
+    session.head_bytes = memory::charged_head_bytes(request.head_bytes() + request.body_bytes());
     session
 }
 
-/// Prepares a request for the next hop, or responds to it.
+/// Starts the session of a request on the general path, and prepares the request for the next hop. `Err` is the
+/// response to a request that needs no routing.
 #[expect(clippy::type_complexity, reason = "the parts are boxed apart, because they are freed apart")]
 pub(super) fn general(
     activator: Activator,
@@ -58,20 +60,20 @@ pub(super) fn general(
     let is_grpc = !activator.shared.behavior.knative_responses && grpc_status::is_call(&parts.headers);
     let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
     let is_http10 = parts.version == Version::HTTP_10;
-    let forwarded = flags.have(HeaderFlags::ORIGIN) || is_http10 && is_as_from_nginx(&parts);
+    let forwarded = flags.have(HeaderFlags::ORIGIN) || (is_http10 && looks_forwarded_by_nginx(&parts));
     let session = Session::new(activator, downstream, telemetry, Instant::now());
-    let head_bytes = memory::own_head_bytes(memory_of_fields(&parts.headers) + parts.target().len());
+    let head_bytes = memory::charged_head_bytes(memory_of_fields(&parts.headers) + parts.target().len());
     let mut session = Box::new(Session { is_grpc, forwarded, is_http10, head_bytes, ..session });
     if let Some(target) = scrape::discovered_target(&parts, flags)
         && session.activator.shared.listener.service_port() == Some(target.port())
     {
-        return Err(no_metrics(&mut session));
+        return Err(empty_metrics_response(&mut session));
     }
 
     if flags.have(HeaderFlags::HOP) && !session.activator.shared.behavior.forward_h2c_upgrade {
         decline_http2(&mut parts.headers);
     }
-    let upgrade = headers::upgrade_protocol(&parts.headers).and_then(|_| incoming.on_upgrade());
+    let upgrade = if headers::upgrade_protocol(&parts.headers).is_some() { incoming.on_upgrade() } else { None };
     let interim = incoming.interim();
     let idempotent = head::is_idempotent(&parts);
     rewrite_headers(&mut session, &mut parts);
@@ -83,35 +85,41 @@ pub(super) fn general(
         return Err(Box::new(respond::finish(&mut session, response)));
     }
     let (body, upload) = Upload::watch(incoming, &parts.headers, &session.downstream);
-    let body = upload.is_some().then(|| ReplayBody::within(body, &session.activator.shared.budgets.bytes));
+    let body =
+        if upload.is_some() { Some(ReplayBody::within(body, &session.activator.shared.budgets.bytes)) } else { None };
     session.upload = upload;
     Ok((session, Box::new(InboundRequest { parts, idempotent, body, interim, upgrade })))
 }
 
-/// Whether an HTTP/1.0 request has the `Connection` that nginx sends. A client such as `ab` sends none, or `keep-alive`.
+/// Returns whether an HTTP/1.0 request has the `Connection` header that nginx sends. A client such as `ab` sends no
+/// such header, or `keep-alive`.
 #[cold]
-fn is_as_from_nginx(parts: &Parts) -> bool {
+fn looks_forwarded_by_nginx(parts: &Parts) -> bool {
     parts.headers.get(CONNECTION).is_some_and(|value| !value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
 }
 
-/// Prometheus scrapes the pods themselves too. Forwarding this scrape would only keep the service awake.
+/// Responds to a scrape by Prometheus with no metrics. Prometheus scrapes the pods themselves too, so forwarding the
+/// scrape would only keep the service awake.
 #[cold]
-fn no_metrics(session: &mut Session) -> Box<Response<Body>> {
+fn empty_metrics_response(session: &mut Session) -> Box<Response<Body>> {
     let headers = [(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"))];
     let response = respond::local(session, ReasonCode::DiscoveredScrape, StatusCode::OK, headers, String::new());
     Box::new(respond::finish(session, response))
 }
 
+/// Removes what belongs to the client's connection, and adds the activator's headers.
 fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
     AsItCame::alone(parts);
     let host = target::host_of(parts);
+    // `before_routing` removes `Expect`, so the header is put back if it is to be forwarded.
     let expect =
         if session.activator.shared.behavior.forward_expect { parts.headers.get(EXPECT).cloned() } else { None };
     headers::before_routing(&mut parts.headers, session.downstream.ip(), host);
     if let Some(expect) = expect {
         parts.headers.insert(EXPECT, expect);
     }
-    session.telemetry.marked(LOGGED.iter().filter_map(|name| Some((name, parts.headers.get(name)?))));
+    let logged = LOGGED_HEADERS.iter().filter_map(|name| parts.headers.get(name).map(|value| (name, value)));
+    session.telemetry.marked(logged);
 }
 
 fn start_telemetry(activator: &Activator, downstream: &Downstream, parts: &Parts, body: &Incoming) -> RequestTelemetry {

@@ -1,4 +1,4 @@
-//! The error responses that we generate, at any phase.
+//! Turns a failure in any phase into an error response, and counts it.
 
 use super::context::{RequestContext, Session};
 use super::respond;
@@ -10,33 +10,35 @@ use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
-/// Knative's text, used in both modes.
+/// Knative's text for a timeout, which both modes use.
 const TIMEOUT_TEXT: &str = "activator request timeout";
 
 /// Ends an admitted request with an error.
 pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
-    ctx.responds();
-    ctx.client_stayed();
+    ctx.mark_responded();
+    ctx.dismiss_waiting_client();
     let response = routed(&ctx.session, &ctx.revision, refusal);
     respond::finish(&mut ctx.session, response)
 }
 
-/// [`response`] for a request whose body may have been read. A body that was too slow or too large is
-/// the cause of whatever failure followed it.
+/// Like [`response`], for a request whose body may have been read. If the body was too large or too slow, the response
+/// says so instead, because that has caused the failure.
 pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
     if session.upload.as_ref().is_some_and(Upload::is_too_large) {
         return body_too_large(session);
     }
-    if !session.upload.as_ref().is_some_and(Upload::has_timed_out) {
-        return response(&session.activator, Some(revision), refusal);
+    if session.upload.as_ref().is_some_and(Upload::has_timed_out) {
+        revision.note_failure(ReasonCode::BodyTimeout);
+        return counted(session, Refusal::new(ReasonCode::BodyTimeout).closing());
     }
-    revision.note_failure(ReasonCode::BodyTimeout);
-    counted(session, Refusal::new(ReasonCode::BodyTimeout).closing())
+    response(&session.activator, Some(revision), refusal)
 }
 
-/// Counts a refusal and builds its response. The revision's past wake-ups give `Retry-After`.
+/// Counts a refusal and builds its response. A `Retry-After` is replaced with the revision's estimate.
 pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut refusal: Refusal) -> Response<Body> {
-    if let Some((retry_after, revision)) = refusal.retry_after.as_mut().zip(revision) {
+    if let Some(retry_after) = &mut refusal.retry_after
+        && let Some(revision) = revision
+    {
         *retry_after = revision.retry_after();
     }
     activator.shared.metrics.responded(refusal.reason);
@@ -55,7 +57,7 @@ pub(super) fn counted(session: &Session, refusal: impl Into<Refusal>) -> Respons
     refusal.response()
 }
 
-/// Closes the connection, so that the rest of the body need not be read.
+/// Refuses a body that is too large. The response closes the connection, so that the rest of the body need not be read.
 pub(super) fn body_too_large(session: &Session) -> Response<Body> {
     counted(session, Refusal::new(ReasonCode::BodyTooLarge).closing())
 }
@@ -64,6 +66,7 @@ pub(super) fn timed_out(reason: ReasonCode) -> Refusal {
     Refusal::because(reason, TIMEOUT_TEXT)
 }
 
+/// Builds the response that Knative's activator gives in the same case.
 fn as_knative(refusal: Refusal) -> Response<Body> {
     match refusal.reason {
         ReasonCode::RevisionRemoved => {

@@ -1,14 +1,17 @@
 //! Phase 7: pass the response to the client. The request keeps its slot and
 //! stays counted until the last byte, or until an upgraded connection closes.
 
-use super::context::{RequestContext, Session};
+use super::context::{Admission, RequestContext, Session};
+use super::guarded::Guarded;
 use super::memory;
 use super::outcome::{self, Cutoff, WithCutoff};
 use super::upstream::{self, UpstreamResponse};
-use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
+use crate::revision::load::InFlightGuard;
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, Version};
+use http_proxy::admission::budget::Charge;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::deadline::Deadlines;
-use http_proxy::body::upload::Upload;
+use http_proxy::body::quiet::OpenStream;
 use http_proxy::body::{Body, Origin};
 use http_proxy::client::Home;
 use http_proxy::message::grpc_status;
@@ -21,6 +24,27 @@ use policy::admission::server_errors::is_server_error;
 use runtime::clock;
 use std::sync::atomic::Ordering;
 
+/// What a request keeps until its response or its upgraded connection has ended. Dropping it releases everything.
+struct Resources {
+    _permit: Permit,
+    _in_flight: Option<InFlightGuard>,
+    _memory: Option<Charge>,
+    _guarded: Option<Box<Guarded>>,
+}
+
+impl Resources {
+    #[inline(always)]
+    fn take(permit: Permit, admission: &mut Admission, guarded: Option<Box<Guarded>>) -> Resources {
+        Resources {
+            _permit: permit,
+            _in_flight: admission.in_flight.take(),
+            _memory: admission.memory.take(),
+            _guarded: guarded,
+        }
+    }
+}
+
+/// Turns the upstream's response into the client's, on the general path.
 pub(super) fn respond(
     ctx: &mut RequestContext,
     permit: Permit,
@@ -28,68 +52,87 @@ pub(super) fn respond(
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
-    ctx.responds();
-    match outcome::of_sidecar(ctx, parts.status, &parts.headers) {
-        Some(reason) => {
-            ctx.revision.note_failure(reason);
-            ctx.client_stayed();
-        }
-        None => {
-            let grpc_status = if ctx.session.is_grpc { grpc_status::code(&parts.headers) } else { None };
-            let status = parts.status.as_u16();
-            outcome::responded(ctx, &permit, status, is_server_error(status, grpc_status), clock::now());
-        }
-    }
+    ctx.mark_responded();
+    record_outcome(ctx, &permit, parts.status, &parts.headers);
     let shared = &ctx.session.activator.shared;
     let guarded = ctx.session.guarded.take();
-    let switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
-    ctx.session.upload.iter().for_each(Upload::response_began);
-    headers::to_client(&mut parts.headers, false, switching);
-    guarded.iter().for_each(|guarded| guarded.filter_response(&mut parts.headers));
-    if switching {
-        ctx.admission.memory.iter_mut().for_each(|charge| charge.overdraw(memory::of_tunnel(&ctx.session)));
+    let is_switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
+    if let Some(upload) = &ctx.session.upload {
+        upload.response_began();
     }
-    let mut stream = ctx.admission.in_flight.as_ref().and_then(|_| ctx.revision.open_stream());
-    let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), guarded);
+    headers::to_client(&mut parts.headers, false, is_switching);
+    if let Some(guarded) = &guarded {
+        guarded.filter_response(&mut parts.headers);
+    }
+    if is_switching && let Some(charge) = &mut ctx.admission.memory {
+        charge.overdraw(memory::tunnel_bytes(&ctx.session));
+    }
+    let mut stream = if ctx.admission.in_flight.is_some() { ctx.revision.open_stream() } else { None };
+    let resources = Resources::take(permit, &mut ctx.admission, guarded);
     if let Some(cold_start) = &ctx.cold_start {
-        cold_start.responded(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
+        cold_start.record_response(&mut parts.headers, &shared.metrics, &ctx.revision, &mut ctx.session.telemetry);
     }
     // The upstream's HTTP version must not leak into the client's connection.
     parts.version = Version::HTTP_11;
     if shared.behavior.knative_responses && Withheld::is_due(&parts.headers) {
         parts.extensions.insert(Withheld);
     }
-    let body = if switching
+
+    let body = if is_switching
         && let Some(client) = upgrade
         && let Some(pod) = body.take_upgraded()
     {
-        let protocol = headers::upgrade_protocol(&parts.headers);
-        let is_websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
-        let (timeouts, _) = upstream::timeouts(ctx);
-        let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
-        let guard = Box::new((guard, ctx.session.telemetry.take().tunnels()));
-        let first_byte = if shared.tunnels_must_start.load(Ordering::Relaxed) { timeouts.response_start } else { None };
-        let worker = &ctx.session.downstream.worker;
-        let revision = Some(ctx.revision.id.clone());
-        let options = TunnelOptions { is_websocket, limits, first_byte, stream: stream.take(), revision };
-        open_tunnel((client, pod), options, worker, &shared.tunnels, guard);
+        let options = tunnel_options(ctx, &parts.headers, stream.take());
+        let guard = Box::new((resources, ctx.session.telemetry.take().tunnels()));
+        open_tunnel((client, pod), options, &ctx.session.downstream.worker, &shared.tunnels, guard);
         Body::empty()
     } else {
         deadlines.answered();
         deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
-        Body::carried(body, Origin::Pod, deadlines, Box::new(guard))
+        Body::carried(body, Origin::Pod, deadlines, Box::new(resources))
     };
     let response = finish(&mut ctx.session, Response::from_parts(parts, body));
-    let mut response = response.map(|body| body.also_metered(Cutoff(ctx.revision.clone())));
+    add_meters(ctx, response, stream)
+}
+
+/// Records a response head as the app's response, or as a failure if the sidecar has generated it.
+#[inline(always)]
+fn record_outcome(ctx: &mut RequestContext, permit: &Permit, status: StatusCode, fields: &HeaderMap) {
+    if let Some(reason) = outcome::sidecar_reason(ctx, status, fields) {
+        ctx.revision.note_failure(reason);
+        ctx.dismiss_waiting_client();
+        return;
+    }
+    let grpc_status = if ctx.session.is_grpc { grpc_status::code(fields) } else { None };
+    let status = status.as_u16();
+    outcome::record_response(ctx, permit, status, is_server_error(status, grpc_status), clock::now());
+}
+
+fn tunnel_options(ctx: &RequestContext, response_headers: &HeaderMap, stream: Option<OpenStream>) -> TunnelOptions {
+    let protocol = headers::upgrade_protocol(response_headers);
+    let is_websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    let (timeouts, _) = upstream::timeouts(ctx);
+    let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
+    let must_start = ctx.session.activator.shared.tunnels_must_start.load(Ordering::Relaxed);
+    let first_byte = if must_start { timeouts.response_start } else { None };
+    TunnelOptions { is_websocket, limits, first_byte, stream, revision: Some(ctx.revision.id.clone()) }
+}
+
+/// Watches the response body for being cut off, for a client that leaves after waiting, and for going quiet.
+#[inline(always)]
+fn add_meters(ctx: &mut RequestContext, response: Response<Body>, stream: Option<OpenStream>) -> Response<Body> {
+    let mut response = response.map(|body| body.also_metered(Cutoff { revision: ctx.revision.clone() }));
     if let Some(client) = ctx.waiting_client.take() {
         response = response.map(|body| body.also_metered(client));
     }
     let Some(stream) = stream else { return response };
-    ctx.session.upload.iter().for_each(|upload| upload.belongs_to(&stream));
+    if let Some(upload) = &ctx.session.upload {
+        upload.belongs_to(&stream);
+    }
     response.map(|body| body.also_metered(stream))
 }
 
-/// [`respond`] for a response that the fast path relays as bytes.
+/// Like [`respond`], for a response that the fast path relays as bytes.
 pub(super) fn relay(
     ctx: &mut RequestContext,
     permit: Permit,
@@ -100,17 +143,27 @@ pub(super) fn relay(
     let status = response.status().as_u16();
     let received = response.came_at();
     let received_at = clock::at(received);
-    ctx.responds();
-    outcome::responded(ctx, &permit, status, is_server_error(status, None), received_at);
+    ctx.mark_responded();
+    outcome::record_response(ctx, &permit, status, is_server_error(status, None), received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
-    session.guarded.iter().for_each(|guarded| guarded.filter_response(&mut response));
-    let guard = (permit, ctx.admission.in_flight.take(), ctx.admission.memory.take(), session.guarded.take());
+    if let Some(guarded) = &session.guarded {
+        guarded.filter_response(&mut response);
+    }
+    let resources = Resources::take(permit, &mut ctx.admission, session.guarded.take());
     session.telemetry.answered_fast(status, received_at);
     deadlines.answered_at(received);
-    let meter = WithCutoff(session.telemetry.take().meter(status, |_| drop(guard)), Cutoff(ctx.revision.clone()));
-    session.matched.iter().for_each(|matched| matched.filter_response(&mut response));
-    session.log.iter_mut().for_each(|log| log.status = status);
+    let meter = WithCutoff {
+        meter: session.telemetry.take().meter(status, |_| drop(resources)),
+        cutoff: Cutoff { revision: ctx.revision.clone() },
+    };
+    if let Some(matched) = &session.matched {
+        matched.filter_response(&mut response);
+    }
+    if let Some(log) = &mut session.log {
+        log.status = status;
+    }
+    // A pair of a meter and an optional boxed meter is itself a meter.
     let meter = (meter, session.log.take());
     match ctx.waiting_client.take() {
         None => Box::new(Relay::new(response, home, deadlines, meter)),
@@ -118,7 +171,7 @@ pub(super) fn relay(
     }
 }
 
-/// A configured response that is sent instead of the app's.
+/// Counts and builds a response that the activator sends instead of the app's, such as a redirect or a static response.
 pub(super) fn local(
     session: &Session,
     reason: ReasonCode,
@@ -134,16 +187,20 @@ pub(super) fn local(
     response
 }
 
-/// The last step of every response that is not relayed, the upstream's or our own.
+/// Applies the memory limit, telemetry, the route's headers and the access log to a response. This is the last step of
+/// every response that is not relayed, whether it is the upstream's or the activator's.
 pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Response<Body> {
     if !response.body_mut().charge_response(&session.downstream) {
         response = without_body(session, response);
     }
     let mut response = session.telemetry.take().passes_on(response);
-    session.guarded.iter().for_each(|guarded| guarded.filter_response(response.headers_mut()));
-    // A route's headers are meant for the app: a `Cache-Control` among them must not make an error cacheable.
-    if !(response.status().is_server_error() && response.headers().contains_key(headers::REASON)) {
-        session.matched.iter().for_each(|matched| matched.filter_response(response.headers_mut()));
+    if let Some(guarded) = &session.guarded {
+        guarded.filter_response(response.headers_mut());
+    }
+    // A route's headers are meant for the app's responses. Its `Cache-Control` must not make an error cacheable.
+    let is_proxy_error = response.status().is_server_error() && response.headers().contains_key(headers::REASON);
+    if !is_proxy_error && let Some(matched) = &session.matched {
+        matched.filter_response(response.headers_mut());
     }
     if let Some(mut log) = session.log.take() {
         log.status = response.status().as_u16();
@@ -155,7 +212,8 @@ pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Res
     if session.is_grpc { refusal::as_grpc(response) } else { response }
 }
 
-/// Stands in for a response of ours whose body there is no memory for. A refusal keeps its meaning without its text.
+/// Replaces a generated response whose body does not fit into memory. A refusal keeps its meaning without its text, and
+/// any other response becomes a refusal.
 #[cold]
 fn without_body(session: &Session, response: Response<Body>) -> Response<Body> {
     let is_refusal = response.status().is_client_error() || response.status().is_server_error();

@@ -1,8 +1,10 @@
-//! Phase 6: whether a request goes to another pod. [`policy::admission::retry`] has the rule, and the pool has made
-//! the retries at the same pod.
+//! Phase 6: decide whether a request goes to another pod.
+//!
+//! [`policy::admission::retry`] has the rule, and the pool has already made any retries at the same pod.
 //!
 //! - A request that did not reach the app is retried until its wait limit.
-//! - One that the app dropped is retried only if the pod then fails a probe. Otherwise the sidecar has retried it.
+//! - A request that the app dropped is retried only if the pod then fails a probe. If the pod is alive, its sidecar has
+//!   retried the request already.
 
 use super::context::{RequestContext, Slot};
 use super::upstream::{AttemptOutcome, UpstreamResponse};
@@ -24,11 +26,15 @@ pub(super) enum Verdict {
 
 /// Why a request goes back into the queue.
 pub(super) enum Retry {
+    /// The request did not reach the app.
     NotServed(RequeueCause),
+    /// The app dropped the request, and its pod then failed a probe.
     PodDied,
 }
 
-/// Applies the rules, and reports a pod that is at fault for ejection. `repeat` is `Never` unless the body is buffered.
+/// Decides what follows an attempt, and counts a failure of the pod towards its ejection.
+///
+/// `repeat` must be `Never` unless the body is buffered.
 pub(super) async fn classify(
     ctx: &mut RequestContext,
     pod: PodKey,
@@ -41,39 +47,40 @@ pub(super) async fn classify(
         AttemptOutcome::Response(response, failure) => (Verdict::Respond(response), failure),
         AttemptOutcome::TimedOut(reason) => {
             // One route's short timeout must not eject a pod that other routes use.
-            let failure = ctx.session.rule_with_timeouts().is_none().then_some(FailureKind::Late);
+            let failure = if ctx.session.rule_with_timeouts().is_some() { None } else { Some(FailureKind::Late) };
             (Verdict::Fail(reject::timed_out(reason)), failure)
         }
         AttemptOutcome::Error(refusal, failure) => (Verdict::Fail(refusal), failure),
     };
-    // A pod that waited for a slow or broken upload may time out or close the connection.
-    let is_clients_fault = || ctx.session.upload.as_ref().is_some_and(Upload::is_at_fault);
-    let failure = failure.filter(|kind| *kind == FailureKind::Unreachable || !is_clients_fault());
     let Some(failure) = failure else { return verdict };
+    // A slow or broken upload can make a healthy pod time out or close the connection.
+    if failure != FailureKind::Unreachable && ctx.session.upload.as_ref().is_some_and(Upload::is_at_fault) {
+        return verdict;
+    }
     if !ctx.session.activator.shared.behavior.retry {
         return verdict;
     }
     let worker = &ctx.session.downstream.worker;
     ejection::record_failure(&ctx.revision, pod, failure, worker);
-    // The pool has counted a connection of ours that broke, but not one of the sidecar's.
-    let is_apps_reset = failure == FailureKind::Reset && matches!(verdict, Verdict::Respond(_));
-    // The probe is rare, so it is boxed.
-    if is_apps_reset
-        && ctx.attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, true)
-        && !Box::pin(ejection::passes_probe(&ctx.revision, pod, worker)).await
-    {
-        return Verdict::Retry(Retry::PodDied);
+
+    // The pool has applied the retry rule if the activator's own connection broke. It has not if the sidecar responds
+    // that its connection to the app broke.
+    let is_reset_by_app = failure == FailureKind::Reset && matches!(verdict, Verdict::Respond(_));
+    if !is_reset_by_app || !ctx.attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, true) {
+        return verdict;
     }
-    verdict
+    // The probe is rare, so its future is boxed.
+    let is_alive = Box::pin(ejection::passes_probe(&ctx.revision, pod, worker)).await;
+    if is_alive { verdict } else { Verdict::Retry(Retry::PodDied) }
 }
 
 /// Returns the slot, and puts the request back at its old position in the queue.
 pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
-    ctx.client_stayed();
+    ctx.dismiss_waiting_client();
     let RequestContext { session, revision, admission, .. } = ctx;
-    // A request from the direct path is in our queue now, so we must count it.
-    if revision.plain.is_none() {
-        admission.in_flight.get_or_insert_with(|| admit::count(session, revision, || None).0);
+    // A request from the direct path enters the activator's queue now, so the activator must count it.
+    if !revision.is_plain() && admission.in_flight.is_none() {
+        admission.in_flight = Some(admit::count(session, revision, || None).in_flight);
     }
     let pod = permit.pod();
     let worker = &session.downstream.worker;
@@ -92,7 +99,7 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     admission.slot = Slot::Requested(Acquisition::Wait(position));
 }
 
-/// The response status, or why there is none, for metrics and traces.
+/// Returns the response status, or why there is none, for metrics and traces.
 fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
     match outcome {
         AttemptOutcome::Response(upstream, _) => Ok(upstream.response.status().as_u16()),

@@ -1,4 +1,7 @@
 //! Phase 2: choose the revision. It is chosen once, so that retries keep it.
+//!
+//! On an ingress port, [`route`] finds the rule and runs its guards. If a guard has to wait, routing stops with an
+//! [`Unverified`] rule, and [`resume`] completes it once the client is authenticated.
 
 use super::context::Session;
 use super::guard::{self, Next, Sender};
@@ -22,20 +25,22 @@ pub(super) type Outcome = Result<Arc<Revision>, Box<Response<Body>>>;
 
 pub(super) enum Routed {
     Done(Outcome),
-    /// [`resume`] goes on once the client is authenticated.
+    /// The client must be authenticated before [`resume`] can complete the routing.
     Unverified(Box<Unverified>),
 }
 
-/// A rule that has matched, and whose filters have not run yet.
+/// A matched rule that waits for its client to be authenticated. Its filters have not run yet.
 pub(super) struct Unverified {
     pub(super) port: Arc<PortTable>,
     pub(super) rule: Arc<LiveRule>,
+    /// The number of bytes of the path that the rule has matched.
     prefix: usize,
 }
 
 /// Why a request has no destination.
 enum Stop {
     Refused(Box<Refusal>),
+    /// A guard has responded, or has to wait.
     Guard(Routed),
 }
 
@@ -56,17 +61,19 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
             return routed;
         }
     };
-    Routed::Done(conclude(session, head, destination, passes))
+    Routed::Done(finish_routing(session, head, destination, passes))
 }
 
+/// Completes the routing of a request whose client has been authenticated.
 pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl RequestHead) -> Outcome {
     let passes = loops::passes_for(found.rule.spec(), head);
     let table = session.activator.shared.table.load();
-    let destination = apply(session, &table, &found.port, head, (&found.rule, found.prefix));
-    conclude(session, head, destination, passes)
+    let destination = apply_rule(session, &table, &found.port, head, (&found.rule, found.prefix));
+    finish_routing(session, head, destination, passes)
 }
 
-/// Routes the auth request of `guarded` by the ingress's own rules, or says why that is not possible.
+/// Routes a request to the auth server of the `guarded` rule by the ingress's own rules. `Err` says why that is not
+/// possible.
 pub(super) fn for_auth(
     session: &mut Session,
     guarded: &Unverified,
@@ -75,25 +82,33 @@ pub(super) fn for_auth(
     let port = &guarded.port;
     let (rule, prefix) = port.find_for_auth(head, &guarded.rule).ok_or("no rule of the same host has its path")?;
     let found = Unverified { port: port.clone(), rule: rule.clone(), prefix };
-    let outcome = match found.rule.guards.as_ref().map(|guards| guard::check(session, guards, head, Sender::Auth)) {
-        Some(Ok(Next::Authenticate)) => return Err("its path needs auth itself"),
-        Some(Err(response)) => Err(response),
-        _ => resume(session, &found, head),
+    let next = match &found.rule.guards {
+        Some(guards) => guard::check(session, guards, head, Sender::Auth),
+        None => Ok(Next::Admit),
+    };
+    let outcome = match next {
+        Ok(Next::Admit) => resume(session, &found, head),
+        Ok(Next::Authenticate) => return Err("its path needs auth itself"),
+        Err(response) => Err(response),
     };
     session.may_get_waiting_page = false;
     Ok(outcome)
 }
 
+/// Records the destination for telemetry, and turns it into a revision or a response. `passes` is the number of times
+/// that the request has passed an ingress before.
 #[inline(always)]
-fn conclude(
+fn finish_routing(
     session: &mut Session,
     head: &mut impl RequestHead,
     destination: Result<Destination, Box<Refusal>>,
     passes: usize,
 ) -> Outcome {
     if let Ok(Destination::Revision(revision)) = &destination {
-        session.log.iter_mut().for_each(|log| log.backend(revision));
-        if revision.plain.is_none() {
+        if let Some(log) = &mut session.log {
+            log.backend(revision);
+        }
+        if !revision.is_plain() {
             session.telemetry.is_for(|| revision.identity(), &revision.series);
         }
     }
@@ -101,10 +116,14 @@ fn conclude(
         session.telemetry.asks_for(head.host_bytes());
     }
     match destination {
-        Ok(Destination::Revision(upstream)) if upstream.plain.is_some() => {
-            loops::count(session, head, passes).map(|()| upstream)
+        Ok(Destination::Revision(upstream)) if upstream.is_plain() => {
+            loops::count(session, head, passes)?;
+            Ok(upstream)
         }
-        Ok(Destination::Revision(revision)) => wake_rules::apply(session, &revision, head).map(|()| revision),
+        Ok(Destination::Revision(revision)) => {
+            wake_rules::apply(session, &revision, head)?;
+            Ok(revision)
+        }
         Ok(Destination::Redirect(status, location)) => {
             Err(Box::new(respond::local(session, ReasonCode::Redirect, status, [(LOCATION, location)], String::new())))
         }
@@ -112,51 +131,72 @@ fn conclude(
     }
 }
 
-/// On an ingress port this also sets `passes`, which must be read before the rule's filters run.
+/// Finds the request's destination. Each kind of listener has its own way to do that.
+///
+/// On an ingress port this also sets `passes`, which must be read before the rule's filters can change the headers.
 fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut usize) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
     match &shared.listener {
         Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
-        Listener::Revision(revision) | Listener::Additional(revision, _) => match revision.is_retired() {
-            true => Err(Box::new(Refusal::new(ReasonCode::RevisionRemoved)).into()),
-            false => Ok(Destination::Revision(revision.clone())),
-        },
+        Listener::Revision(revision) | Listener::Additional(revision, _) => {
+            if revision.is_retired() {
+                return Err(Stop::Refused(Box::new(Refusal::new(ReasonCode::RevisionRemoved))));
+            }
+            Ok(Destination::Revision(revision.clone()))
+        }
         Listener::Ingress { port, tls } => {
             let table = shared.table.load();
-            // A connection may outlive its port's entry.
-            let port = table.ports.get(port).filter(|port| port.spec.tls == *tls);
-            let port = port.ok_or_else(|| Box::new(Refusal::new(ReasonCode::Draining).closing()))?;
-            let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
-            session.log = log;
-            session.forwarded = session.forwarded || forwarded;
-            let found = port.find(head, session.downstream.server_name())?;
-            let (rule, prefix) = audience::narrow(session, port, head, found)?;
-            session.log.iter_mut().for_each(|log| log.field("route", rule.route.name.as_bytes()));
-            if rule.spec().sends_scheme {
-                edge::send_scheme(head);
-            }
-            if let Some(guards) = &rule.guards {
-                let next = guard::check(session, guards, head, Sender::Client);
-                if next.map_err(|response| Stop::Guard(Routed::Done(Err(response))))? == Next::Authenticate {
-                    let found = Unverified { port: port.clone(), rule: rule.clone(), prefix };
-                    return Err(Stop::Guard(Routed::Unverified(Box::new(found))));
-                }
-            }
+            // A connection may outlive its port's entry in the table.
+            let Some(port) = table.ports.get(port).filter(|port| port.spec.tls == *tls) else {
+                return Err(Stop::Refused(Box::new(Refusal::new(ReasonCode::Draining).closing())));
+            };
+            let (rule, prefix) = find_rule(session, port, head)?;
             *passes = loops::passes_for(rule.spec(), head);
-            Ok(apply(session, &table, port, head, (rule, prefix))?)
+            Ok(apply_rule(session, &table, port, head, (rule, prefix))?)
         }
     }
 }
 
+/// Sets the ingress's headers, finds the rule for the request, and runs that rule's guards.
 #[inline(always)]
-fn apply(
+fn find_rule<'t>(
+    session: &mut Session,
+    port: &'t Arc<PortTable>,
+    head: &mut impl RequestHead,
+) -> Result<Found<'t>, Stop> {
+    let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
+    session.log = log;
+    session.forwarded = session.forwarded || forwarded;
+    let found = port.find(head, session.downstream.server_name())?;
+    let (rule, prefix) = audience::narrow(session, port, head, found)?;
+    if let Some(log) = &mut session.log {
+        log.field("route", rule.route.name.as_bytes());
+    }
+    if rule.spec().sends_scheme {
+        edge::send_scheme(head);
+    }
+    let Some(guards) = &rule.guards else { return Ok((rule, prefix)) };
+    match guard::check(session, guards, head, Sender::Client) {
+        Ok(Next::Admit) => Ok((rule, prefix)),
+        Ok(Next::Authenticate) => {
+            let unverified = Unverified { port: port.clone(), rule: rule.clone(), prefix };
+            Err(Stop::Guard(Routed::Unverified(Box::new(unverified))))
+        }
+        Err(response) => Err(Stop::Guard(Routed::Done(Err(response)))),
+    }
+}
+
+/// Runs the rule's request filters, and chooses its backend.
+#[inline(always)]
+fn apply_rule(
     session: &mut Session,
     table: &Contents,
     port: &PortTable,
     head: &mut impl RequestHead,
     found: Found<'_>,
 ) -> Result<Destination, Box<Refusal>> {
+    let (rule, _) = found;
     let (matched, destination) = routing::by_rule(table, port, head, found)?;
     session.matched = Some(matched);
-    destination.ok_or_else(|| routing::no_backend(found.0.spec()))
+    destination.ok_or_else(|| routing::no_backend(rule.spec()))
 }

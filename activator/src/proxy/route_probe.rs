@@ -1,5 +1,6 @@
 //! Knative's probe of an ingress route, which asks which version of the route is served.
-//! Anybody may send one: it wakes nothing, and tells only a hash.
+//!
+//! Any client may send this probe, because it wakes nothing and reveals only a hash.
 
 use super::context::Session;
 use super::route::{self, Routed};
@@ -11,31 +12,36 @@ use http_proxy::server::probe;
 
 const PROBE: HeaderValue = HeaderValue::from_static("probe");
 
-/// The request extension of such a probe: the hash to echo.
+/// The request extension that marks a route probe.
 #[derive(Clone)]
-pub(super) struct RouteProbe(Option<HeaderValue>);
+pub(super) struct RouteProbe {
+    /// The hash to echo.
+    hash: Option<HeaderValue>,
+}
 
 impl RouteProbe {
-    /// Takes the probe headers, if the request matches a route that has a hash.
+    /// Removes the probe's headers and returns the probe, if the request is one and matches a route that has a hash.
     pub(super) fn take(parts: &mut Parts, scope: &Scope) -> Option<RouteProbe> {
         let Listener::Ingress { port, .. } = scope.listener else { return None };
         if parts.headers.get(NETWORK_PROBE) != Some(&PROBE) {
             return None;
         }
-        let own = routing::probe_hash(scope.table.load().ports.get(&port)?, parts)?;
+        let route_hash = routing::probe_hash(scope.table.load().ports.get(&port)?, parts)?;
         parts.headers.remove(NETWORK_PROBE);
-        let hash = parts.headers.remove(NETWORK_HASH).map(|sent| if sent == "override" { own } else { sent });
-        Some(RouteProbe(hash))
+        let sent_hash = parts.headers.remove(NETWORK_HASH);
+        let hash = sent_hash.map(|hash| if hash == "override" { route_hash } else { hash });
+        Some(RouteProbe { hash })
     }
 
-    /// A plain upstream gets the probe. For a revision we respond, as Knative's activator does.
+    /// Routes the probe. It is forwarded to a plain upstream. For a revision the activator responds itself, as
+    /// Knative's activator does.
     pub(super) fn route(self, session: &mut Session, parts: &mut Parts) -> Routed {
         let revision = match route::route(session, parts) {
             Routed::Done(Ok(revision)) => revision,
             other => return other,
         };
-        let hash = match self.0 {
-            Some(hash) if revision.plain.is_some() => hash,
+        let hash = match self.hash {
+            Some(hash) if revision.is_plain() => hash,
             hash => return Routed::Done(Err(Box::new(probe::ingress(hash.as_ref())))),
         };
         parts.headers.extend([(NETWORK_PROBE, PROBE), (NETWORK_HASH, hash)]);

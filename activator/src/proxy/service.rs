@@ -25,9 +25,23 @@ use tokio_util::either::Either;
 #[derive(Clone)]
 pub(crate) struct Proxy(pub(crate) Activator);
 
+/// The rest of a request that must first wait for a guard or for its body. It is boxed, so that it does not enlarge the
+/// futures of other requests.
+type Deferred = BoxFuture<'static, Response<Body>>;
+
+/// Why a request on the fast path has not been admitted.
+enum NotAdmitted {
+    /// Routing or admission has produced the response.
+    Respond(Box<Response<Body>>),
+    /// The client must be authenticated first.
+    Authenticate(Box<(Session, Box<Unverified>)>),
+}
+
 impl Proxy {
-    /// Serves a port. The box makes this crate compile the request path, once and fully optimised;
-    /// an unboxed future is compiled by each crate that polls it.
+    /// Serves a port.
+    ///
+    /// The future is boxed so that this crate compiles the request path, once and fully optimised. An unboxed future
+    /// would be compiled by each crate that polls it.
     #[inline(never)]
     pub(crate) fn serve(
         self,
@@ -46,10 +60,10 @@ impl HttpService for Proxy {
         downstream: Arc<Downstream>,
         request: Request<Incoming>,
     ) -> impl Future<Output = Response<Body>> + Send + 'static + use<> {
-        // A future keeps space for its captures until it ends, so they are boxed first.
+        // A future keeps space for its captures until it ends, so they are boxed before the future is created.
         let received = receive::general(self.0.clone(), downstream, request);
         async move {
-            let forwarding = match received.and_then(|(session, request)| general(*session, request)) {
+            let forwarding = match received.and_then(|(session, request)| route_general(*session, request)) {
                 Ok(forwarding) => forwarding,
                 Err(response) => return *response,
             };
@@ -72,10 +86,10 @@ impl HttpService for Proxy {
 
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
-        let fast_path = shared.behavior.fast_path
+        let allows_fast_path = shared.behavior.fast_path
             && shared.observed(Observer::supports_fast_path)
             && !matches!(shared.listener, Listener::Additional(..));
-        fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()))
+        if allows_fast_path { Some(Rules::to_pods(downstream.ip(), shared.trust())) } else { None }
     }
 
     fn fast(
@@ -85,31 +99,33 @@ impl HttpService for Proxy {
     ) -> impl Future<Output = Option<Answered<Body>>> + Send {
         let mut session = receive::fast(self.0.clone(), downstream.clone(), &request);
         let admitted = match route::route(&mut session, &mut request) {
-            Routed::Done(revision) => admit_routed(session, revision, &request).map_err(Either::Left),
-            Routed::Unverified(found) => Err(Either::Right(Box::new((session, found)))),
+            Routed::Done(revision) => admit_routed(session, revision, &request).map_err(NotAdmitted::Respond),
+            Routed::Unverified(found) => Err(NotAdmitted::Authenticate(Box::new((session, found)))),
         };
         async move {
             match admitted {
                 Ok(ctx) => fast::forward(ctx, request).await,
-                Err(Either::Left(response)) => Some(Answered::Whole(response)),
-                Err(Either::Right(waiting)) => Some(Answered::Whole(Box::new(verify_fast(waiting, request).await))),
+                Err(NotAdmitted::Respond(response)) => Some(Answered::Whole(response)),
+                Err(NotAdmitted::Authenticate(pending)) => {
+                    Some(Answered::Whole(Box::new(verify_fast(pending, request).await)))
+                }
             }
         }
     }
 }
 
-/// [`verify`] for a fast request, which continues on the general path.
+/// Moves a fast request to the general path, and calls [`verify`].
 #[cold]
 #[allow(clippy::boxed_local, reason = "the box keeps the caller's future small")]
-fn verify_fast(waiting: Box<(Session, Box<Unverified>)>, request: FastRequest) -> Waiting {
-    let (session, found) = *waiting;
+fn verify_fast(pending: Box<(Session, Box<Unverified>)>, request: FastRequest) -> Deferred {
+    let (session, found) = *pending;
     let request = InboundRequest::from_fast(request, &session.activator.shared.budgets.bytes);
     verify(session, found, request)
 }
 
-/// Authenticates the client, and goes on with the request.
+/// Authenticates the client, then completes the routing and forwards the request.
 #[cold]
-fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<InboundRequest>) -> Waiting {
+fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<InboundRequest>) -> Deferred {
     Box::pin(async move {
         let verified = auth::verify(&mut session, &found, &mut request).await;
         let revision = verified.and_then(|()| route::resume(&mut session, &found, &mut request.parts));
@@ -121,8 +137,8 @@ fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<Inbound
     })
 }
 
-/// Routes a request on the general path. The result is boxed if it must wait for a guard or for its body.
-fn general(
+/// Routes a request on the general path. Returns the future that forwards it, or as `Err` an immediate response.
+fn route_general(
     mut session: Session,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
@@ -136,23 +152,24 @@ fn general(
     }
 }
 
-/// A response that first waits for a guard or for the request's body.
-type Waiting = BoxFuture<'static, Response<Body>>;
-
+/// Admits and forwards a routed request, after waiting for its body if [`small_body`] requires that.
 #[inline(always)]
 fn after_routing(
     session: Session,
     revision: Outcome,
     request: Box<InboundRequest>,
-) -> Result<Either<impl Future<Output = Response<Body>>, Waiting>, Box<Response<Body>>> {
-    if let (Ok(revision), Some(body)) = (&revision, &request.body) {
+) -> Result<Either<impl Future<Output = Response<Body>>, Deferred>, Box<Response<Body>>> {
+    // From here on, the buffered body counts against its revision's budget.
+    if let Ok(revision) = &revision
+        && let Some(body) = &request.body
+    {
         body.charge_to(&PrefixBudget::shared(&revision.budgets.bytes));
     }
     match revision {
         Ok(revision) if small_body::is_awaited(&session, &revision, &request) => {
             Ok(Either::Right(Box::pin(async move {
-                let arrived = small_body::wait(&session, &revision, &request).await;
-                match admit_and_forward(session, arrived.map(|()| revision), request) {
+                let body_arrived = small_body::wait(&session, &revision, &request).await;
+                match admit_and_forward(session, body_arrived.map(|()| revision), request) {
                     Ok(forwarding) => forwarding.await,
                     Err(response) => *response,
                 }

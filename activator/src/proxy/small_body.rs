@@ -1,9 +1,12 @@
-//! Between routing and admission: a small body must arrive before its request takes a limited slot.
-//! Otherwise a client could occupy a pod by sending a head and nothing more. Likewise, a streamed
-//! body that exceeds its limit must not wake the service.
+//! Waits for a request's body between routing and admission, in two cases.
+//!
+//! - A small body must arrive before its request takes a limited slot. Otherwise a client could occupy a pod by sending
+//!   a head and nothing more.
+//! - A streamed body with a size limit is read ahead if its request would wake the service, so that a body which
+//!   exceeds the limit wakes nothing.
 
 use super::context::{InboundRequest, Session};
-use super::hold::{Holding, Place};
+use super::hold::{HeldParts, Reservation};
 use super::reject;
 use crate::revision::Revision;
 use http::Response;
@@ -17,73 +20,108 @@ use http_proxy::server::refusal::Refusal;
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
+use tokio::time::Instant;
 
-/// The highest limit up to which a streamed body is buffered before it wakes the service.
+/// The highest size limit, in bytes, for which a streamed body is read ahead.
 const READ_AHEAD_MAX: u64 = 2 << 20;
-/// A stream that is quiet for this long may be waiting for the response.
+/// How long a stream may send nothing before reading ahead ends. Such a stream may be waiting for the response.
 const QUIET: Duration = Duration::from_millis(250);
-/// How many of those a wake-up is put off at most.
-const QUIET_SPANS_MAX: usize = 20;
+/// How many periods of [`QUIET`] reading ahead may take at most.
+const QUIET_PERIODS_MAX: usize = 20;
 
+/// Returns whether the request must [`wait`] for its body.
 pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
-    request.body.is_some() && (is_small(session, revision, request) || limit_to_wake(session, revision).is_some())
+    request.body.is_some()
+        && (must_arrive_first(session, revision, request) || read_ahead_limit(session, revision).is_some())
 }
 
-/// The limit of a streamed body whose request would begin a wake-up.
-fn limit_to_wake(session: &Session, revision: &Revision) -> Option<u64> {
+/// Returns the size limit of a streamed body, if the body is to be read ahead.
+fn read_ahead_limit(session: &Session, revision: &Revision) -> Option<u64> {
+    // Only a rule's guards set a size limit.
     session.matched.as_ref()?.rule.guards.as_ref()?;
-    let limit = session.upload.as_ref()?.allowance()?;
-    (limit <= READ_AHEAD_MAX && revision.plain.is_none() && revision.is_asleep()).then_some(limit)
+    let limit = remaining_allowance(session)?;
+    if limit > READ_AHEAD_MAX {
+        return None;
+    }
+    let would_wake = !revision.is_plain() && revision.is_asleep();
+    if would_wake { Some(limit) } else { None }
 }
 
-/// A longer body, or one of unknown length, may be a stream that waits for the response.
-fn is_small(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
-    request.body.as_ref().is_some_and(|body| body.fits_prefix())
-        && session.activator.shared.behavior.await_small_bodies
-        && revision.has_limit()
+/// Returns how many more bytes the body's size limit allows.
+fn remaining_allowance(session: &Session) -> Option<u64> {
+    session.upload.as_ref().and_then(Upload::allowance)
 }
 
-/// Waits for the body, unless that would exceed the limits on held requests.
+/// Returns whether the whole body must arrive before the request takes a slot.
+///
+/// This applies only to a small body. A longer body, or one of unknown length, may be a stream that waits for the
+/// response.
+fn must_arrive_first(session: &Session, revision: &Revision, request: &InboundRequest) -> bool {
+    let is_small = request.body.as_ref().is_some_and(|body| body.fits_prefix());
+    is_small && session.activator.shared.behavior.await_small_bodies && revision.has_limit()
+}
+
+/// Waits for the body, unless that would exceed the limits on held requests. `Err` is the response to a request whose
+/// body has failed.
 pub(super) async fn wait(
     session: &Session,
     revision: &Revision,
     request: &InboundRequest,
 ) -> Result<(), Box<Response<Body>>> {
-    let Some(place) = Place::take(revision) else { return Ok(()) };
-    if let Some((limit, body)) = limit_to_wake(session, revision).zip(request.body.as_ref()) {
-        let allowance = || session.upload.as_ref().and_then(Upload::allowance);
-        for _ in 0..QUIET_SPANS_MAX {
-            let before = allowance();
+    let Some(reservation) = Reservation::take(revision) else { return Ok(()) };
+    if let Some((limit, body)) = read_ahead_limit(session, revision).zip(request.body.as_ref()) {
+        for _ in 0..QUIET_PERIODS_MAX {
+            let allowance_before = remaining_allowance(session);
+            // One byte beyond the limit shows that the body is too large.
             match tokio::time::timeout(QUIET, body.read_ahead(limit as usize + 1)).await {
-                Ok(Err(_)) => return Err(failed(session, revision)),
-                Err(_) if allowance() != before => {}
-                _ => break,
+                Ok(Ok(_)) => break,
+                Ok(Err(_)) => return Err(body_failed(session, revision)),
+                Err(_timed_out) => {}
+            }
+            let is_quiet = remaining_allowance(session) == allowance_before;
+            if is_quiet {
+                break;
             }
         }
     }
-    if !is_small(session, revision, request) {
+    if !must_arrive_first(session, revision, request) {
         return Ok(());
     }
+
     let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
-    let holding = Holding { head_bytes, body: request.body.clone(), client: request.interim.clone() };
-    let mut held = place.hold(revision, holding, session.log_bytes());
+    let parts = HeldParts { head_bytes, body: request.body.clone(), client: request.interim.clone() };
+    let mut held = reservation.hold(revision, parts, session.log_bytes());
+    // The wait ends when the body is buffered, or when there is no memory to buffer more of it.
     let reading = poll_fn(|cx| match held.memory.poll_failed(cx) {
         Poll::Pending if held.memory.is_reading() => Poll::Pending,
         Poll::Pending | Poll::Ready(HoldError::NoMemory) => Poll::Ready(Ok(())),
         Poll::Ready(error @ HoldError::Client) => Poll::Ready(Err(error)),
     });
-    let (timeouts, _) = revision.timeouts();
-    // The body timeout alone would let a client send one byte a minute.
-    let deadline = session.arrived + timeouts.total.min(session.activator.shared.config.wait_max);
-    let deadline = session.deadline().map_or(deadline, |of_route| of_route.min(deadline));
+    let deadline = deadline(session, revision);
     tokio::select! {
         biased;
-        read = reading => if read.is_ok() { return Ok(()) },
-        () = session.downstream.worker.wheel().sleep_until(deadline) => session.upload.iter().for_each(|it| it.time_out()),
+        read = reading => {
+            if read.is_ok() {
+                return Ok(());
+            }
+        }
+        () = session.downstream.worker.wheel().sleep_until(deadline) => {
+            if let Some(upload) = &session.upload {
+                upload.time_out();
+            }
+        }
     }
-    Err(failed(session, revision))
+    Err(body_failed(session, revision))
 }
 
-fn failed(session: &Session, revision: &Revision) -> Box<Response<Body>> {
+/// Returns when a small body must have arrived. The body timeout alone would let a client send one byte a minute.
+fn deadline(session: &Session, revision: &Revision) -> Instant {
+    let (timeouts, _) = revision.timeouts();
+    let deadline = session.arrived + timeouts.total.min(session.activator.shared.config.wait_max);
+    session.rule_deadline().map_or(deadline, |rule_deadline| rule_deadline.min(deadline))
+}
+
+/// Returns the response to a body that was too large or too slow, or whose client has left.
+fn body_failed(session: &Session, revision: &Revision) -> Box<Response<Body>> {
     Box::new(reject::routed(session, revision, Refusal::new(ReasonCode::ClientGone)))
 }

@@ -1,6 +1,6 @@
 //! Phase 5: one attempt at one pod, up to the response head.
 
-use super::abandon::{self, AtPod};
+use super::abandon::{self, AbandonGuard};
 use super::context::{InboundRequest, RequestContext};
 use super::offer::{self, Handback};
 use crate::revision::pods::Pod;
@@ -29,14 +29,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Wait for a sidecar's `100` over HTTP/2, which older sidecars never send.
+/// How long a body waits for a sidecar's `100 Continue` over HTTP/2, which older sidecars never send.
 const HTTP2_CONTINUE_TIMEOUT: Duration = Duration::from_millis(250);
-/// Wait for the `100` to a client's forwarded `Expect`, as Go's transport does.
+/// How long a body waits for the `100 Continue` to a client's forwarded `Expect`, as in Go's transport.
 const EXPECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a closed additional port is retried. Readiness covers only the main port, and an app opens its ports in turn.
+/// How long a closed additional port is retried. Readiness covers only the main port, and an app opens its ports
+/// one after another.
 const ADDITIONAL_CONNECT_RETRY: Duration = Duration::from_secs(2);
 
-/// The app's end of an additional port, in one pod.
+/// The app's port in one pod that an additional port leads to.
 pub(super) struct Target {
     pub(super) pod: Arc<Pod>,
     pub(super) protocol: Option<Protocol>,
@@ -44,9 +45,9 @@ pub(super) struct Target {
 
 /// How an attempt ended. A [`FailureKind`] means that the pod is at fault.
 pub(super) enum AttemptOutcome {
-    /// From the app, or from its sidecar to report a failure.
+    /// The app has responded, or its sidecar has reported a failure.
     Response(Box<UpstreamResponse>, Option<FailureKind>),
-    /// The app never saw the request, and we still have all of it.
+    /// The app never saw the request, and the whole request is still buffered.
     NotServed(RequeueCause),
     TimedOut(ReasonCode),
     Error(Refusal, Option<FailureKind>),
@@ -61,7 +62,7 @@ pub(super) struct UpstreamResponse {
 /// Where an attempt goes and how long it may take.
 pub(super) struct Attempt {
     pub(super) pod: Arc<Pod>,
-    /// Set if the request is an [`offer`].
+    /// The nonce, if the request is an [`offer`].
     pub(super) nonce: Option<HeaderValue>,
     pub(super) timeouts: Timeouts,
     pub(super) progress_timeout: Option<Duration>,
@@ -70,24 +71,33 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// `None` if the pod was removed after the slot was granted.
+    /// Prepares an attempt at the permit's pod. Returns `None` if the pod was removed after the slot was granted.
     pub(super) fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
         let pod = ctx.revision.pods.get(permit.pod())?;
         let behavior = &ctx.session.activator.shared.behavior;
-        let nonce = (behavior.retry && pod.condition.is_ours()).then(offer::nonce);
+        let is_offer = behavior.retry && pod.condition.has_zeroscale_sidecar();
+        let nonce = is_offer.then(offer::nonce);
         let since = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
-        ctx.session.log.iter_mut().for_each(|log| log.pod = Some(pod.clone()));
+        if let Some(log) = &mut ctx.session.log {
+            log.pod = Some(pod.clone());
+        }
         let (mut timeouts, progress_timeout) = timeouts(ctx);
         if let Some(rule) = ctx.session.rule_with_timeouts() {
-            let left = ctx.session.deadline().map(|deadline| deadline - since);
-            let of_attempt = rule.backend_timeout.filter(|timeout| !timeout.is_zero());
-            let of_attempt = of_attempt.map(|timeout| timeout.saturating_add(ctx.granted - since));
-            timeouts.total = left.into_iter().chain(of_attempt).fold(timeouts.total, Duration::min);
+            // The rule's request timeout starts at the request's arrival, and its backend timeout starts with this
+            // attempt. Both are converted to start at `since`.
+            if let Some(deadline) = ctx.session.rule_deadline() {
+                timeouts.total = timeouts.total.min(deadline - since);
+            }
+            if let Some(backend_timeout) = rule.backend_timeout
+                && !backend_timeout.is_zero()
+            {
+                timeouts.total = timeouts.total.min(backend_timeout.saturating_add(ctx.granted - since));
+            }
         }
         Some(Attempt { pod, nonce, timeouts, progress_timeout, since })
     }
 
-    /// Interprets the pool's result. `replayable`: the whole body is still buffered.
+    /// Interprets the pool's result. `replayable` says whether the whole body is still buffered.
     pub(super) fn outcome(
         &self,
         ctx: &RequestContext,
@@ -99,29 +109,35 @@ impl Attempt {
             Ok(response) => response,
             Err(error) => return self.failed(ctx, error, replayable),
         };
-        match self.nonce.as_ref().and_then(|nonce| offer::handback(response.headers(), nonce)) {
-            Some(_) if !replayable => AttemptOutcome::Error(Refusal::unprocessed(), None),
-            Some(why) => {
-                tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
-                let metrics = &ctx.session.activator.shared.metrics;
-                let (counter, why) = match why {
-                    Handback::Full => (&metrics.full, RequeueCause::Full),
-                    Handback::NotSent => (&metrics.not_sent, RequeueCause::Ejected),
-                };
-                counter.increment(1);
-                AttemptOutcome::NotServed(why)
-            }
-            None => {
-                let failure = self.pod.condition.failure_in(response.headers());
-                if failure.is_none() {
-                    self.pod.condition.succeeded();
-                    abandon::note_response(ctx, &self.pod);
-                }
-                AttemptOutcome::Response(Box::new(UpstreamResponse { response, deadlines }), failure)
-            }
+        if let Some(nonce) = &self.nonce
+            && let Some(handback) = offer::handback(response.headers(), nonce)
+        {
+            return self.handed_back(ctx, handback, replayable);
         }
+        let failure = self.pod.condition.reported_failure(response.headers());
+        if failure.is_none() {
+            self.pod.condition.record_success();
+            abandon::note_response(ctx, &self.pod);
+        }
+        AttemptOutcome::Response(Box::new(UpstreamResponse { response, deadlines }), failure)
     }
 
+    /// Interprets an attempt that the sidecar has handed back.
+    fn handed_back(&self, ctx: &RequestContext, why: Handback, replayable: bool) -> AttemptOutcome {
+        if !replayable {
+            return AttemptOutcome::Error(Refusal::unprocessed(), None);
+        }
+        tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
+        let metrics = &ctx.session.activator.shared.metrics;
+        let (counter, cause) = match why {
+            Handback::Full => (&metrics.full, RequeueCause::Full),
+            Handback::NotSent => (&metrics.not_sent, RequeueCause::Ejected),
+        };
+        counter.increment(1);
+        AttemptOutcome::NotServed(cause)
+    }
+
+    /// Interprets an attempt that got no response.
     fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
         let revision = &ctx.revision.id;
         let pod = &self.pod.name;
@@ -130,7 +146,11 @@ impl Attempt {
         }
         let may_requeue = replayable && ctx.session.activator.shared.behavior.retry;
         let is_connect_timeout = matches!(error, SendError::NotSent { cause: Cause::ConnectTimeout(_) });
-        if may_requeue && is_connect_timeout && plain::holds(&ctx.revision, ctx.session.arrived.elapsed()) {
+        if may_requeue
+            && is_connect_timeout
+            && plain::retries_connect_timeout(&ctx.revision, ctx.session.arrived.elapsed())
+        {
+            // This cause requeues the request without ejecting the endpoint.
             return AttemptOutcome::NotServed(RequeueCause::Gone);
         }
         let failure = match &error {
@@ -138,59 +158,69 @@ impl Attempt {
                 tracing::debug!(%revision, %pod, error = error.to_string(), "a pod cannot be reached");
                 return AttemptOutcome::NotServed(RequeueCause::Ejected);
             }
-            SendError::NotSent { .. } => Some(FailureKind::Unreachable),
+            SendError::NotSent { .. } => FailureKind::Unreachable,
             SendError::Broken { at: Break::RequestBody, .. } => {
                 tracing::debug!(%revision, %pod, error = error.to_string(), "reading the request body failed");
                 return AttemptOutcome::Error(Refusal::new(ReasonCode::Malformed), None);
             }
-            _ => Some(FailureKind::Reset),
+            _ => FailureKind::Reset,
         };
         let reason = error.reason_code();
         tracing::warn!(%revision, %pod, %reason, error = error.to_string(), "a request failed at a pod");
-        AttemptOutcome::Error(Refusal::new(reason), failure)
+        AttemptOutcome::Error(Refusal::new(reason), Some(failure))
     }
 }
 
-/// The timeouts at a pod, and the progress timeout. If queueing counts towards them they need no margin,
-/// because they started before the sidecar's.
+/// Returns the timeouts at a pod, with the matched rule's read timeout applied, and the progress timeout.
 pub(super) fn timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
-    let (timeouts, progress) = of_backend(ctx);
+    let (timeouts, progress) = backend_timeouts(ctx);
     match ctx.session.rule_with_timeouts() {
         Some(rule) => (Timeouts { idle: idle_timeout(ctx, rule, rule.read_timeout), ..timeouts }, progress),
         None => (timeouts, progress),
     }
 }
 
-/// A rule replaces a plain upstream's idle timeout, but can only shorten a revision's.
-fn idle_timeout(ctx: &RequestContext, rule: &Rule, own: Option<Duration>) -> Option<Duration> {
-    let (Timeouts { idle: default, .. }, _) = of_backend(ctx);
-    let limit = own.filter(|timeout| !timeout.is_zero());
-    match ctx.revision.plain {
-        Some(_) if own.or(rule.request_timeout).or(rule.backend_timeout).is_some() => limit,
-        _ => default.into_iter().chain(limit).min(),
+/// Returns the idle timeout for one direction. `rule_timeout` is the rule's read or send timeout, where zero is
+/// unlimited.
+///
+/// A rule's timeouts replace a plain upstream's idle timeout, but can only shorten a revision's.
+fn idle_timeout(ctx: &RequestContext, rule: &Rule, rule_timeout: Option<Duration>) -> Option<Duration> {
+    let (Timeouts { idle: backend_idle, .. }, _) = backend_timeouts(ctx);
+    let rule_idle = rule_timeout.filter(|timeout| !timeout.is_zero());
+    let rule_has_timeout = rule_timeout.or(rule.request_timeout).or(rule.backend_timeout).is_some();
+    if ctx.revision.is_plain() && rule_has_timeout {
+        return rule_idle;
     }
+    backend_idle.into_iter().chain(rule_idle).min()
 }
 
-/// Whether the sidecar's timeouts fire before ours.
+/// Returns whether the activator's timeouts get a margin, so that the sidecar's timeouts fire first.
+///
+/// If the time in the queue counts towards the timeouts, there is no margin, because they started before the sidecar's.
 #[inline]
 pub(super) fn follows_sidecar(ctx: &RequestContext) -> bool {
-    ctx.revision.plain.is_none() && !ctx.session.activator.shared.behavior.charge_wait
+    !ctx.revision.is_plain() && !ctx.session.activator.shared.behavior.charge_wait
 }
 
+/// Returns the revision's timeouts and its progress timeout, with the margin for the sidecar if that applies.
 #[inline]
-fn of_backend(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
+fn backend_timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
     let (timeouts, progress) = ctx.revision.timeouts();
     if !follows_sidecar(ctx) {
         return (timeouts, progress);
     }
-    let later = |span: Duration| span + Deadlines::SIDECAR_MARGIN;
     let timeouts = Timeouts {
-        total: later(timeouts.total),
-        response_start: timeouts.response_start.map(later),
-        idle: timeouts.idle.map(later),
-        upgrade: timeouts.upgrade.map(later),
+        total: with_margin(timeouts.total),
+        response_start: timeouts.response_start.map(with_margin),
+        idle: timeouts.idle.map(with_margin),
+        upgrade: timeouts.upgrade.map(with_margin),
     };
-    (timeouts, progress.map(later))
+    (timeouts, progress.map(with_margin))
+}
+
+#[inline]
+fn with_margin(timeout: Duration) -> Duration {
+    timeout + Deadlines::SIDECAR_MARGIN
 }
 
 /// Sends the request to the pod that `permit` belongs to, at its main port unless `target` names another.
@@ -213,18 +243,23 @@ pub(super) async fn send(
     if let Some(upload) = ctx.session.upload.as_ref()
         && ctx.session.activator.shared.behavior.upload_resets_idle
     {
-        match ctx.session.rule_with_timeouts().filter(|rule| rule.read_timeout.or(rule.send_timeout).is_some()) {
-            Some(rule) => upload.extend_with(&mut deadlines, idle_timeout(ctx, rule, rule.send_timeout)),
-            None => upload.extend(&mut deadlines),
+        // The body's progress restarts the idle timeout. A rule may set another idle timeout for sending the body.
+        if let Some(rule) = ctx.session.rule_with_timeouts()
+            && (rule.read_timeout.is_some() || rule.send_timeout.is_some())
+        {
+            upload.extend_with(&mut deadlines, idle_timeout(ctx, rule, rule.send_timeout));
+        } else {
+            upload.extend(&mut deadlines);
         }
     }
     let RequestContext { session, revision, granted, .. } = ctx;
-    let at_pod = AtPod { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
+    let guard =
+        AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
     let result = tokio::select! {
-        result = session.downstream.worker.pool().deliver(pod.address, outgoing, at_pod.call) => Ok(result),
-        reason = at_pod.deadlines.expired() => Err(reason),
+        result = session.downstream.worker.pool().deliver(pod.address, outgoing, guard.call) => Ok(result),
+        reason = guard.deadlines.expired() => Err(reason),
     };
-    at_pod.finish();
+    guard.disarm();
     ctx.attempts = delivery.attempts;
     match result {
         Ok(result) => attempt.outcome(ctx, result, deadlines, request.is_buffered()),
@@ -232,6 +267,7 @@ pub(super) async fn send(
     }
 }
 
+/// Builds the request for this attempt's pod, and the options with which the pool delivers it.
 fn outgoing(
     ctx: &mut RequestContext,
     request: &InboundRequest,
@@ -245,62 +281,80 @@ fn outgoing(
         parts.headers.insert(headers::OFFER, nonce.clone());
     }
     pod.authorize(&mut parts.headers);
+    // This header would tell the sidecar that the activator has counted the request.
     if ctx.admission.in_flight.is_none() {
         parts.headers.remove(headers::PROXY_REQUEST);
     }
     let offered_body = if attempt.nonce.is_some() { request.body.as_ref() } else { None };
     let hold = hold_body(ctx, &mut parts, offered_body);
-    if ctx.revision.is_passed_through() {
+    if ctx.revision.uses_passthrough() {
         passthrough::mark(&mut parts, &ctx.revision.id);
     }
     ctx.session.telemetry.at_pod(&mut parts.headers, &pod.name, pod.address);
     if !pod.condition.has_sidecar() {
-        // A client that chose HTTP/2 by ALPN did so without knowing the app.
-        let default = (ctx.session.matched.is_some() && ctx.session.downstream.tls && !ctx.session.is_grpc)
-            .then_some(Protocol::Http1);
-        let declared = additional.map_or_else(|| ctx.revision.protocol(), |target| target.protocol);
-        address_to_app(&mut parts, pod, declared.or(default));
+        // The activator does the sidecar's part: it restores the client's `Host`, and uses the app's protocol.
+        let protocol = app_protocol(ctx, additional);
+        target::to_app(&mut parts, pod.address);
+        translate(&mut parts, protocol);
     } else if let Some(protocol) = ctx.session.matched.as_ref().and_then(Matched::protocol) {
         translate(&mut parts, Some(protocol));
     }
-    ctx.revision.secure(&mut parts.extensions, pod.address);
+    ctx.revision.set_tls(&mut parts.extensions, pod.address);
     let repeat = request.repeat(ctx.session.activator.shared.config.compat);
     let delivery = Delivery {
         attempts: ctx.attempts,
         reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections,
-        // A refused connection to the main port is not retried: another pod, or our queue, is the better place.
-        connect_retry: additional.map_or(Duration::ZERO, |_| ADDITIONAL_CONNECT_RETRY),
+        // A refused connection to the main port is not retried here. The request is better off at another pod, or
+        // back in the queue.
+        connect_retry: if additional.is_some() { ADDITIONAL_CONNECT_RETRY } else { Duration::ZERO },
         is_to_app: !pod.condition.has_sidecar(),
         interim: request.interim.clone(),
         hold,
-        connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.connecting()),
+        connected: ctx.cold_start.as_mut().map(|cold_start| cold_start.begin_attempt()),
         ..Delivery::new(repeat)
     };
-    (Request::from_parts(parts, ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()))), delivery)
+    let body = ctx.session.telemetry.reads(Body::rewound(request.body.as_ref()));
+    (Request::from_parts(parts, body), delivery)
 }
 
-/// Decides whether the body waits for a `100 Continue`. An `offered` body that is
-/// too long to replay does, so that a handback loses none of it.
+/// Decides whether the body waits for a `100 Continue`.
+///
+/// An `offered` body waits if it is too long to replay, so that a handback loses none of it.
 fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBody>) -> Hold {
-    let at_most = |timeout| Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(timeout));
     if ctx.session.activator.shared.behavior.forward_expect && parts.headers.contains_key(EXPECT) {
-        return at_most(EXPECT_TIMEOUT);
+        return hold_at_most(ctx, EXPECT_TIMEOUT);
     }
-    // HTTP/2 bodies of unknown length are mostly short gRPC calls, not worth a round trip.
-    let http2 = parts.version == Version::HTTP_2;
-    if offered.is_none_or(ReplayBody::fits_prefix) || (http2 && !parts.headers.contains_key(CONTENT_LENGTH)) {
+    if offered.is_none_or(ReplayBody::fits_prefix) {
+        return Hold::No;
+    }
+    // HTTP/2 bodies of unknown length are mostly short gRPC calls, which are not worth a round trip.
+    let is_http2 = parts.version == Version::HTTP_2;
+    if is_http2 && !parts.headers.contains_key(CONTENT_LENGTH) {
         return Hold::No;
     }
     parts.headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
-    if http2 { at_most(HTTP2_CONTINUE_TIMEOUT) } else { Hold::UntilContinue }
+    if is_http2 { hold_at_most(ctx, HTTP2_CONTINUE_TIMEOUT) } else { Hold::UntilContinue }
 }
 
-/// Does the sidecar's part for a pod that has none: the client's `Host`, in the app's protocol.
-fn address_to_app(parts: &mut Parts, pod: &Pod, protocol: Option<Protocol>) {
-    target::to_app(parts, pod.address);
-    translate(parts, protocol);
+fn hold_at_most(ctx: &RequestContext, timeout: Duration) -> Hold {
+    Hold::UntilContinueOr(ctx.session.downstream.worker.wheel().sleep(timeout))
 }
 
+/// Returns the protocol in which to speak to an app without a sidecar, or `None` to keep the client's.
+fn app_protocol(ctx: &RequestContext, additional: Option<&Target>) -> Option<Protocol> {
+    let declared = match additional {
+        Some(target) => target.protocol,
+        None => ctx.revision.protocol(),
+    };
+    if declared.is_some() {
+        return declared;
+    }
+    // A client that has chosen HTTP/2 by ALPN did so without knowing the app, unless it makes a gRPC call.
+    let is_tls_ingress = ctx.session.matched.is_some() && ctx.session.downstream.tls;
+    if is_tls_ingress && !ctx.session.is_grpc { Some(Protocol::Http1) } else { None }
+}
+
+/// Converts the request to the HTTP version of `protocol`. Without a protocol, the request keeps its version.
 fn translate(parts: &mut Parts, protocol: Option<Protocol>) {
     decline_http2(&mut parts.headers);
     match protocol {

@@ -11,31 +11,32 @@ use http_proxy::message::reason_code::ReasonCode;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A browser's request is queued this long before it gets the page. So it wakes
-/// the service like any other, and a quick start shows no page at all.
+/// How long a browser's request is queued before it gets the page. The request thus wakes the service like any other,
+/// and a quick start shows no page at all.
 pub(super) const PAGE_AFTER: Duration = Duration::from_secs(1);
 /// The most dependencies that the page names.
 const NAMES_MAX: usize = 5;
-/// The pause before a reload. After a failure the request is not queued, so the pause is longer.
+/// The delay before the page reloads.
 const RELOAD_MILLIS: u32 = 500;
-const RETRY_MILLIS: u32 = 3000;
+/// The delay after a failed start. It is longer, because the request is then refused without waiting in the queue.
+const RELOAD_AFTER_FAILURE_MILLIS: u32 = 3000;
 
 /// What the page says of the service.
 struct Progress {
     reason: ReasonCode,
-    /// A sentence.
+    /// One sentence on the service's state.
     state: String,
-    /// What only the owner may see.
+    /// Why the start has failed. It is empty for every client but the owner.
     cause: String,
 }
 
-/// `None` for a refusal that no later start would mend.
+/// Returns the page to send instead of a refusal, or `None` if a later start would not change the refusal.
 #[cold]
 pub(super) fn instead_of(session: &Session, revision: &Revision, refusal: ReasonCode) -> Option<Response<Body>> {
     let name = revision.spec().service.clone();
     let (reason, state) = match refusal {
         ReasonCode::NoRoom => (ReasonCode::WaitingPage, format!("{name} is waiting for another service to make room.")),
-        ReasonCode::WaitTimeout => (ReasonCode::WaitingPage, starting(session, revision, &name)),
+        ReasonCode::WaitTimeout => (ReasonCode::WaitingPage, describe_start(session, revision, &name)),
         ReasonCode::StartFailed | ReasonCode::StartTimeout => {
             revision.note_failure(refusal);
             (refusal, format!("{name} has failed to start. This page keeps trying."))
@@ -47,12 +48,14 @@ pub(super) fn instead_of(session: &Session, revision: &Revision, refusal: Reason
     Some(page(session, revision, &Progress { reason, state, cause }))
 }
 
+/// Returns the page for a paused service.
 pub(super) fn while_paused(session: &Session, revision: &Revision) -> Response<Body> {
     let state = format!("{} is paused.", revision.spec().service);
     page(session, revision, &Progress { reason: ReasonCode::WaitingPage, state, cause: String::new() })
 }
 
-fn starting(session: &Session, revision: &Revision, name: &str) -> String {
+/// Says that the service is starting, or names the dependencies that it waits for.
+fn describe_start(session: &Session, revision: &Revision, name: &str) -> String {
     let table = session.activator.shared.table.load();
     let needs = revision.needs();
     let awaited = needs.iter().filter(|need| need.is_awaited).filter_map(|need| table.revisions.get(&need.revision));
@@ -61,21 +64,24 @@ fn starting(session: &Session, revision: &Revision, name: &str) -> String {
     if names.is_empty() {
         return format!("{name} is starting.");
     }
-    format!("{name} is waiting for {}.", Vec::from_iter(names.into_iter().take(NAMES_MAX)).join(", "))
+    let shown_names: Vec<String> = names.into_iter().take(NAMES_MAX).collect();
+    format!("{name} is waiting for {}.", shown_names.join(", "))
 }
 
-fn page(session: &Session, revision: &Revision, Progress { reason, state, cause }: &Progress) -> Response<Body> {
+fn page(session: &Session, revision: &Revision, progress: &Progress) -> Response<Body> {
+    let Progress { reason, state, cause } = progress;
     let texts = revision.rules.load().as_ref().and_then(|rules| rules.waiting_page.clone()).unwrap_or_default();
     let has_failed = *reason != ReasonCode::WaitingPage;
-    let reload_millis = if has_failed { RETRY_MILLIS } else { RELOAD_MILLIS };
+    let reload_millis = if has_failed { RELOAD_AFTER_FAILURE_MILLIS } else { RELOAD_MILLIS };
+    let default_title = if has_failed { "Not available" } else { "Starting up" };
+    let default_message = "This page will load as soon as the service is ready.";
     let page = format!(
         include_str!("waiting.html"),
-        title = escape_html(texts.title.as_deref().unwrap_or(if has_failed { "Not available" } else { "Starting up" })),
-        message =
-            escape_html(texts.message.as_deref().unwrap_or("This page will load as soon as the service is ready.")),
+        title = escape_html(texts.title.as_deref().unwrap_or(default_title)),
+        message = escape_html(texts.message.as_deref().unwrap_or(default_message)),
         class = if has_failed { "failed" } else { "" },
         state = escape_html(state),
-        so_far = revision.waking_for().map(so_far).unwrap_or_default(),
+        so_far = revision.waking_for().map(describe_elapsed).unwrap_or_default(),
         cause = escape_html(cause),
         reload_millis = reload_millis,
         reload_seconds = reload_millis.div_ceil(1000),
@@ -85,7 +91,7 @@ fn page(session: &Session, revision: &Revision, Progress { reason, state, cause 
     respond::local(session, *reason, StatusCode::SERVICE_UNAVAILABLE, headers, page)
 }
 
-fn so_far(time: Duration) -> String {
+fn describe_elapsed(time: Duration) -> String {
     match time.as_secs() {
         seconds @ ..60 => format!("{seconds} s so far"),
         seconds => format!("{} min {} s so far", seconds / 60, seconds % 60),

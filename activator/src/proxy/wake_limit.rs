@@ -11,22 +11,30 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 
 pub(crate) struct WakeLimit {
-    bound: Option<(isize, Rate)>,
+    limit: Option<Limit>,
+}
+
+struct Limit {
+    max_per_second: isize,
+    /// The estimated number of wake-ups by each client in the current second.
+    wakes: Rate,
 }
 
 impl WakeLimit {
     pub(crate) fn new(wakes_max: Option<u32>) -> WakeLimit {
-        let bound = wakes_max.map(|max| (isize::try_from(max).unwrap_or(isize::MAX), Rate::new(SECOND)));
-        WakeLimit { bound }
+        let limit = wakes_max
+            .map(|max| Limit { max_per_second: isize::try_from(max).unwrap_or(isize::MAX), wakes: Rate::new(SECOND) });
+        WakeLimit { limit }
     }
 
     /// Counts a request that would wake a revision, and refuses it beyond the limit. With thousands of
     /// clients in one second the estimate may be too high; it is never too low.
     pub(crate) fn check(&self, revision: &Revision, client: impl FnOnce() -> IpAddr) -> Result<(), Refusal> {
-        let Some((max, seen)) = &self.bound else { return Ok(()) };
-        if !revision.is_asleep() || seen.observe(&client_key(client()), 1) <= *max {
+        let Some(limit) = &self.limit else { return Ok(()) };
+        if !revision.is_asleep() {
             return Ok(());
         }
-        Err(Refusal::new(ReasonCode::WakeLimited))
+        let wakes = limit.wakes.observe(&client_key(client()), 1);
+        if wakes > limit.max_per_second { Err(Refusal::new(ReasonCode::WakeLimited)) } else { Ok(()) }
     }
 }

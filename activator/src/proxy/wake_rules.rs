@@ -11,10 +11,11 @@ use http_proxy::message::view::RequestHead;
 use routes::StaticResponse;
 use std::time::Duration;
 
-/// The `Retry-After` of a paused service, whose end is unknown.
+/// The `Retry-After` of a paused service. It is a guess, because the end of the pause is unknown.
 const PAUSED_RETRY: Duration = Duration::from_secs(30);
 
-/// Returns a static response or that of a paused service as `Err`, or notes that the request may get the waiting page.
+/// Applies the wake rules, and notes whether the request may get the waiting page. `Err` is a static response, or the
+/// response of a paused service.
 pub(super) fn apply(
     session: &mut Session,
     revision: &Revision,
@@ -35,6 +36,7 @@ pub(super) fn apply(
     if revision.is_paused() { Err(Box::new(paused(session, revision))) } else { Ok(()) }
 }
 
+/// Returns the response of a paused service.
 #[cold]
 pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Body> {
     if session.may_get_waiting_page {
@@ -46,18 +48,22 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
     response
 }
 
-/// A script's request must not get the page. Browsers send `Sec-Fetch-Mode` only to HTTPS and localhost.
+/// Returns whether a browser is loading a page. A script's request must not get an HTML page instead of its data.
 pub(super) fn is_navigation(head: &impl RequestHead) -> bool {
-    let text = |name| head.header(name).and_then(|value| str::from_utf8(value).ok());
-    head.method() == Method::GET
-        && text("accept").is_some_and(|types| types.contains("text/html"))
-        && text("sec-fetch-mode").is_none_or(|mode| mode == "navigate")
+    if head.method() != Method::GET {
+        return false;
+    }
+    let accepts_html = header_text(head, "accept").is_some_and(|types| types.contains("text/html"));
+    // Browsers send `Sec-Fetch-Mode` only to HTTPS and localhost, so the header may be missing.
+    accepts_html && header_text(head, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
 }
 
-pub(super) fn static_response(
-    session: &Session,
-    StaticResponse { status, content_type, body, .. }: &StaticResponse,
-) -> Response<Body> {
+fn header_text<'h>(head: &'h impl RequestHead, name: &str) -> Option<&'h str> {
+    str::from_utf8(head.header(name)?).ok()
+}
+
+pub(super) fn static_response(session: &Session, response: &StaticResponse) -> Response<Body> {
+    let StaticResponse { status, content_type, body, .. } = response;
     let status = status.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or_default();
     let content_type = content_type.as_ref().and_then(|value| value.parse().ok());
     let headers = [(CONTENT_TYPE, content_type.unwrap_or(HeaderValue::from_static("text/plain; charset=utf-8")))];

@@ -1,5 +1,7 @@
-//! Detects load beyond the existing pods' capacity. Reporting it before the next tick lets a burst from
-//! zero start all the pods it needs at once.
+//! Detects a burst: more requests in flight than the existing pods can take.
+//!
+//! A burst is reported before the next tick, so that a burst from zero starts all the pods that it needs at once.
+//! Only one task reports at a time, and only if the load exceeds the load of the previous report.
 
 use model::revision::Metric;
 use model::service::ServiceSpec;
@@ -7,56 +9,65 @@ use parking_lot::Mutex;
 use policy::scaling::scale::burst_threshold;
 
 #[derive(Debug, Default)]
-pub(crate) struct Burst(Mutex<State>);
+pub(crate) struct Burst {
+    state: Mutex<State>,
+}
 
 #[derive(Debug, Default)]
 struct State {
-    /// Requests in flight at the last report.
-    level: u32,
-    /// A task is reporting the burst.
-    pending: bool,
+    /// The number of requests in flight at the last report.
+    reported_in_flight: u32,
+    /// Whether a task is reporting the burst.
+    is_reporting: bool,
 }
 
 impl Burst {
-    /// Whether the caller should report a burst now, and then call [`Burst::finish`].
+    /// Returns whether the caller must report a burst now. If so, it must call [`Burst::finish`] afterwards.
     pub(crate) fn begins(&self, in_flight: u32, capacity: Capacity) -> bool {
-        if f64::from(in_flight) <= capacity.0 {
+        if f64::from(in_flight) <= capacity.concurrency {
             return false;
         }
-        let mut state = self.0.lock();
-        let begins = !state.pending && in_flight > state.level;
-        state.pending |= begins;
-        begins
+        let mut state = self.state.lock();
+        if state.is_reporting || in_flight <= state.reported_in_flight {
+            return false;
+        }
+        state.is_reporting = true;
+        true
     }
 
-    pub(crate) fn announced(&self, in_flight: u32) {
-        self.0.lock().level = in_flight;
+    /// Records that an early report has covered `in_flight` requests.
+    pub(crate) fn note_early_report(&self, in_flight: u32) {
+        self.state.lock().reported_in_flight = in_flight;
     }
 
+    /// Ends the current report, so that the next burst can be reported.
     pub(crate) fn finish(&self) {
-        self.0.lock().pending = false;
+        self.state.lock().is_reporting = false;
     }
 
-    /// A regular report has covered this many requests.
-    pub(crate) fn reported(&self, in_flight: u32) {
-        let mut state = self.0.lock();
-        state.level = state.level.min(in_flight);
+    /// Records the load at a regular report. Once the load has fallen, a lower peak counts as a new burst.
+    pub(crate) fn note_tick(&self, in_flight: u32) {
+        let mut state = self.state.lock();
+        state.reported_in_flight = state.reported_in_flight.min(in_flight);
     }
 }
 
-/// The concurrency that the existing pods can take; infinite where no more pods would start.
+/// The load that the existing pods can take.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Capacity(f64);
+pub(crate) struct Capacity {
+    /// The number of concurrent requests. It is infinite if a burst would start no more pods.
+    concurrency: f64,
+}
 
 impl Capacity {
-    /// `pods` counts the starting and the ready ones.
+    /// Returns the capacity of `pods` pods, of which `ready` are ready and the others are starting.
     pub(crate) fn new(pods: u32, ready: u32, spec: &ServiceSpec) -> Capacity {
-        let bound = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
-        let can_grow = bound == 0 || pods < bound;
+        let max_pods = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
+        let can_grow = max_pods == 0 || pods < max_pods;
         if spec.scale.metric != Metric::Concurrency || !can_grow {
-            return Capacity(f64::INFINITY);
+            return Capacity { concurrency: f64::INFINITY };
         }
-        Capacity(burst_threshold(&spec.scale, pods, ready))
+        Capacity { concurrency: burst_threshold(&spec.scale, pods, ready) }
     }
 }
 
@@ -96,11 +107,11 @@ mod tests {
         let burst = Burst::default();
         let capacity = Capacity::new(1, 0, &spec(1.0, 0));
         assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
-        burst.announced(6);
+        burst.note_early_report(6);
         burst.finish();
         assert!(!burst.begins(6, capacity) && burst.begins(7, capacity));
         burst.finish();
-        burst.reported(2);
+        burst.note_tick(2);
         assert!(burst.begins(5, capacity), "it was lower in between");
     }
 }

@@ -1,4 +1,4 @@
-//! A pod's recent failures, and whose sidecar it has.
+//! What the activator knows about a pod: which sidecar it has, and how many times in a row it has failed.
 
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
@@ -7,85 +7,102 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct Condition {
-    /// Failures since the last response.
+    /// The number of failures since the pod's last response.
     failures: AtomicU32,
-    ours: AtomicBool,
-    /// The address leads to many pods, so one response does not describe them all.
-    many: bool,
-    /// The address is the app's own.
-    no_sidecar: bool,
+    /// Whether the sidecar is known to be Zeroscale's, rather than Knative's.
+    has_zeroscale_sidecar: AtomicBool,
+    endpoint: Endpoint,
+}
+
+/// What listens at a pod's address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Endpoint {
+    Sidecar,
+    /// The app itself, without a sidecar.
+    App,
+    /// A Service, which leads to the sidecars of many pods.
+    ClusterIp,
 }
 
 impl Condition {
-    /// Of a pod that has not failed yet.
-    pub(crate) fn new(is_ours: bool) -> Condition {
-        Condition { failures: AtomicU32::new(0), ours: AtomicBool::new(is_ours), many: false, no_sidecar: false }
+    /// Returns the initial state of a pod that is known to have Zeroscale's sidecar.
+    pub(crate) fn with_zeroscale_sidecar() -> Condition {
+        Condition { has_zeroscale_sidecar: AtomicBool::new(true), ..Condition::new(Endpoint::Sidecar) }
     }
 
-    /// Of an address that many pods are behind.
-    pub(crate) fn of_many() -> Condition {
-        Condition { many: true, ..Condition::new(false) }
+    /// Returns the initial state of a pod whose sidecar a probe has yet to identify.
+    pub(crate) fn with_unknown_sidecar() -> Condition {
+        Condition::new(Endpoint::Sidecar)
     }
 
-    /// Of a pod that the platform knows to have our sidecar, or none at all.
-    pub(crate) fn with_sidecar(injected: bool) -> Condition {
-        Condition { no_sidecar: !injected, ..Condition::new(injected) }
+    /// Returns the initial state of a pod whose app gets the requests directly.
+    pub(crate) fn without_sidecar() -> Condition {
+        Condition::new(Endpoint::App)
     }
 
-    /// Only a sidecar responds to our probes and restores `Host`.
+    /// Returns the initial state of a cluster IP that stands for all of a revision's pods.
+    pub(crate) fn for_cluster_ip() -> Condition {
+        Condition::new(Endpoint::ClusterIp)
+    }
+
+    fn new(endpoint: Endpoint) -> Condition {
+        Condition { failures: AtomicU32::new(0), has_zeroscale_sidecar: AtomicBool::new(false), endpoint }
+    }
+
+    /// Returns whether the pod has any sidecar. Only a sidecar responds to probes and restores the `Host` header.
     pub(crate) fn has_sidecar(&self) -> bool {
-        !self.no_sidecar
+        self.endpoint != Endpoint::App
     }
 
-    /// True of an address that many pods are behind.
-    pub(crate) fn is_of_many(&self) -> bool {
-        self.many
+    /// Returns whether the pod has Zeroscale's sidecar, which alone understands offers.
+    pub(crate) fn has_zeroscale_sidecar(&self) -> bool {
+        self.has_zeroscale_sidecar.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the address leads to many pods.
+    pub(crate) fn is_cluster_ip(&self) -> bool {
+        self.endpoint == Endpoint::ClusterIp
+    }
+
+    /// Learns from the headers of a probe response whether the sidecar is Zeroscale's. Returns true if that changed.
+    pub(crate) fn identify_sidecar(&self, fields: &http::HeaderMap) -> bool {
+        // Behind a cluster IP, one pod's response says nothing about the other pods.
+        let is_zeroscale = fields.contains_key(headers::PROXY) && !self.is_cluster_ip();
+        let was_zeroscale = self.has_zeroscale_sidecar.swap(is_zeroscale, Ordering::Relaxed);
+        was_zeroscale != is_zeroscale
     }
 
     /// Resets the failure count.
-    pub(crate) fn succeeded(&self) {
+    pub(crate) fn record_success(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
         }
     }
 
-    /// Counts a failure, and returns the number in a row.
-    pub(crate) fn failed(&self) -> u32 {
+    /// Counts a failure, and returns the new number of consecutive failures.
+    pub(crate) fn record_failure(&self) -> u32 {
         self.failures.fetch_add(1, Ordering::Relaxed).saturating_add(1)
     }
 
-    /// How many times in a row it has failed.
+    /// Returns the number of consecutive failures.
     pub(crate) fn failures(&self) -> u32 {
         self.failures.load(Ordering::Relaxed)
     }
 
-    /// Learns from a probe response whether the sidecar is ours; true if that changed.
-    pub(crate) fn identify(&self, fields: &http::HeaderMap) -> bool {
-        let is_ours = fields.contains_key(headers::PROXY) && !self.many;
-        self.ours.swap(is_ours, Ordering::Relaxed) != is_ours
-    }
-
-    /// Only our sidecar understands offers.
-    pub(crate) fn is_ours(&self) -> bool {
-        self.ours.load(Ordering::Relaxed)
-    }
-
-    /// The failure that a sidecar's response reports; `None` for an app's response.
-    pub(crate) fn failure_in(&self, fields: &http::HeaderMap) -> Option<FailureKind> {
-        if !self.is_ours() {
+    /// Returns the failure that the sidecar reports in these response headers, or `None` for a response of the app.
+    pub(crate) fn reported_failure(&self, fields: &http::HeaderMap) -> Option<FailureKind> {
+        if !self.has_zeroscale_sidecar() {
             return None;
         }
-        // Our sidecar strips this header from the app's responses, so it can be trusted.
-        let code = fields.get(headers::REASON)?.as_bytes();
-        let is = |reason: ReasonCode| code == reason.name().as_bytes();
-        if is(ReasonCode::ResetBeforeAnswer) {
-            Some(FailureKind::Reset)
-        } else if is(ReasonCode::FirstByteTimeout) || is(ReasonCode::TotalTimeout) || is(ReasonCode::IdleTimeout) {
-            Some(FailureKind::Late)
-        } else if is(ReasonCode::ConnectFailed) {
-            Some(FailureKind::Unreachable)
-        } else {
-            None
+        // Zeroscale's sidecar strips this header from the app's responses, so the header can be trusted.
+        let reason = fields.get(headers::REASON)?;
+        match ReasonCode::from_name(reason.as_bytes())? {
+            ReasonCode::ResetBeforeAnswer => Some(FailureKind::Reset),
+            ReasonCode::FirstByteTimeout | ReasonCode::TotalTimeout | ReasonCode::IdleTimeout => {
+                Some(FailureKind::Late)
+            }
+            ReasonCode::ConnectFailed => Some(FailureKind::Unreachable),
+            _ => None,
         }
     }
 }

@@ -1,5 +1,7 @@
-//! Mesh passthrough: the request names the private Service as its host, and a header makes the mesh keep
-//! the pod address that we dialled.
+//! Mesh passthrough, which lets the activator choose the pod inside a service mesh.
+//!
+//! The request names the private Service as its host, and a header tells the mesh to keep the pod address that the
+//! activator has connected to.
 
 use http::header::HeaderValue;
 use http::request::Parts;
@@ -8,12 +10,12 @@ use http_proxy::message::target;
 use model::revision::RevisionId;
 use policy::discovery::names::passthrough_host;
 
-/// Marks a request to a pod of this revision.
+/// Sets the host and the passthrough header of a request to one of this revision's pods.
 pub(crate) fn mark(parts: &mut Parts, revision: &RevisionId) {
     let host = passthrough_host(&revision.name, &revision.namespace);
     if let Ok(host) = HeaderValue::from_str(&host) {
         target::to_host(parts, host);
     }
-    // Appended beside a client's value, as in Knative.
+    // A value that the client has sent stays beside this one, as in Knative.
     parts.headers.append(PASSTHROUGH, HeaderValue::from_static("true"));
 }

@@ -1,5 +1,7 @@
-//! Plain upstreams: backends that we do not scale. Each is a [`Revision`] with no
-//! limit, sidecars or load reports, so that it shares balancing, retries and ejection.
+//! Plain upstreams: backends that Zeroscale does not scale.
+//!
+//! A plain upstream is a [`Revision`] without a concurrency limit, sidecars or load reports. It therefore uses the same
+//! code for load balancing, retries and ejection.
 
 use super::Revision;
 use super::condition::Condition;
@@ -8,40 +10,48 @@ use model::moment::Moment;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::{ServiceSpec, ServiceView};
 use model::world::{Path, Protocol};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 /// How long a request waits while every endpoint is ejected.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
-/// How long a request waits for the last endpoint to accept a connection: nginx's connect timeout.
+/// How long a request waits for the only usable endpoint to accept a connection. This is nginx's connect timeout.
 const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(60);
-/// The only default timeout, so that streams may last.
+/// The only timeout that applies by default, so that long streams are not cut off.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Only the limit and the timeouts are ever read.
+/// The view from which every plain upstream is created. Only its concurrency limit and its timeouts are read.
 static VIEW: LazyLock<ServiceView> = LazyLock::new(|| {
     let timeouts = Timeouts { total: NO_LIMIT, response_start: None, idle: Some(IDLE_TIMEOUT), upgrade: None };
     let spec = ServiceSpec { timeouts, ..ServiceSpec::named("") };
     ServiceView { path: Path::Direct, ..ServiceView::new(Arc::new(spec), Moment::default()) }
 });
 
+/// Creates a plain upstream, with the caller's constructor of revisions.
 pub(crate) fn create(
     name: &Arc<str>,
     protocol: Protocol,
-    new: impl FnOnce(RevisionId, &ServiceView) -> Revision,
+    new_revision: impl FnOnce(RevisionId, &ServiceView) -> Revision,
 ) -> Revision {
-    Revision { plain: Some(protocol), ..new(RevisionId::new("upstream", name.clone()), &VIEW) }
+    let id = RevisionId::new("upstream", name.clone());
+    Revision { plain: Some(protocol), ..new_revision(id, &VIEW) }
 }
 
-/// Whether a request that has `waited` tries again after a connect timeout, and the endpoint stays in use. Its listen
-/// backlog may only be full, and without another endpoint the request would fail.
-pub(crate) fn holds(upstream: &Revision, waited: Duration) -> bool {
-    upstream.plain.is_some() && upstream.pods.not_ejected() == 1 && waited < BACKLOG_WAIT_MAX
+/// Returns whether a request retries the same endpoint after a connect timeout, instead of ejecting the endpoint.
+///
+/// This applies to the last usable endpoint of a plain upstream. Its listen backlog may merely be full, and without
+/// another endpoint the request would fail.
+pub(crate) fn retries_connect_timeout(upstream: &Revision, waited: Duration) -> bool {
+    upstream.is_plain() && upstream.pods.count_not_ejected() == 1 && waited < BACKLOG_WAIT_MAX
 }
 
+/// Replaces the endpoints of a plain upstream.
 pub(crate) fn set_endpoints(upstream: &Revision, endpoints: &[SocketAddr]) {
-    let pod = |address: &SocketAddr| Pod::new(address.to_string().into(), *address, Condition::with_sidecar(false));
-    let unique = std::collections::BTreeSet::from_iter(endpoints);
-    upstream.pods.choose(unique.into_iter().map(pod).collect(), None);
+    let pods = BTreeSet::from_iter(endpoints)
+        .into_iter()
+        .map(|address| Pod::new(address.to_string().into(), *address, Condition::without_sidecar()))
+        .collect();
+    upstream.pods.set_active(pods, None);
 }

@@ -1,4 +1,8 @@
-//! A revision's pods: those that get requests, and removed ones that still serve some.
+//! A revision's pods, kept in step with its limiter, which knows each pod only by a [`PodKey`].
+//!
+//! A pod is *active* while it may get new requests, although an ejection suspends it for a time. A pod that is removed
+//! with requests in flight is *draining*. If a draining pod becomes active again, it keeps its key, so those requests
+//! still count against its concurrency limit.
 
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
@@ -16,20 +20,27 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// A pod, or all pods behind one address.
+/// A pod, or a cluster IP that stands for all pods.
 pub(crate) struct Pod {
     pub(crate) name: PodName,
     pub(crate) address: SocketAddr,
     /// The address as a `Host` value.
     pub(crate) host: Box<str>,
     pub(crate) condition: Condition,
-    /// What its sidecar demands with internal headers.
+    /// The secret that the sidecar requires of a request with internal headers.
     pub(crate) secret: Option<Secret>,
-    /// Those of its abandoned requests that no sidecar holds.
+    /// The abandoned requests whose slots the activator keeps, because no sidecar does.
     pub(crate) abandoned: Abandoned,
 }
 
-type Identity = (PodName, SocketAddr, Option<Secret>);
+/// What tells one pod from another. The secret is needed because a StatefulSet's new pod may have the name and the
+/// address of the old one.
+#[derive(PartialEq, Eq, Hash)]
+struct Identity {
+    name: PodName,
+    address: SocketAddr,
+    secret: Option<Secret>,
+}
 
 impl Pod {
     pub(crate) fn new(name: PodName, address: SocketAddr, condition: Condition) -> Arc<Pod> {
@@ -52,25 +63,24 @@ impl Pod {
         })
     }
 
-    /// Another port of the same pod, which leads past its sidecar.
+    /// Returns the same pod at a port of its app, which bypasses the sidecar.
     pub(crate) fn app_at(&self, port: u16) -> Arc<Pod> {
         let address = SocketAddr::new(self.address.ip(), port);
         Arc::new(Pod {
             name: self.name.clone(),
             address,
             host: address.to_string().into(),
-            condition: Condition::with_sidecar(false),
+            condition: Condition::without_sidecar(),
             secret: None,
             abandoned: self.abandoned.clone(),
         })
     }
 
-    /// A StatefulSet's new pod may have the name and the address of the old one.
     fn identity(&self) -> Identity {
-        (self.name.clone(), self.address, self.secret.clone())
+        Identity { name: self.name.clone(), address: self.address, secret: self.secret.clone() }
     }
 
-    /// Adds the secret to a request for its sidecar.
+    /// Adds the pod's secret to the headers of a request for its sidecar.
     pub(crate) fn authorize(&self, fields: &mut HeaderMap) {
         if let Some(secret) = &self.secret {
             fields.insert(SECRET, secret.value().clone());
@@ -82,259 +92,308 @@ impl Pod {
 pub(crate) struct Ejected {
     pub(crate) key: PodKey,
     pub(crate) pod: Arc<Pod>,
-    /// The pause before the first probe.
-    pub(crate) rest: Duration,
-    /// Set if too many pods are out already: it is restored after this long anyway.
-    pub(crate) longest: Option<Duration>,
+    /// The delay before the first probe.
+    pub(crate) backoff: Duration,
+    /// The time after which the pod is restored even without a probe. It is set if too many pods are ejected already.
+    pub(crate) max_pause: Option<Duration>,
 }
 
 pub(crate) struct Pods {
     limiter: Limiter,
     /// The revision's number, which makes pod keys unique in the process.
-    number: u64,
+    revision_number: u64,
     retirement: Arc<Retirement>,
     state: RwLock<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// Sorted by key.
-    chosen: Vec<Chosen>,
-    /// Removed pods that may still serve requests.
-    departed: BTreeMap<PodKey, Arc<Pod>>,
-    /// The chosen ones, in the order in which they are chosen from.
+    /// The active pods, sorted by key.
+    active: Vec<ActivePod>,
+    /// The removed pods that may still serve requests.
+    draining: BTreeMap<PodKey, Arc<Pod>>,
+    /// The keys of the active pods, in order of preference.
     order: Vec<PodKey>,
     /// The concurrency limit of each pod.
     limit: Option<u32>,
-    /// The revision is retired, and takes no more pods.
-    retired: bool,
-    /// The hash ring of `chosen`, built when affinity first needs it.
+    /// Whether the revision is retired, and so takes no more pods.
+    is_retired: bool,
+    /// The hash ring of the active pods, built when session affinity first needs it.
     ring: OnceLock<Box<Continuum>>,
 }
 
-/// A pod that may be chosen.
-struct Chosen {
+struct ActivePod {
     key: PodKey,
     pod: Arc<Pod>,
-    /// A task probes it until it can be restored.
-    ejected: bool,
-    /// A task polls it for a free slot.
-    watched: bool,
+    /// Whether a task is probing the pod in order to restore it.
+    is_ejected: bool,
+    /// Whether a task is polling the pod for a free slot.
+    is_polled: bool,
+}
+
+/// What the limiter has yet to learn of a new list of pods.
+struct Changes {
+    /// The keys of the listed pods, in order of preference.
+    order: Vec<PodKey>,
+    /// The pods that need the concurrency limit set.
+    to_resize: Vec<PodKey>,
+    /// The active pods that are no longer listed.
+    to_remove: Vec<PodKey>,
 }
 
 impl State {
-    fn place(&self, key: PodKey) -> Result<usize, usize> {
-        self.chosen.binary_search_by_key(&key, |chosen| chosen.key)
+    /// Returns the pod's index in `active`, or else the index at which to insert it.
+    fn search(&self, key: PodKey) -> Result<usize, usize> {
+        self.active.binary_search_by_key(&key, |active| active.key)
     }
 
-    fn get(&self, key: PodKey) -> Option<&Chosen> {
-        self.chosen.get(self.place(key).ok()?)
+    fn get(&self, key: PodKey) -> Option<&ActivePod> {
+        let index = self.search(key).ok()?;
+        self.active.get(index)
     }
 
-    fn get_mut(&mut self, key: PodKey) -> Option<&mut Chosen> {
-        let place = self.place(key).ok()?;
-        self.chosen.get_mut(place)
+    fn get_mut(&mut self, key: PodKey) -> Option<&mut ActivePod> {
+        let index = self.search(key).ok()?;
+        self.active.get_mut(index)
     }
 
     fn insert(&mut self, key: PodKey, pod: Arc<Pod>) {
-        let (Ok(place) | Err(place)) = self.place(key);
+        let (Ok(index) | Err(index)) = self.search(key);
         self.ring.take();
-        self.chosen.insert(place, Chosen { key, pod, ejected: false, watched: false });
+        self.active.insert(index, ActivePod { key, pod, is_ejected: false, is_polled: false });
     }
 
     fn remove(&mut self, key: PodKey) {
         self.ring.take();
-        self.chosen.retain(|chosen| chosen.key != key);
+        self.active.retain(|active| active.key != key);
     }
-}
 
-fn keys<'a>(pods: impl Iterator<Item = (PodKey, &'a Arc<Pod>)>) -> HashMap<Identity, PodKey> {
-    pods.map(|(key, pod)| (pod.identity(), key)).collect()
+    fn active_keys(&self) -> HashMap<Identity, PodKey> {
+        self.active.iter().map(|active| (active.pod.identity(), active.key)).collect()
+    }
+
+    fn draining_keys(&self) -> HashMap<Identity, PodKey> {
+        self.draining.iter().map(|(key, pod)| (pod.identity(), *key)).collect()
+    }
 }
 
 impl Pods {
-    pub(crate) fn new(limiter: Limiter, number: u64, retirement: Arc<Retirement>) -> Pods {
-        Pods { limiter, number, retirement, state: RwLock::default() }
+    pub(crate) fn new(limiter: Limiter, revision_number: u64, retirement: Arc<Retirement>) -> Pods {
+        Pods { limiter, revision_number, retirement, state: RwLock::default() }
     }
 
-    /// Sets the pods, in order of preference, and their concurrency limit. Known and returning pods keep
-    /// their counts. New pods are added first, so that a replacement never looks like zero.
-    pub(crate) fn choose(&self, wanted: Vec<Arc<Pod>>, limit: Option<u32>) {
-        let mut order = Vec::with_capacity(wanted.len());
-        let (gone, resized) = {
-            let mut state = self.state.write();
-            if state.retired {
-                return;
-            }
-            self.forget_idle(&mut state);
-            let mut chosen = keys(state.chosen.iter().map(|chosen| (chosen.key, &chosen.pod)));
-            let departed = keys(state.departed.iter().map(|(key, pod)| (*key, pod)));
-            let mut new = Vec::new();
-            for pod in wanted {
-                let identity = pod.identity();
-                let key = chosen.remove(&identity).unwrap_or_else(|| {
-                    let key = self.add(&mut state, pod, departed.get(&identity).copied());
-                    new.push(key);
-                    key
-                });
-                order.push(key);
-            }
-            let gone: Vec<PodKey> = chosen.into_values().collect();
-            let limit_changed = std::mem::replace(&mut state.limit, limit) != limit;
-            if !limit_changed && order == state.order {
-                return;
-            }
-            state.order.clone_from(&order);
-            (gone, if limit_changed { order.clone() } else { new })
-        };
+    /// Sets the active pods, in order of preference, and the concurrency limit of each.
+    ///
+    /// New pods are added before old pods are removed, so that the revision never seems to be at zero in between.
+    pub(crate) fn set_active(&self, pods: Vec<Arc<Pod>>, limit: Option<u32>) {
+        let Some(Changes { order, to_resize, to_remove }) = self.add_missing(pods, limit) else { return };
         self.limiter.update(|admission, woken| {
             admission.arrange(&order);
-            resized.into_iter().for_each(|key| admission.resize_pod(key, limit, woken));
+            for key in to_resize {
+                admission.resize_pod(key, limit, woken);
+            }
         });
-        gone.into_iter().for_each(|key| self.remove(key));
+        for key in to_remove {
+            self.remove(key);
+        }
     }
 
-    /// Adds a pod without slots, so that no request is granted one before its address is stored.
-    fn add(&self, state: &mut State, pod: Arc<Pod>, before: Option<PodKey>) -> PodKey {
-        let back =
-            before.filter(|&key| self.limiter.update(|admission, woken| admission.restore_pod(key, Some(0), woken)));
-        let key = match back {
-            Some(key) => {
-                state.departed.remove(&key);
-                self.retirement.end(self.number, key);
-                key
+    /// Adds those of `pods` that are not active yet, and stores their order and the limit. Returns `None` if nothing
+    /// has changed.
+    fn add_missing(&self, pods: Vec<Arc<Pod>>, limit: Option<u32>) -> Option<Changes> {
+        let mut order = Vec::with_capacity(pods.len());
+        let mut state = self.state.write();
+        if state.is_retired {
+            return None;
+        }
+        self.forget_drained(&mut state);
+        let mut unmatched = state.active_keys();
+        let draining = state.draining_keys();
+        let mut added = Vec::new();
+        for pod in pods {
+            let identity = pod.identity();
+            if let Some(key) = unmatched.remove(&identity) {
+                order.push(key);
+                continue;
             }
-            None => self.limiter.update(|admission, woken| admission.add_pod(Some(0), woken)),
-        };
+            let key = self.add(&mut state, pod, draining.get(&identity).copied());
+            added.push(key);
+            order.push(key);
+        }
+
+        let limit_changed = state.limit != limit;
+        if !limit_changed && order == state.order {
+            return None;
+        }
+        state.limit = limit;
+        state.order.clone_from(&order);
+        let to_resize = if limit_changed { order.clone() } else { added };
+        Some(Changes { order, to_resize, to_remove: unmatched.into_values().collect() })
+    }
+
+    /// Activates a pod, under its `draining_key` if the limiter still has that key.
+    ///
+    /// The pod starts without slots, so that no request is granted one before the pod's address is stored.
+    fn add(&self, state: &mut State, pod: Arc<Pod>, draining_key: Option<PodKey>) -> PodKey {
+        if let Some(key) = draining_key
+            && self.limiter.update(|admission, woken| admission.restore_pod(key, Some(0), woken))
+        {
+            state.draining.remove(&key);
+            self.retirement.end(self.revision_number, key);
+            state.insert(key, pod);
+            return key;
+        }
+        let key = self.limiter.update(|admission, woken| admission.add_pod(Some(0), woken));
         state.insert(key, pod);
         key
     }
 
-    fn forget_idle(&self, state: &mut State) {
-        if !state.departed.is_empty() {
-            self.limiter.read(|admission| state.departed.retain(|key, _| admission.holds(*key)));
+    /// Drops the draining pods whose last request has ended.
+    fn forget_drained(&self, state: &mut State) {
+        if !state.draining.is_empty() {
+            self.limiter.read(|admission| state.draining.retain(|key, _| admission.holds(*key)));
         }
     }
 
+    /// Removes an active pod, which then drains if it has requests in flight.
     fn remove(&self, key: PodKey) {
         let Some(pod) = self.get(key) else { return };
-        self.retirement.begin(self.number, key, pod.name.clone());
-        let idle = self.limiter.update(|admission, _| admission.remove_pod(key));
+        self.retirement.begin(self.revision_number, key, pod.name.clone());
+        let is_idle = self.limiter.update(|admission, _| admission.remove_pod(key));
         let mut state = self.state.write();
         state.remove(key);
-        if idle {
+        if is_idle {
             drop(state);
-            self.retirement.end(self.number, key);
+            self.retirement.end(self.revision_number, key);
         } else {
-            state.departed.insert(key, pod);
+            state.draining.insert(key, pod);
         }
     }
 
-    /// Removes all pods for good.
+    /// Removes all pods, and accepts no new ones.
     pub(crate) fn retire(&self) {
-        let pods: Vec<PodKey> = {
+        let keys: Vec<PodKey> = {
             let mut state = self.state.write();
-            state.retired = true;
-            state.chosen.iter().map(|chosen| chosen.key).collect()
+            state.is_retired = true;
+            state.active.iter().map(|active| active.key).collect()
         };
-        pods.into_iter().for_each(|key| self.remove(key));
+        for key in keys {
+            self.remove(key);
+        }
     }
 
-    /// True while none may be chosen.
+    /// Returns whether no pod is active.
     pub(crate) fn is_empty(&self) -> bool {
-        self.state.read().chosen.is_empty()
+        self.state.read().active.is_empty()
     }
 
-    /// One that may be chosen.
+    /// Returns the pod with this key, if it is active.
     pub(crate) fn get(&self, key: PodKey) -> Option<Arc<Pod>> {
-        self.state.read().get(key).map(|chosen| chosen.pod.clone())
+        self.state.read().get(key).map(|active| active.pod.clone())
     }
 
-    /// The pod for an affinity key. It depends only on the pods' addresses, so all activators agree.
-    pub(crate) fn for_key(&self, key: &[u8]) -> Option<PodKey> {
+    /// Returns the pod for an affinity key. The choice depends only on the pods' addresses, so all activators agree.
+    pub(crate) fn for_affinity(&self, affinity_key: &[u8]) -> Option<PodKey> {
         let state = self.state.read();
         let ring = state.ring.get_or_init(|| {
-            let buckets: Vec<_> = state.chosen.iter().map(|chosen| Bucket::new(chosen.pod.address, 1)).collect();
+            let buckets: Vec<_> = state.active.iter().map(|active| Bucket::new(active.pod.address, 1)).collect();
             Box::new(Continuum::new(&buckets))
         });
-        let address = ring.node(key)?;
-        state.chosen.iter().find(|chosen| chosen.pod.address == address).map(|chosen| chosen.key)
+        let address = ring.node(affinity_key)?;
+        state.active.iter().find(|active| active.pod.address == address).map(|active| active.key)
     }
 
-    /// Suspends a failed pod as far as [`policy::admission::eject`] allows, and returns it if the caller is to
-    /// start probing it. `failures` gives the count in a row, this failure included.
-    pub(crate) fn eject(&self, key: PodKey, kind: FailureKind, failures: fn(&Condition) -> u32) -> Option<Ejected> {
+    /// Suspends a failed pod as far as [`policy::admission::eject`] allows. Returns the pod if the caller must start
+    /// probing it.
+    ///
+    /// `count_failures` returns the number of consecutive failures including this one. It is
+    /// [`Condition::record_failure`] for a new failure, and [`Condition::failures`] for one that is counted already.
+    pub(crate) fn eject(
+        &self,
+        key: PodKey,
+        kind: FailureKind,
+        count_failures: fn(&Condition) -> u32,
+    ) -> Option<Ejected> {
         let mut state = self.state.write();
-        let chosen = state.get_mut(key)?;
-        let failures = failures(&chosen.pod.condition);
-        if chosen.ejected {
+        let active = state.get_mut(key)?;
+        let failures = count_failures(&active.pod.condition);
+        if active.is_ejected {
             return None;
         }
-        // A handback has suspended it already.
-        let (out, longest) = self.limiter.update(|admission, _| {
+        let backoff = eject::backoff(kind, failures);
+        let ejected = self.limiter.update(|admission, _| {
+            // A handback may have suspended the pod already.
             if admission.eject_pod(key, kind) || admission.is_suspended(key) {
-                return (true, None);
+                return Some(Ejected { key, pod: active.pod.clone(), backoff, max_pause: None });
             }
-            // If several pods share the address, one failure does not condemn the others.
-            let longest = if chosen.pod.condition.is_of_many() { None } else { eject::pause(kind, failures) };
-            if longest.is_some() {
-                admission.suspend_pod(key);
+            // Too many pods are ejected, so this pod can at most be paused. A cluster IP is not paused, because one
+            // pod's failure says nothing about the others behind it.
+            if active.pod.condition.is_cluster_ip() {
+                return None;
             }
-            (false, longest)
+            let max_pause = eject::pause(kind, failures)?;
+            admission.suspend_pod(key);
+            Some(Ejected { key, pod: active.pod.clone(), backoff, max_pause: Some(max_pause) })
         });
-        chosen.ejected = out || longest.is_some();
-        chosen.ejected.then(|| Ejected { key, pod: chosen.pod.clone(), rest: eject::backoff(kind, failures), longest })
+        active.is_ejected = ejected.is_some();
+        ejected
     }
 
-    /// The names of the pods that are out for failed connections or for their responses.
+    /// Returns the names of the pods that are ejected, whether for failed requests or for server errors.
     pub(crate) fn ejected(&self) -> Vec<String> {
         let state = self.state.read();
         self.limiter.read(|admission| {
-            let out = state.chosen.iter().filter(|chosen| chosen.ejected || admission.is_ejected(chosen.key));
-            out.map(|chosen| chosen.pod.name.to_string()).collect()
+            let ejected = state.active.iter().filter(|active| active.is_ejected || admission.is_ejected(active.key));
+            ejected.map(|active| active.pod.name.to_string()).collect()
         })
     }
 
-    pub(crate) fn not_ejected(&self) -> usize {
-        self.state.read().chosen.iter().filter(|chosen| !chosen.ejected).count()
+    pub(crate) fn count_not_ejected(&self) -> usize {
+        self.state.read().active.iter().filter(|active| !active.is_ejected).count()
     }
 
-    /// Ends [`Pods::eject`].
+    /// Lets an ejected pod take requests again.
     pub(crate) fn restore(&self, key: PodKey) {
-        // Resumed under the lock, so that it cannot undo a newer ejection.
+        // The lock is held until the limiter has resumed the pod, so that a newer ejection cannot be undone.
         let mut state = self.state.write();
-        if let Some(chosen) = state.get_mut(key) {
-            chosen.ejected = false;
+        if let Some(active) = state.get_mut(key) {
+            active.is_ejected = false;
         }
         self.limiter.update(|admission, woken| admission.resume_pod(key, woken));
     }
 
-    /// The full pods that queued requests wait for and that the caller is now to poll.
-    pub(crate) fn begin_watch(&self) -> Vec<(PodKey, Arc<Pod>)> {
-        let full: Vec<PodKey> = {
+    /// Returns the full pods that queued requests wait for and that no task polls yet. The caller must poll them for
+    /// free slots.
+    pub(crate) fn begin_polling(&self) -> Vec<(PodKey, Arc<Pod>)> {
+        let full_pods: Vec<PodKey> = {
             let state = self.state.read();
-            let unwatched = state.chosen.iter().filter(|chosen| !chosen.watched).map(|chosen| chosen.key);
-            self.limiter.read(|admission| unwatched.filter(|key| admission.is_worth_asking(*key)).collect())
+            let unpolled = state.active.iter().filter(|active| !active.is_polled).map(|active| active.key);
+            self.limiter.read(|admission| unpolled.filter(|key| admission.is_worth_asking(*key)).collect())
         };
-        if full.is_empty() {
+        if full_pods.is_empty() {
             return Vec::new();
         }
         let mut state = self.state.write();
-        let mut begin = |key: PodKey| {
-            let chosen = state.get_mut(key).filter(|chosen| !chosen.watched)?;
-            chosen.watched = true;
-            Some((key, chosen.pod.clone()))
-        };
-        full.into_iter().filter_map(&mut begin).collect()
+        let mut to_poll = Vec::new();
+        for key in full_pods {
+            // Another request may have begun polling the pod while the lock was released.
+            if let Some(active) = state.get_mut(key)
+                && !active.is_polled
+            {
+                active.is_polled = true;
+                to_poll.push((key, active.pod.clone()));
+            }
+        }
+        to_poll
     }
 
-    /// Whether to go on polling. If not, the next queued request may start again.
-    pub(crate) fn watch_on(&self, key: PodKey) -> bool {
+    /// Returns whether the caller must poll the pod again. If not, the next queued request may begin a new poll.
+    pub(crate) fn continue_polling(&self, key: PodKey) -> bool {
         let mut state = self.state.write();
-        let Some(chosen) = state.get_mut(key) else { return false };
-        // Checked under the lock, so that a request queued meanwhile is not missed.
-        chosen.watched = self.limiter.read(|admission| admission.is_worth_asking(key));
-        chosen.watched
+        let Some(active) = state.get_mut(key) else { return false };
+        // The limiter is read under the lock, so that a request which is queued meanwhile is not missed.
+        active.is_polled = self.limiter.read(|admission| admission.is_worth_asking(key));
+        active.is_polled
     }
 }
 
@@ -365,8 +424,8 @@ mod tests {
     impl Bench {
         fn choose(&self, names: &[&str], limit: u32) {
             let address = |name: &str| SocketAddr::from(([127, 0, 0, 1], u16::from(name.as_bytes()[0])));
-            let pod = |name: &&str| Pod::new((*name).into(), address(name), Condition::new(true));
-            self.pods.choose(names.iter().map(pod).collect(), Some(limit));
+            let pod = |name: &&str| Pod::new((*name).into(), address(name), Condition::with_zeroscale_sidecar());
+            self.pods.set_active(names.iter().map(pod).collect(), Some(limit));
         }
 
         fn go(&self) -> (Permit, String) {
@@ -416,12 +475,12 @@ mod tests {
         let first = bench.go().0;
         bench.choose(&["c"], 1);
         let state = bench.pods.state.read();
-        assert_eq!((state.chosen.len(), state.departed.len()), (1, 1));
+        assert_eq!((state.active.len(), state.draining.len()), (1, 1));
         drop(state);
         drop(first);
         assert!(bench.holding.borrow().pods.is_empty());
         bench.choose(&["c", "a"], 1);
-        assert_eq!(bench.pods.state.read().departed.len(), 0);
+        assert_eq!(bench.pods.state.read().draining.len(), 0);
         bench.pods.retire();
         bench.choose(&["a"], 1);
         assert!(bench.pods.is_empty(), "nothing comes after the end");
@@ -432,13 +491,13 @@ mod tests {
         let bench = bench();
         bench.choose(&["a"], 1);
         let key = bench.go().0.pod();
-        let rest = |kind, failures| bench.pods.eject(key, kind, failures).map(|ejected| ejected.rest);
-        assert_eq!(rest(FailureKind::Reset, Condition::failed), Some(Duration::ZERO));
+        let backoff = |kind, failures| bench.pods.eject(key, kind, failures).map(|ejected| ejected.backoff);
+        assert_eq!(backoff(FailureKind::Reset, Condition::record_failure), Some(Duration::ZERO));
         bench.pods.restore(key);
         // The pod is probed at once, as after a first failure.
-        assert_eq!(rest(FailureKind::Reset, Condition::failures), Some(Duration::ZERO));
-        assert_eq!(rest(FailureKind::Reset, Condition::failures), None, "it is watched");
+        assert_eq!(backoff(FailureKind::Reset, Condition::failures), Some(Duration::ZERO));
+        assert_eq!(backoff(FailureKind::Reset, Condition::failures), None, "it is watched");
         bench.pods.restore(key);
-        assert_ne!(rest(FailureKind::Unreachable, Condition::failed), Some(Duration::ZERO));
+        assert_ne!(backoff(FailureKind::Unreachable, Condition::record_failure), Some(Duration::ZERO));
     }
 }

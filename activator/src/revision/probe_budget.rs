@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Probes in flight that any revision may use.
+/// The number of probes in flight that all revisions share.
 const PROBES_MAX: usize = 192;
-/// More for revisions with under [`FEW`] in flight, so that unresponsive pods cannot starve them.
+/// Further probes for revisions with fewer than [`FEW`] in flight, so that another revision's unresponsive pods cannot
+/// starve them.
 const RESERVED: usize = 64;
 const FEW: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct ProbeBudget {
+    /// The number of pods that all revisions are probing.
     pods: AtomicUsize,
     permits: Arc<Semaphore>,
     reserved: Arc<Semaphore>,
@@ -19,15 +21,20 @@ pub(crate) struct ProbeBudget {
 
 impl ProbeBudget {
     pub(crate) fn new() -> Arc<ProbeBudget> {
-        let permits = |count| Arc::new(Semaphore::new(count));
-        Arc::new(ProbeBudget { pods: AtomicUsize::new(0), permits: permits(PROBES_MAX), reserved: permits(RESERVED) })
+        Arc::new(ProbeBudget {
+            pods: AtomicUsize::new(0),
+            permits: Arc::new(Semaphore::new(PROBES_MAX)),
+            reserved: Arc::new(Semaphore::new(RESERVED)),
+        })
     }
 
+    /// Returns a handle through which one revision uses the budget.
     pub(crate) fn member(self: &Arc<ProbeBudget>) -> Member {
         Member { budget: self.clone(), pods: AtomicUsize::new(0), in_flight: Arc::default() }
     }
 }
 
+/// Permission to send one probe. Dropping it returns it to the budget.
 #[derive(Debug)]
 pub(crate) struct ProbePermit {
     _permit: OwnedSemaphorePermit,
@@ -44,29 +51,35 @@ impl Drop for ProbePermit {
 #[derive(Debug)]
 pub(crate) struct Member {
     budget: Arc<ProbeBudget>,
+    /// The number of pods that this revision is probing.
     pods: AtomicUsize,
+    /// The number of this revision's probes in flight.
     in_flight: Arc<AtomicUsize>,
 }
 
 impl Member {
-    /// Sets how many pods it probes, and returns the total of all revisions.
+    /// Sets how many pods this revision is probing, and returns the total of all revisions.
     pub(crate) fn set_pods(&self, pods: usize) -> usize {
         let before = self.pods.swap(pods, Ordering::Relaxed);
-        // A decrease wraps around, and the addition wraps back.
+        // Wrapping arithmetic lets one atomic addition apply a decrease as well as an increase.
         let change = pods.wrapping_sub(before);
         self.budget.pods.fetch_add(change, Ordering::Relaxed).wrapping_add(change)
     }
 
-    /// `None` while the budget is used up.
+    /// Returns a permit, or `None` while the budget is used up.
     pub(crate) fn try_acquire(&self) -> Option<ProbePermit> {
-        let reserved = if self.has_few() { self.budget.reserved.clone().try_acquire_owned().ok() } else { None };
-        let permit = reserved.or_else(|| self.budget.permits.clone().try_acquire_owned().ok())?;
+        if self.may_use_reserve()
+            && let Ok(permit) = self.budget.reserved.clone().try_acquire_owned()
+        {
+            return Some(self.track(permit));
+        }
+        let permit = self.budget.permits.clone().try_acquire_owned().ok()?;
         Some(self.track(permit))
     }
 
     /// Waits for a permit, first come first served.
     pub(crate) async fn acquire(&self) -> Option<ProbePermit> {
-        let permit = if self.has_few() {
+        let permit = if self.may_use_reserve() {
             tokio::select! {
                 permit = self.budget.reserved.clone().acquire_owned() => permit,
                 permit = self.budget.permits.clone().acquire_owned() => permit,
@@ -77,7 +90,7 @@ impl Member {
         permit.ok().map(|permit| self.track(permit))
     }
 
-    fn has_few(&self) -> bool {
+    fn may_use_reserve(&self) -> bool {
         self.in_flight.load(Ordering::Relaxed) < FEW
     }
 

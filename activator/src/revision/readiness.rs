@@ -1,7 +1,10 @@
-//! Which of a revision's pods are ready and belong to this activator's share. [`policy::discovery::probing`]
-//! decides; the prober task sends the probes.
+//! Tracks which of a revision's pods are ready, and which of those belong to this activator's [`Share`].
 //!
-//! Locks are taken in this order: this one, the pods', the limiter's. None is held across an await.
+//! The platform's views and the results of probes go into a [`Watch`], which decides when to probe and which pods are
+//! healthy. The prober task asks [`Readiness::due_probes`] what to send. Whenever the healthy pods or this activator's
+//! position among the activators change, the share is computed again and passed to the caller's [`ShareCallback`].
+//!
+//! Locks are taken in this order: the readiness state, the pods, the limiter. No lock is held across an await.
 
 use crate::config::Cluster;
 use crate::revision::condition::Condition;
@@ -26,16 +29,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// Failed probes in a row after which a ready pod is reported.
+/// The number of consecutive failed probes after which a warning names a pod that the platform lists as ready.
 const WARN_AFTER_FAILURES: u32 = 10;
-/// Failed probes in a row after which a ready pod counts as unreachable. A probe that is dropped takes its whole timeout.
+/// The number of consecutive failed probes after which such a pod counts as unreachable. It is low, because a probe
+/// that the network drops takes its whole timeout.
 const UNREACHABLE_AFTER_FAILURES: u32 = 2;
 
-/// Receives the pods to send requests to, whenever they change. It is called
-/// under the lock, so that changes apply in order.
-pub(crate) trait Select: FnOnce(Share, &ServiceView) {}
+/// Receives the pods to send requests to, whenever they may have changed. It is called under the readiness lock, so
+/// that changes apply in order.
+pub(crate) trait ShareCallback: FnOnce(Share, &ServiceView) {}
 
-impl<F: FnOnce(Share, &ServiceView)> Select for F {}
+impl<F: FnOnce(Share, &ServiceView)> ShareCallback for F {}
 
 /// The outcome of a probe, and the response's headers.
 pub(crate) struct ProbeResult {
@@ -49,12 +53,13 @@ impl ProbeResult {
     }
 }
 
+/// The readiness of one revision's pods.
 pub(crate) struct Readiness {
     id: RevisionId,
     pub(crate) settings: Settings,
     compat: Compat,
-    /// The name for all pods behind the private Service's address.
-    service: PodName,
+    /// The name of the private Service, which serves as the pod name while requests go to its cluster IP.
+    service_name: PodName,
     pub(crate) budget: Member,
     state: Mutex<State>,
     /// Wakes the prober task.
@@ -62,32 +67,41 @@ pub(crate) struct Readiness {
 }
 
 struct State {
+    /// Schedules the probes, and decides which pods are healthy.
     watch: Watch,
-    seat: Seat,
+    /// Tracks this activator's position among the revision's activators.
+    position: Seat,
+    /// The platform's latest view.
     view: Option<Arc<ServiceView>>,
+    /// The addresses of the pods in that view, by their readiness according to the platform.
     listed: Listed,
+    /// The same pods, by address.
     known: KnownPods,
+    /// The healthy backends from which the current share was computed.
     backends: Backends,
+    /// The position from which the current share was computed.
     place: Place,
-    /// Something beside `backends` and `place` has changed.
-    stale: bool,
-    /// Pods that have been probed to learn whose sidecar they have.
+    /// Whether the share must be computed again even if `backends` and `place` are unchanged.
+    is_stale: bool,
+    /// The pods that have been probed to identify their sidecar.
     identified: BTreeSet<Destination>,
-    /// Consecutive failures of pods that the platform lists as ready.
+    /// The number of consecutive failed probes of each pod that the platform lists as ready.
     failed_probes: BTreeMap<Destination, u32>,
-    /// The platform says which pods have our sidecar.
+    /// Whether the platform says which pods have Zeroscale's sidecar, so that no probe needs to identify it.
     sidecars_known: bool,
-    ended: bool,
+    is_stopped: bool,
 }
 
 /// The probes to send now, and when to check again.
 #[derive(Default)]
-pub(crate) struct Due {
+pub(crate) struct DueProbes {
+    /// The readiness probes.
     pub(crate) probes: Vec<(Probe, ProbePermit)>,
+    /// The pods to probe only to identify their sidecar.
     pub(crate) unidentified: Vec<(Arc<Pod>, ProbePermit)>,
-    pub(crate) next: Option<Moment>,
-    /// More probes are due than the budget allows.
-    pub(crate) starved: bool,
+    pub(crate) next_check: Option<Moment>,
+    /// Whether more probes are due than the budget allows.
+    pub(crate) needs_permit: bool,
 }
 
 impl Readiness {
@@ -95,22 +109,22 @@ impl Readiness {
         let now = clock::now();
         let state = State {
             watch: Watch::new(cluster.probing, compat, fastrand::u64(..), now),
-            seat: Seat::new(cluster.address.clone(), compat),
+            position: Seat::new(cluster.address.clone(), compat),
             view: None,
             listed: Listed::default(),
             known: KnownPods::new(),
             backends: Backends::default(),
             place: Place::default(),
-            stale: false,
+            is_stale: false,
             identified: BTreeSet::new(),
             failed_probes: BTreeMap::new(),
             sidecars_known: false,
-            ended: false,
+            is_stopped: false,
         };
         Readiness {
             settings: cluster.probing,
             compat,
-            service: format!("{}/{}", id.namespace, private_service(&id.name)).into(),
+            service_name: format!("{}/{}", id.namespace, private_service(&id.name)).into(),
             budget: budget.member(),
             id: id.clone(),
             state: Mutex::new(state),
@@ -122,155 +136,185 @@ impl Readiness {
         self.state.lock().known.get(address).cloned()
     }
 
-    /// The pods that the platform lists as ready, but that keep failing their probes.
+    /// Returns the pods that the platform lists as ready, but that keep failing their probes.
     pub(crate) fn unreachable(&self) -> Vec<PodName> {
         let state = self.state.lock();
         let failing = state.failed_probes.iter().filter(|(_, failures)| **failures >= UNREACHABLE_AFTER_FAILURES);
-        failing.filter_map(|(address, _)| Some(state.known.get(address)?.name.clone())).collect()
+        failing.filter_map(|(address, _)| state.known.get(address)).map(|pod| pod.name.clone()).collect()
     }
 
     /// Applies the platform's latest view.
-    pub(crate) fn listed(&self, view: &Arc<ServiceView>, select: impl Select) {
-        self.change(select, |state, now| {
+    pub(crate) fn apply(&self, view: &Arc<ServiceView>, on_share: impl ShareCallback) {
+        self.update(on_share, |state, now| {
             state.view = Some(view.clone());
-            state.stale = true;
+            state.is_stale = true;
             state.sidecars_known = view.port.is_some();
-            state.seat.listed(view.network.activators.iter().map(|address| &**address), now);
+            state.position.listed(view.network.activators.iter().map(|address| &**address), now);
             state.watch.set_trust_probe(view.network.trust_probe);
             let service = view.network.private_service.map(|address| Destination::from(address.to_string()));
             state.watch.service(service, now);
-            let (listed, known) = read(view, &state.known);
-            // A new pod at a reused address must pass its own probe.
-            let replaced = |pod: &Destination| {
-                let names = state.known.get(pod).zip(known.get(pod));
-                self.compat == Compat::Better && names.is_some_and(|(before, now)| before.name != now.name)
-            };
-            let replaced: BTreeSet<Destination> = known.keys().filter(|pod| replaced(pod)).cloned().collect();
-            if !replaced.is_empty() {
-                let of = |pods: &BTreeSet<Destination>| pods.difference(&replaced).cloned().collect();
-                state.watch.endpoints(Listed { ready: of(&listed.ready), not_ready: of(&listed.not_ready) }, now);
-            }
-            if !replaced.is_empty() || listed != state.listed {
-                state.watch.endpoints(listed.clone(), now);
-            }
-            state.identified.retain(|pod| known.contains_key(pod) && !replaced.contains(pod));
-            state.failed_probes.retain(|pod, _| listed.ready.contains(pod));
-            state.listed = listed;
-            state.known = known;
+            state.set_pods(view, self.compat, now);
         });
     }
 
-    /// Takes an unreachable pod out until it passes a probe again.
-    pub(crate) fn eject(&self, pod: &Pod, select: impl Select) {
-        let rest = eject::backoff(FailureKind::Unreachable, pod.condition.failed());
-        tracing::debug!(revision = %self.id, pod = %pod.name, ?rest, "ejected a pod");
-        let destination = Destination::from(pod.address.to_string());
-        self.change(select, |state, now| state.watch.doubt(&destination, rest, now));
+    /// Takes an unreachable pod out of the share until it passes a probe again.
+    pub(crate) fn eject(&self, pod: &Pod, on_share: impl ShareCallback) {
+        let failures = pod.condition.record_failure();
+        let backoff = eject::backoff(FailureKind::Unreachable, failures);
+        tracing::debug!(revision = %self.id, pod = %pod.name, rest = ?backoff, "ejected a pod");
+        let address = Destination::from(pod.address.to_string());
+        self.update(on_share, |state, now| state.watch.doubt(&address, backoff, now));
     }
 
     /// Stops all probing.
-    pub(crate) fn end(&self) {
+    pub(crate) fn stop(&self) {
         let mut state = self.state.lock();
-        state.ended = true;
+        state.is_stopped = true;
         state.watch.end();
         self.budget.set_pods(0);
         drop(state);
         self.changed.notify_one();
     }
 
-    pub(crate) fn identified(&self, pod: &Pod, result: &ProbeResult, select: impl Select) {
-        self.change(select, |state, _| state.identify(&Destination::from(pod.address.to_string()), result));
+    /// Records the result of a probe that was sent only to identify the pod's sidecar.
+    pub(crate) fn record_sidecar(&self, pod: &Pod, result: &ProbeResult, on_share: impl ShareCallback) {
+        let address = Destination::from(pod.address.to_string());
+        self.update(on_share, |state, _| state.identify_sidecar(&address, result));
     }
 
-    pub(crate) fn probed(&self, probe: &Probe, result: &ProbeResult, select: impl Select) {
-        self.change(select, |state, now| {
+    /// Records the result of a readiness probe.
+    pub(crate) fn record_probe(&self, probe: &Probe, result: &ProbeResult, on_share: impl ShareCallback) {
+        self.update(on_share, |state, now| {
             if probe.subject == Subject::Pod && result.outcome == Answer::Passed {
-                state.identify(&probe.to, result);
+                state.identify_sidecar(&probe.to, result);
                 state.failed_probes.remove(&probe.to);
             } else if state.listed.ready.contains(&probe.to) {
-                state.probe_failed(&self.id, &probe.to, result.outcome);
+                state.count_failed_probe(&self.id, &probe.to, result.outcome);
             }
             state.watch.answered(probe.id, result.outcome, now);
         });
     }
 
-    fn change(&self, select: impl Select, with: impl FnOnce(&mut State, Moment)) {
+    /// Changes the state, publishes the share and wakes the prober task. It does nothing once probing has stopped.
+    fn update(&self, on_share: impl ShareCallback, change: impl FnOnce(&mut State, Moment)) {
         let mut state = self.state.lock();
-        if state.ended {
+        if state.is_stopped {
             return;
         }
         let now = clock::now();
-        with(&mut state, now);
-        self.publish(select, &mut state, now);
+        change(&mut state, now);
+        self.publish_share(on_share, &mut state, now);
         drop(state);
         self.changed.notify_one();
     }
 
-    /// Passes the share on if it may have changed.
-    fn publish(&self, select: impl Select, state: &mut State, now: Moment) {
-        let update = state.watch.update();
-        let place = state.seat.place(now);
-        if update.is_none() && place == state.place && !state.stale {
+    /// Computes the share and passes it to `on_share`, if it may have changed.
+    fn publish_share(&self, on_share: impl ShareCallback, state: &mut State, now: Moment) {
+        let new_backends = state.watch.update();
+        let place = state.position.place(now);
+        if new_backends.is_none() && place == state.place && !state.is_stale {
             return;
         }
         if place != state.place {
             let Place { activators, index, left } = place;
             tracing::debug!(revision = %self.id, activators, index, left, "the activator subset changed");
         }
-        state.backends = update.unwrap_or_else(|| std::mem::take(&mut state.backends));
+        if let Some(backends) = new_backends {
+            state.backends = backends;
+        }
         state.place = place;
-        state.stale = false;
+        state.is_stale = false;
         let Some(view) = &state.view else { return };
         let limit = view.spec.container_concurrency;
-        select(share::of(limit, &state.backends, place, self.compat, &state.known, &self.service), view);
+        let share = share::compute(limit, &state.backends, place, self.compat, &state.known, &self.service_name);
+        on_share(share, view);
     }
 
-    /// Returns `None` once probing has ended. `spare` is used for the first probe.
-    pub(crate) fn due(&self, mut spare: Option<ProbePermit>, select: impl Select) -> Option<Due> {
+    /// Returns the probes to send now, or `None` once probing has stopped. The first probe uses `spare_permit`.
+    pub(crate) fn due_probes(
+        &self,
+        mut spare_permit: Option<ProbePermit>,
+        on_share: impl ShareCallback,
+    ) -> Option<DueProbes> {
         let mut state = self.state.lock();
-        if state.ended {
+        if state.is_stopped {
             return None;
         }
-        let mut due = Due::default();
         let now = clock::now();
-        let all_pods = self.budget.set_pods(state.watch.asked());
-        state.watch.set_crowd(all_pods);
+        // Probing slows down with the number of pods that the whole process is probing.
+        let pods_in_process = self.budget.set_pods(state.watch.asked());
+        state.watch.set_crowd(pods_in_process);
         state.watch.wake(now);
-        self.publish(select, &mut state, now);
+        self.publish_share(on_share, &mut state, now);
+
+        let mut due = DueProbes::default();
         while state.watch.has_probe() {
-            let Some(permit) = spare.take().or_else(|| self.budget.try_acquire()) else {
-                due.starved = true;
+            let Some(permit) = self.take_permit(&mut spare_permit) else {
+                due.needs_permit = true;
                 break;
             };
-            due.probes.extend(state.watch.next_probe(now).map(|probe| (probe, permit)));
+            if let Some(probe) = state.watch.next_probe(now) {
+                due.probes.push((probe, permit));
+            }
         }
-        if self.compat == Compat::Better && self.settings.mesh == MeshMode::Disabled && !state.sidecars_known {
-            self.add_unidentified(&mut state, &mut due, spare);
+        // With the mesh disabled, ready pods get requests without a readiness probe. A separate probe must then
+        // identify their sidecar.
+        let skips_readiness_probes = self.settings.mesh == MeshMode::Disabled;
+        if self.compat == Compat::Better && skips_readiness_probes && !state.sidecars_known {
+            self.add_unidentified(&mut state, &mut due, spare_permit);
         }
-        let leaves = state.seat.leaves_at().filter(|at| *at > now);
-        due.next = [state.watch.wake_at(), leaves].into_iter().flatten().min();
+        // The share also changes when this activator gives up its position.
+        let leaves_at = state.position.leaves_at().filter(|at| *at > now);
+        due.next_check = [state.watch.wake_at(), leaves_at].into_iter().flatten().min();
         Some(due)
     }
 
-    /// Without a mesh, ready pods get requests unprobed. One probe still shows whose sidecar they have.
-    fn add_unidentified(&self, state: &mut State, due: &mut Due, mut spare: Option<ProbePermit>) {
-        let Backends::Pods(pods) = &state.backends else { return };
-        let unidentified: Vec<Destination> = pods.difference(&state.identified).cloned().collect();
-        for pod in unidentified {
-            let Some(known) = state.known.get(&pod) else { continue };
-            let Some(permit) = spare.take().or_else(|| self.budget.try_acquire()) else {
-                due.starved = true;
+    /// Adds one probe for each healthy pod whose sidecar has not been identified yet.
+    fn add_unidentified(&self, state: &mut State, due: &mut DueProbes, mut spare_permit: Option<ProbePermit>) {
+        let Backends::Pods(healthy) = &state.backends else { return };
+        let unidentified: Vec<Destination> = healthy.difference(&state.identified).cloned().collect();
+        for address in unidentified {
+            let Some(pod) = state.known.get(&address) else { continue };
+            let Some(permit) = self.take_permit(&mut spare_permit) else {
+                due.needs_permit = true;
                 return;
             };
-            state.identified.insert(pod);
-            due.unidentified.push((known.clone(), permit));
+            state.identified.insert(address);
+            due.unidentified.push((pod.clone(), permit));
         }
+    }
+
+    fn take_permit(&self, spare_permit: &mut Option<ProbePermit>) -> Option<ProbePermit> {
+        spare_permit.take().or_else(|| self.budget.try_acquire())
     }
 }
 
 impl State {
-    /// Warns once, because requests would otherwise wait with no visible cause.
-    fn probe_failed(&mut self, revision: &RevisionId, address: &Destination, outcome: Answer) {
+    /// Replaces the listed pods with those of `view`.
+    fn set_pods(&mut self, view: &ServiceView, compat: Compat, now: Moment) {
+        let (listed, known) = list_pods(view, &self.known);
+        let reused = match compat {
+            Compat::Better => reused_addresses(&self.known, &known),
+            Compat::Strict => BTreeSet::new(),
+        };
+        // A new pod at a reused address must pass its own probe, so the address is unlisted first.
+        if !reused.is_empty() {
+            let ready = listed.ready.difference(&reused).cloned().collect();
+            let not_ready = listed.not_ready.difference(&reused).cloned().collect();
+            self.watch.endpoints(Listed { ready, not_ready }, now);
+        }
+        if !reused.is_empty() || listed != self.listed {
+            self.watch.endpoints(listed.clone(), now);
+        }
+        self.identified.retain(|address| known.contains_key(address) && !reused.contains(address));
+        self.failed_probes.retain(|address, _| listed.ready.contains(address));
+        self.listed = listed;
+        self.known = known;
+    }
+
+    /// Counts a failed probe of a pod that the platform lists as ready. Repeated failures cause one warning, because
+    /// requests would otherwise wait with no visible cause.
+    fn count_failed_probe(&mut self, revision: &RevisionId, address: &Destination, outcome: Answer) {
         let failures = self.failed_probes.entry(address.clone()).or_default();
         *failures = failures.saturating_add(1);
         if *failures == WARN_AFTER_FAILURES {
@@ -282,31 +326,55 @@ impl State {
         }
     }
 
-    /// The share depends on which sidecars are ours.
-    fn identify(&mut self, pod: &Destination, result: &ProbeResult) {
-        self.identified.insert(pod.clone());
-        self.stale |= self.known.get(pod).is_some_and(|pod| pod.condition.identify(&result.headers));
+    /// Learns from a probe whether a pod has Zeroscale's sidecar. The share depends on that.
+    fn identify_sidecar(&mut self, address: &Destination, result: &ProbeResult) {
+        self.identified.insert(address.clone());
+        let Some(pod) = self.known.get(address) else { return };
+        let has_changed = pod.condition.identify_sidecar(&result.headers);
+        self.is_stale |= has_changed;
     }
 }
 
-/// The pods to probe, keeping the state of those seen `before`.
-fn read(view: &ServiceView, before: &KnownPods) -> (Listed, KnownPods) {
+/// Returns the pods to probe, by readiness and by address. A pod that is among the `previous` pods keeps its state.
+fn list_pods(view: &ServiceView, previous: &KnownPods) -> (Listed, KnownPods) {
     let mut listed = Listed::default();
     let mut known = KnownPods::new();
-    let asked = view.pods.iter().filter(|pod| !pod.is_leaving() && pod.address.port() != 0);
-    for pod in asked {
-        let destination = Destination::from(pod.address.to_string());
+    for pod in &view.pods {
+        if pod.is_leaving() || pod.address.port() == 0 {
+            continue;
+        }
+        let address = Destination::from(pod.address.to_string());
         let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
-        let same = before.get(&destination).filter(|before| before.name == pod.name && before.secret == secret);
-        let condition = pod.has_sidecar.map_or(Condition::new(false), Condition::with_sidecar);
-        let new = || Pod::with_secret(pod.name.clone(), pod.address, condition, secret);
-        known.insert(destination.clone(), same.cloned().unwrap_or_else(new));
+        let known_pod = match previous.get(&address) {
+            Some(old) if old.name == pod.name && old.secret == secret => old.clone(),
+            _ => Pod::with_secret(pod.name.clone(), pod.address, initial_condition(pod.has_sidecar), secret),
+        };
+        known.insert(address.clone(), known_pod);
+        // An address that two pods share is ready if either pod is.
         if pod.takes_requests() {
-            listed.not_ready.remove(&destination);
-            listed.ready.insert(destination);
-        } else if !listed.ready.contains(&destination) {
-            listed.not_ready.insert(destination);
+            listed.not_ready.remove(&address);
+            listed.ready.insert(address);
+        } else if !listed.ready.contains(&address) {
+            listed.not_ready.insert(address);
         }
     }
     (listed, known)
+}
+
+/// Returns the condition of a new pod. A platform that knows of a pod's sidecar has injected Zeroscale's.
+fn initial_condition(has_sidecar: Option<bool>) -> Condition {
+    match has_sidecar {
+        Some(true) => Condition::with_zeroscale_sidecar(),
+        Some(false) => Condition::without_sidecar(),
+        None => Condition::with_unknown_sidecar(),
+    }
+}
+
+/// Returns the addresses that now belong to a pod with another name.
+fn reused_addresses(previous: &KnownPods, current: &KnownPods) -> BTreeSet<Destination> {
+    current
+        .iter()
+        .filter(|(address, pod)| previous.get(*address).is_some_and(|old| old.name != pod.name))
+        .map(|(address, _)| address.clone())
+        .collect()
 }

@@ -7,23 +7,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// A revision's number and a key, which is unique only within that revision.
+/// A revision's number and a pod's key. The key alone is unique only within its revision.
 type PodId = (u64, PodKey);
 
-/// Shared by all revisions.
+/// The removed pods of all revisions that still serve requests.
 pub(crate) struct Retirement {
     state: Mutex<State>,
 }
 
 struct State {
+    /// The version of the latest snapshot that has been applied.
     version: u64,
     pods: BTreeMap<PodId, PodName>,
-    out: watch::Sender<Arc<Holding>>,
+    sender: watch::Sender<Arc<Holding>>,
 }
 
 impl Retirement {
-    pub(crate) fn new(out: watch::Sender<Arc<Holding>>) -> Arc<Retirement> {
-        Arc::new(Retirement { state: Mutex::new(State { version: 0, pods: BTreeMap::new(), out }) })
+    pub(crate) fn new(sender: watch::Sender<Arc<Holding>>) -> Arc<Retirement> {
+        Arc::new(Retirement { state: Mutex::new(State { version: 0, pods: BTreeMap::new(), sender }) })
     }
 
     /// Records a pod that is about to be removed.
@@ -31,7 +32,7 @@ impl Retirement {
         self.state.lock().pods.insert((revision, pod), name);
     }
 
-    /// The pod's last request has ended, or it had none.
+    /// Releases a removed pod, because it has no request in flight any more.
     pub(crate) fn end(&self, revision: u64, pod: PodKey) {
         let mut state = self.state.lock();
         if state.pods.remove(&(revision, pod)).is_some() {
@@ -39,7 +40,7 @@ impl Retirement {
         }
     }
 
-    /// Snapshot `version` has been applied.
+    /// Publishes the pods that are still in use after the snapshot `version` has been applied.
     pub(crate) fn applied(&self, version: u64) {
         let mut state = self.state.lock();
         state.version = version;
@@ -50,6 +51,6 @@ impl Retirement {
 impl State {
     fn publish(&self) {
         let pods = self.pods.values().cloned().collect();
-        self.out.send_replace(Arc::new(Holding { version: self.version, pods }));
+        self.sender.send_replace(Arc::new(Holding { version: self.version, pods }));
     }
 }

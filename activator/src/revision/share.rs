@@ -1,4 +1,13 @@
-//! This activator's share of a revision's ready pods.
+//! Computes this activator's share of a revision's ready pods.
+//!
+//! Activators do not coordinate, so the share depends on who enforces a pod's concurrency limit:
+//!
+//! - Zeroscale's sidecar hands back what it cannot serve, so every activator uses the pod.
+//! - Knative's sidecar would queue the excess, so such pods are divided among the activators.
+//! - Without a sidecar nothing enforces the limit, so every activator uses the pod up to a part of the limit.
+//! - Behind a cluster IP the pods cannot be told apart, so each activator gets a part of all their slots.
+//!
+//! [`policy::sharding::assign`] has the arithmetic for pods with a sidecar.
 
 use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
@@ -10,70 +19,83 @@ use policy::sharding::assign::{CAPACITY_MAX, Plan, Target, plan};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The pods that the platform lists, by address.
 pub(crate) type KnownPods = BTreeMap<Destination, Arc<Pod>>;
 
-/// The pods in order of preference, and the concurrency limit of each.
+/// The pods that this activator sends requests to.
 pub(crate) struct Share {
+    /// The pods, in order of preference.
     pub(crate) pods: Vec<Arc<Pod>>,
+    /// The number of concurrent requests that this activator may send to each pod; `None` is unlimited.
     pub(crate) limit: Option<u32>,
 }
 
-/// The share of the activator at `place`. `service` names all pods behind one address.
-pub(crate) fn of(
+/// Returns the share of the healthy `backends` for the activator at `place`.
+///
+/// `limit` is the revision's concurrency limit per pod, where 0 is unlimited. `service_name` becomes the pod name of
+/// a cluster IP.
+pub(crate) fn compute(
     limit: u32,
     backends: &Backends,
     place: Place,
     compat: Compat,
     known: &KnownPods,
-    service: &PodName,
+    service_name: &PodName,
 ) -> Share {
-    if let Backends::Pods(pods) = backends
-        && limit > 0
-        && known.values().any(|pod| !pod.condition.has_sidecar())
-    {
-        return Share {
-            pods: pods.iter().filter_map(|pod| known.get(pod).cloned()).collect(),
-            limit: Some(part(limit, place)),
-        };
+    let has_unenforced_limit = limit > 0 && known.values().any(|pod| !pod.condition.has_sidecar());
+    if has_unenforced_limit && let Backends::Pods(addresses) = backends {
+        return Share { pods: pods_at(addresses, known), limit: Some(divide_limit(limit, place)) };
     }
-    let is_ours =
-        |pod: &Destination| compat == Compat::Better && known.get(pod).is_some_and(|pod| pod.condition.is_ours());
-    let Plan { to, capacity } = plan(limit, backends, place, is_ours);
-    match to {
-        Target::Pods { pods, limit: each } => {
-            let own = own_first(pods, limit, backends, place, compat);
-            Share { pods: own.iter().filter_map(|pod| known.get(pod).cloned()).collect(), limit: each }
+
+    let Plan { to: target, capacity } = plan(limit, backends, place, |address| hands_back(address, known, compat));
+    match target {
+        Target::Pods { pods: mut addresses, limit: pod_limit } => {
+            if compat == Compat::Better && place.activators > 1 {
+                addresses = assigned_first(addresses, limit, backends, place);
+            }
+            Share { pods: pods_at(&addresses, known), limit: pod_limit }
         }
         Target::ClusterIp(address) => {
-            let all = address.parse().ok().map(|address| Pod::new(service.clone(), address, Condition::of_many()));
-            Share { pods: all.into_iter().collect(), limit: (limit > 0 || capacity < CAPACITY_MAX).then_some(capacity) }
+            let pods = match address.parse() {
+                Ok(address) => vec![Pod::new(service_name.clone(), address, Condition::for_cluster_ip())],
+                Err(_) => Vec::new(),
+            };
+            // Even without a concurrency limit, the capacity is 0 while no pod is ready.
+            let is_unlimited = limit == 0 && capacity >= CAPACITY_MAX;
+            Share { pods, limit: if is_unlimited { None } else { Some(capacity) } }
         }
     }
 }
 
-/// This activator's part of a limit that no sidecar enforces. The parts of all
-/// activators in the path add up to the limit.
-fn part(limit: u32, place: Place) -> u32 {
-    let activators = place.activators.max(1);
-    let remainder = place.index.is_some_and(|index| index < limit % activators);
-    (limit / activators + u32::from(remainder)).max(1)
+/// Returns whether the pod at `address` hands back requests that it cannot serve. Strict mode does not use handbacks.
+fn hands_back(address: &Destination, known: &KnownPods, compat: Compat) -> bool {
+    compat == Compat::Better && known.get(address).is_some_and(|pod| pod.condition.has_zeroscale_sidecar())
 }
 
-/// Puts our own slice of shared pods first, so that activators start at different pods.
-fn own_first(
-    pods: Vec<Destination>,
-    limit: u32,
-    backends: &Backends,
-    place: Place,
-    compat: Compat,
-) -> Vec<Destination> {
-    if compat == Compat::Strict || place.activators < 2 {
-        return pods;
-    }
-    let Target::Pods { pods: share, .. } = plan(limit, backends, place, |_| false).to else { return pods };
-    let (mut own, others): (Vec<_>, Vec<_>) = pods.into_iter().partition(|pod| share.binary_search(pod).is_ok());
-    own.extend(others);
-    own
+fn pods_at<'a>(addresses: impl IntoIterator<Item = &'a Destination>, known: &KnownPods) -> Vec<Arc<Pod>> {
+    addresses.into_iter().filter_map(|address| known.get(address)).cloned().collect()
+}
+
+/// Returns this activator's part of a pod's concurrency limit.
+///
+/// The parts of all activators add up to the limit, except that each activator gets at least one slot.
+fn divide_limit(limit: u32, place: Place) -> u32 {
+    let activators = place.activators.max(1);
+    // The first activators get one slot of the remainder each.
+    let gets_extra_slot = place.index.is_some_and(|index| index < limit % activators);
+    let part = limit / activators + u32::from(gets_extra_slot);
+    part.max(1)
+}
+
+/// Moves the pods to the front that would be assigned to this activator if no pod were shared. Activators then prefer
+/// different pods.
+fn assigned_first(addresses: Vec<Destination>, limit: u32, backends: &Backends, place: Place) -> Vec<Destination> {
+    let plan_without_sharing = plan(limit, backends, place, |_| false);
+    let Target::Pods { pods: assigned, .. } = plan_without_sharing.to else { return addresses };
+    let (mut ordered, others): (Vec<_>, Vec<_>) =
+        addresses.into_iter().partition(|address| assigned.binary_search(address).is_ok());
+    ordered.extend(others);
+    ordered
 }
 
 #[cfg(test)]
@@ -83,7 +105,8 @@ mod tests {
     fn known(count: usize, ours: &[usize]) -> KnownPods {
         let pod = |n: usize| {
             let address: std::net::SocketAddr = ([10, 0, 0, n as u8], 8012).into();
-            let condition = Condition::new(ours.contains(&n));
+            let condition =
+                if ours.contains(&n) { Condition::with_zeroscale_sidecar() } else { Condition::with_unknown_sidecar() };
             (Destination::from(address.to_string()), Pod::new(format!("pod-{n}").into(), address, condition))
         };
         (1..=count).map(pod).collect()
@@ -100,7 +123,7 @@ mod tests {
         let share = |ours: &[usize], compat| {
             let known = known(4, ours);
             let backends = Backends::Pods(known.keys().cloned().collect());
-            names(&of(2, &backends, SECOND, compat, &known, &"all".into())).join(" ")
+            names(&compute(2, &backends, SECOND, compat, &known, &"all".into())).join(" ")
         };
         assert_eq!(share(&[], Compat::Better), "pod-3 pod-4");
         assert_eq!(share(&[1], Compat::Better), "pod-3 pod-4 pod-1");
@@ -114,7 +137,7 @@ mod tests {
         let of = |limit, ready: usize| {
             let ready = known.keys().take(ready).cloned().collect();
             let backends = Backends::ClusterIp { address: "172.16.0.9:80".into(), ready };
-            let share = super::of(limit, &backends, SECOND, Compat::Better, &known, &"all".into());
+            let share = compute(limit, &backends, SECOND, Compat::Better, &known, &"all".into());
             assert_eq!(names(&share), ["all"]);
             share.limit
         };

@@ -1,5 +1,6 @@
-//! While pods cannot be started, requests fail at once. One at a time is still queued, as a trial that
-//! triggers another start.
+//! Fails requests at once while a revision's pods cannot be started.
+//!
+//! One request at a time is still queued. This *trial* makes the platform attempt another start.
 
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
@@ -16,21 +17,24 @@ const TRIAL_AFTER: Duration = Duration::from_secs(1);
 pub(crate) const TRIAL_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(crate) struct StartFailures(Mutex<State>);
+pub(crate) struct StartFailures {
+    state: Mutex<State>,
+}
 
 #[derive(Default)]
 struct State {
+    /// The failure that the platform currently reports.
     failure: Option<Trouble>,
     /// When a start or a trial last failed.
     last_failure: Option<Instant>,
-    /// A trial is queued.
-    trial: bool,
+    /// Whether a trial is queued.
+    has_trial: bool,
 }
 
 impl StartFailures {
-    /// Sets the failure, and returns its kind if it is new: the queue is then to be rejected.
+    /// Sets the failure, and returns its kind if it is new. The caller must then reject the queue.
     pub(crate) fn update(&self, failure: Option<&Trouble>) -> Option<TroubleKind> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if state.failure.as_ref() == failure {
             return None;
         }
@@ -39,42 +43,49 @@ impl StartFailures {
         failure.map(|failure| failure.kind)
     }
 
-    /// The response to a request that is not held, with the cause if the caller may see it.
-    pub(crate) fn refusal(&self, with_cause: impl FnOnce() -> bool) -> Option<Refusal> {
-        let state = self.0.lock();
+    /// Returns the refusal for the current failure, if there is one. It names the cause if `may_show_cause` allows.
+    pub(crate) fn refusal(&self, may_show_cause: impl FnOnce() -> bool) -> Option<Refusal> {
+        let state = self.state.lock();
         let failure = state.failure.as_ref()?;
         let reason = reason(failure.kind);
-        Some(if with_cause() { Refusal::because(reason, failure.text.to_string()) } else { Refusal::new(reason) })
+        if may_show_cause() {
+            Some(Refusal::because(reason, failure.text.to_string()))
+        } else {
+            Some(Refusal::new(reason))
+        }
     }
 
+    /// Returns the platform's description of the current failure.
     pub(crate) fn text(&self) -> Option<String> {
-        self.0.lock().failure.as_ref().map(|failure| failure.text.to_string())
+        self.state.lock().failure.as_ref().map(|failure| failure.text.to_string())
     }
 
-    /// See [`crate::revision::Revision::trial`].
+    /// Begins a trial, unless another trial is queued or the last failure was too recent.
     pub(crate) fn trial(self: &Arc<Self>) -> Option<Trial> {
-        let mut state = self.0.lock();
-        let due = state.last_failure.is_none_or(|last_failure| last_failure.elapsed() >= TRIAL_AFTER);
-        if state.trial || !due {
+        let mut state = self.state.lock();
+        let is_due = state.last_failure.is_none_or(|last_failure| last_failure.elapsed() >= TRIAL_AFTER);
+        if state.has_trial || !is_due {
             return None;
         }
-        state.trial = true;
-        Some(Trial(self.clone()))
+        state.has_trial = true;
+        Some(Trial { failures: self.clone() })
     }
 }
 
-/// A request that is held although pods cannot be started.
-pub(crate) struct Trial(Arc<StartFailures>);
+/// Permission for one request to wait although pods cannot be started. Dropping it ends the trial.
+pub(crate) struct Trial {
+    failures: Arc<StartFailures>,
+}
 
 impl Drop for Trial {
     fn drop(&mut self) {
-        let mut state = self.0.0.lock();
-        state.trial = false;
+        let mut state = self.failures.state.lock();
+        state.has_trial = false;
         state.last_failure = Some(Instant::now());
     }
 }
 
-/// Why the queue is rejected.
+/// Returns the reason with which the limiter rejects its queue after this kind of failure.
 pub(crate) fn refused(kind: TroubleKind) -> Refused {
     match kind {
         TroubleKind::StartFailed => Refused::StartFailed,

@@ -1,4 +1,7 @@
-//! The phases of a wake-up from zero, for metrics, logs, traces and response headers.
+//! Times the phases of a wake-up from zero, for metrics, logs, traces and response headers.
+//!
+//! A [`Wake`] is shared by all requests that wait for the first pod, and times the phases until that pod is ready. Each
+//! of those requests then has a [`ColdStart`], which times the remaining phases until its response.
 
 use crate::metrics::{Metrics, PHASES};
 use crate::revision::Revision;
@@ -15,17 +18,23 @@ use tokio::time::Instant;
 
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 
-/// One wake-up. Each time is recorded once.
+/// One wake-up. Each of its times is recorded only once.
 #[derive(Debug)]
 pub(crate) struct Wake {
+    /// When the first request was counted.
     began: Instant,
+    /// When the autoscaler was poked.
     signalled: OnceLock<Instant>,
+    /// When the platform first listed a starting pod.
     ordered: OnceLock<Instant>,
+    /// When the first pod became ready.
     ready: OnceLock<Instant>,
+    /// How long the app took to start, according to the platform.
     app_start: OnceLock<Duration>,
-    logged: AtomicBool,
-    /// A trace shows it.
-    traced: AtomicBool,
+    /// Whether a response has recorded the phases in the log and the metrics.
+    is_logged: AtomicBool,
+    /// Whether a request's trace shows the phases.
+    is_traced: AtomicBool,
 }
 
 impl Wake {
@@ -36,8 +45,8 @@ impl Wake {
             ordered: OnceLock::new(),
             ready: OnceLock::new(),
             app_start: OnceLock::new(),
-            logged: AtomicBool::new(false),
-            traced: AtomicBool::new(false),
+            is_logged: AtomicBool::new(false),
+            is_traced: AtomicBool::new(false),
         }
     }
 
@@ -45,72 +54,87 @@ impl Wake {
         self.began.elapsed()
     }
 
-    /// The poke has been sent.
-    pub(crate) fn signalled(&self) {
+    /// Records that the autoscaler has been poked.
+    pub(crate) fn mark_signalled(&self) {
         let _ = self.signalled.set(Instant::now());
     }
 
-    /// The platform shows a pod that starts.
-    pub(crate) fn ordered(&self) {
+    /// Records that the platform lists a starting pod.
+    pub(crate) fn mark_ordered(&self) {
         let _ = self.ordered.set(Instant::now());
     }
 
-    /// A pod is ready; how long its app took to start.
-    pub(crate) fn ready(&self, app_start: Option<Duration>) {
-        self.ordered();
+    /// Records that a pod is ready, and how long its app took to start.
+    pub(crate) fn mark_ready(&self, app_start: Option<Duration>) {
+        self.mark_ordered();
         let _ = self.ready.set(Instant::now());
-        if let Some(span) = app_start {
-            let _ = self.app_start.set(span);
+        if let Some(app_start) = app_start {
+            let _ = self.app_start.set(app_start);
         }
     }
 
-    /// A busy activator may see a pod's start late, or only once it is ready. The app's own start time tells better.
+    /// Returns when the pod began to start.
+    ///
+    /// A busy activator may learn of a starting pod late, or only once the pod is ready. The time that follows from
+    /// the app's own start time is therefore used if it is earlier.
     fn start_began(&self) -> Option<Instant> {
-        let by_app = self.ready.get().zip(self.app_start()).and_then(|(ready, took)| ready.checked_sub(took));
-        self.ordered.get().copied().into_iter().chain(by_app).min()
+        let app_began = self.app_began();
+        let ordered = self.ordered.get().copied();
+        [ordered, app_began].into_iter().flatten().min()
     }
 
-    /// Records a finished wake-up.
+    fn app_began(&self) -> Option<Instant> {
+        self.ready.get()?.checked_sub(self.app_start()?)
+    }
+
+    /// Records a finished wake-up in the metrics and the log.
     pub(crate) fn record(&self, metrics: &Metrics, revision: &RevisionId) {
         metrics.woken(self.took(), self.app_start());
-        let app_ms = self.app_start().map(|span| span.as_millis() as u64);
+        let app_ms = self.app_start().map(|duration| duration.as_millis() as u64);
         tracing::info!(%revision, took_ms = self.took().as_millis() as u64, app_ms, "woke up");
     }
 
-    /// From the first request to the first ready pod.
+    /// Returns the time from the first request to the first ready pod, or until now if no pod is ready yet.
     pub(crate) fn took(&self) -> Duration {
-        self.ready.get().map_or_else(|| self.elapsed(), |ready| *ready - self.began)
+        match self.ready.get() {
+            Some(ready) => *ready - self.began,
+            None => self.elapsed(),
+        }
     }
 
-    /// The part of it that is the app's own start.
+    /// Returns how long the app itself took to start.
     pub(crate) fn app_start(&self) -> Option<Duration> {
         self.app_start.get().copied()
     }
 }
 
-/// A request that waited for a wake-up.
+/// The times of one request that waited for a wake-up.
 pub(crate) struct ColdStart {
     wake: Arc<Wake>,
     arrived: Instant,
+    /// When the request got its slot.
     granted: Instant,
+    /// When the current attempt got its connection.
     connected: Arc<OnceLock<Instant>>,
 }
 
 impl ColdStart {
-    /// The request has just got a slot.
+    /// Starts timing a request that has just been granted a slot.
     pub(crate) fn granted(wake: Arc<Wake>, arrived: Instant) -> ColdStart {
         ColdStart { wake, arrived, granted: Instant::now(), connected: Arc::default() }
     }
 
-    /// Starts an attempt, and returns where the pool records when it has a connection.
-    pub(crate) fn connecting(&mut self) -> Arc<OnceLock<Instant>> {
+    /// Begins an attempt, and returns the cell in which the pool records when it has a connection.
+    pub(crate) fn begin_attempt(&mut self) -> Arc<OnceLock<Instant>> {
         self.connected = Arc::default();
         self.connected.clone()
     }
 
-    /// Adds the timing headers. The wake-up's first response also records the phases, and its first
-    /// sampled one gets their spans.
-    pub(crate) fn responded(
+    /// Adds the timing headers to the request's response.
+    ///
+    /// The first response of a wake-up also records the phases in the metrics and the log. The first response that is
+    /// traced gets a span for each phase.
+    pub(crate) fn record_response(
         &self,
         fields: &mut HeaderMap,
         metrics: &Metrics,
@@ -119,20 +143,21 @@ impl ColdStart {
     ) {
         let phases = self.phases();
         let waited = self.granted.saturating_duration_since(self.arrived);
-        fields.insert(headers::COLD_START, HeaderValue::from(u64::try_from(waited.as_millis()).unwrap_or(u64::MAX)));
+        let waited_millis = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
+        fields.insert(headers::COLD_START, HeaderValue::from(waited_millis));
         if let Ok(line) = HeaderValue::from_str(&server_timing(&phases)) {
-            // Appended, so that the app's own timings stay.
+            // The header is appended, so that the app's own timings stay.
             fields.append(SERVER_TIMING, line);
         }
-        if telemetry.is_recorded() && !self.wake.traced.swap(true, Ordering::Relaxed) {
-            let stages: [_; PHASES.len()] = std::array::from_fn(|at| (PHASES[at], phases[at]));
+        if telemetry.is_recorded() && !self.wake.is_traced.swap(true, Ordering::Relaxed) {
+            let stages: [_; PHASES.len()] = std::array::from_fn(|index| (PHASES[index], phases[index]));
             telemetry.stages("wake", clock::at(self.wake.began), &stages);
         }
-        if !self.wake.logged.swap(true, Ordering::Relaxed) {
+        if !self.wake.is_logged.swap(true, Ordering::Relaxed) {
             metrics.cold_start(&phases);
             revision.events.lock().cold_start(phases);
-            let [signal, order, start, ready, connect, first_byte] = phases.map(|span| span.as_micros() as u64);
-            let app = self.wake.app_start().map(|span| span.as_micros() as u64);
+            let [signal, order, start, ready, connect, first_byte] = phases.map(|phase| phase.as_micros() as u64);
+            let app = self.wake.app_start().map(|duration| duration.as_micros() as u64);
             tracing::info!(
                 revision = %revision.id, signal, order, start, app, ready, connect, first_byte,
                 "cold start, in microseconds"
@@ -140,11 +165,11 @@ impl ColdStart {
         }
     }
 
+    /// Returns the duration of each of the [`PHASES`]. The last phase ends now.
     fn phases(&self) -> [Duration; 6] {
         let wake = &self.wake;
-        let mut last = wake.began;
         let connected = self.connected.get().copied().unwrap_or(self.granted);
-        let moments = [
+        let phase_ends = [
             wake.signalled.get().copied(),
             wake.start_began(),
             wake.ready.get().copied(),
@@ -152,19 +177,24 @@ impl ColdStart {
             Some(connected),
             Some(Instant::now()),
         ];
-        // A moment that was not seen makes its phase empty and the next one longer.
-        moments.map(|moment| {
-            let moment = moment.unwrap_or(last).max(last);
-            moment - std::mem::replace(&mut last, moment)
-        })
+        let mut phases = [Duration::ZERO; 6];
+        let mut start = wake.began;
+        for (phase, end) in phases.iter_mut().zip(phase_ends) {
+            // A phase whose end was not observed stays empty, and its time counts towards the next phase.
+            let end = end.unwrap_or(start).max(start);
+            *phase = end - start;
+            start = end;
+        }
+        phases
     }
 }
 
+/// Formats the phases as the value of a `Server-Timing` header, in milliseconds.
 fn server_timing(phases: &[Duration; 6]) -> String {
     let mut line = String::with_capacity(160);
-    for (name, span) in PHASES.iter().zip(phases) {
+    for (name, duration) in PHASES.iter().zip(phases) {
         let comma = if line.is_empty() { "" } else { ", " };
-        let _ = write!(line, "{comma}wake_{name};dur={:.3}", span.as_secs_f64() * 1000.0);
+        let _ = write!(line, "{comma}wake_{name};dur={:.3}", duration.as_secs_f64() * 1000.0);
     }
     line
 }
@@ -180,11 +210,11 @@ mod tests {
         let arrived = Instant::now();
         let pass = |millis| tokio::time::advance(ms(millis));
         pass(1).await;
-        wake.signalled();
+        wake.mark_signalled();
         pass(2).await;
-        wake.ordered();
+        wake.mark_ordered();
         pass(30).await;
-        wake.ready(Some(ms(20)));
+        wake.mark_ready(Some(ms(20)));
         pass(4).await;
         let cold = ColdStart::granted(wake.clone(), arrived);
         pass(5).await;
@@ -200,7 +230,7 @@ mod tests {
     async fn the_apps_start_is_no_part_of_the_order_when_the_pod_is_first_seen_ready() {
         let wake = Arc::new(Wake::begin());
         tokio::time::advance(Duration::from_millis(30)).await;
-        wake.ready(Some(Duration::from_millis(25)));
+        wake.mark_ready(Some(Duration::from_millis(25)));
         let phases = ColdStart::granted(wake, Instant::now()).phases();
         assert_eq!(phases.map(|span| span.as_millis()), [0, 5, 25, 0, 0, 0]);
     }
@@ -209,7 +239,7 @@ mod tests {
     async fn an_unobserved_phase_has_zero_duration() {
         let wake = Arc::new(Wake::begin());
         tokio::time::advance(Duration::from_millis(7)).await;
-        wake.ready(None);
+        wake.mark_ready(None);
         let phases = ColdStart::granted(wake, Instant::now()).phases();
         assert_eq!(phases.map(|span| span.as_millis()), [0, 7, 0, 0, 0, 0]);
     }
