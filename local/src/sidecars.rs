@@ -17,13 +17,13 @@ use runtime::telemetry::stats::StatSink;
 use std::io;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-use supervisor::config::{Seat, SidecarRequest};
+use supervisor::config::{RunningSidecar, SidecarRequest};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// How long a draining sidecar keeps its WebSockets, and one whose [`Seat`] was dropped its requests. A pod
-/// that is in nobody's way has neither by then, because the platform has waited for them.
+/// How long a sidecar keeps its WebSockets after its drain begins, and its requests after its [`RunningSidecar`] is dropped.
+/// Usually neither are left, because the platform waits for them unless another pod needs this one's place.
 const ABORT_AFTER: Duration = Duration::from_millis(250);
 
 /// What all sidecars have in common.
@@ -32,7 +32,7 @@ pub(crate) struct Sidecars {
     pub(crate) stats: StatSink,
     pub(crate) settings: Settings,
     pub(crate) activities: Activities,
-    /// Only requests with it are served.
+    /// The sidecars serve only requests that carry this secret.
     pub(crate) secret: Secret,
     /// Cancelled when the instance begins to shut down.
     pub(crate) stopping: CancellationToken,
@@ -42,13 +42,13 @@ impl Sidecars {
     /// Starts a sidecar for each request until the channel closes.
     pub(crate) async fn run(self, mut requests: mpsc::Receiver<SidecarRequest>) {
         while let Some(request) = requests.recv().await {
-            let seat = self.seat(&request);
-            // If the pod is gone, dropping the `Seat` stops the sidecar.
-            let _ = request.reply.send(seat);
+            let started = self.start(&request);
+            // If the pod is gone, dropping the `RunningSidecar` stops the sidecar.
+            let _ = request.reply.send(started);
         }
     }
 
-    fn seat(&self, request: &SidecarRequest) -> io::Result<Seat> {
+    fn start(&self, request: &SidecarRequest) -> io::Result<RunningSidecar> {
         // Bind with `listen`, because the standard library's backlog of 128 is too small for a burst.
         let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?.into_std()?;
         let address = listener.local_addr()?;
@@ -95,7 +95,7 @@ impl Sidecars {
             }
             let _ = closed.send(());
         });
-        Ok(Seat { address, shutdown: drain, ended })
+        Ok(RunningSidecar { address, shutdown: drain, ended })
     }
 
     fn config(&self, SidecarRequest { pod, app, upstream, readiness, .. }: &SidecarRequest) -> Config {
@@ -112,7 +112,7 @@ impl Sidecars {
                 get.headers.clone_from(headers);
             }
         }
-        // With room for the headers that the activator adds.
+        // The extra 16 KiB are for the headers that the activator adds.
         config.serve.head_bytes_max = self.settings.head_bytes_max + (16 << 10);
         config.tunnel_timeout = ABORT_AFTER;
         config.compat = self.settings.compat;

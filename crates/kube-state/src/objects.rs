@@ -1,4 +1,4 @@
-//! What is kept of the objects that the controller watches.
+//! The controller's cache entries. Each keeps only those parts of a watched object that the controller reads.
 
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{Endpoints, Node, Service, ServicePort, ServiceSpec};
@@ -18,11 +18,11 @@ use kube_ingress::annotations::own;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Marks an Endpoints object as ours, with the hash of its contents.
+/// The label that marks an Endpoints object as ours. Its value is the hash of the object's contents.
 pub const HASH_LABEL: &str = "zeroscale.dev/endpoints";
-/// Label of a copied NetworkPolicy: the namespace that it is for.
+/// The label of a copied NetworkPolicy. Its value is the namespace whose callers the copy admits.
 pub const COPY_LABEL: &str = "zeroscale.dev/callers-of";
-/// Labels that name an app.
+/// The labels that commonly hold an app's name.
 const NAME_LABELS: [&str; 6] =
     ["app", "app.kubernetes.io/name", "app.kubernetes.io/instance", "k8s-app", "name", "run"];
 
@@ -33,9 +33,9 @@ pub struct ServiceInfo {
     pub version: Option<String>,
     pub labels: Labels,
     pub spec: ServiceSpec,
-    /// The selector that it had before it was adopted.
+    /// The selector that the Service had before its adoption, which is saved in an annotation.
     pub saved_selector: Option<Labels>,
-    /// The selector that its user means, wherever it is kept.
+    /// The selector that the user intends: the live one, the saved one, or the saved one with a live patch.
     pub meant_selector: Option<Labels>,
     pub(crate) is_of_argo_rollouts: bool,
     pub annotations: Labels,
@@ -77,13 +77,15 @@ impl Entry for ServiceInfo {
     }
 }
 
-/// Finds the Services with a saved selector.
+/// Returns the index key of the Services with a saved selector.
 pub fn adopted_key() -> Key {
     Key::new(names::SELECTOR_ANNOTATION)
 }
 
-/// Whether a selector that has reappeared is a patch of one key, such as a blue-green switch, which found
-/// no selector to merge into. Otherwise it is the whole selector.
+/// Returns whether the `live` selector of an adopted Service is a patch of the `saved` one, and does not replace it.
+///
+/// Adoption removes the selector. A later patch of one key, such as a blue-green switch, then has nothing to merge
+/// into, and appears as a selector with only that key.
 fn is_patch(service: &Service, live: &Labels, saved: &Labels) -> bool {
     let last_applied = service
         .annotations()
@@ -91,14 +93,15 @@ fn is_patch(service: &Service, live: &Labels, saved: &Labels) -> bool {
         .and_then(|json| serde_json::from_str::<Value>(json).ok());
     let is_applied = appliers::of(&service.metadata, appliers::SELECTOR).is_some()
         || last_applied.is_some_and(|applied| applied["spec"]["selector"] == json!(live));
-    // Nobody patches the app's name to what it is. Helm 3 and `kubectl replace` send that for a shortened selector.
+    // A selector that only repeats the app's saved name would be a patch without effect. It is rather a selector that the
+    // user has shortened, as Helm 3 and `kubectl replace` send it.
     let is_shortened =
         live.iter().all(|(key, value)| NAME_LABELS.contains(&key.as_str()) && saved.get(key) == Some(value));
     live.len() == 1 && !is_applied && !is_shortened
 }
 
 impl ServiceInfo {
-    /// The selector that a takeover has yet to move into the annotation.
+    /// Returns the selector that the adoption has yet to move into the annotation.
     pub fn selector_to_save(&self) -> Option<&Labels> {
         self.selector().and(self.meant_selector.as_ref())
     }
@@ -107,7 +110,7 @@ impl ServiceInfo {
         Key::service(&self.name.namespace, &self.name.name)
     }
 
-    /// A key that all the pods have that it is meant to select.
+    /// Returns an index key that every pod has which the Service's intended selector matches.
     pub(crate) fn pod_key(&self) -> Option<Key> {
         Some(Key::label(&self.name.namespace, selector::rarest(self.meant_selector.as_ref()?, &self.name.name)))
     }
@@ -134,12 +137,12 @@ impl ServiceInfo {
         self.spec.session_affinity.as_deref() == Some("ClientIP")
     }
 
-    /// Whether it needs endpoints that Kubernetes does not write.
+    /// Returns whether the Service needs endpoints that Kubernetes does not write.
     pub fn lacks_selector(&self) -> bool {
         self.selector().is_none() && self.spec.type_.as_deref() != Some("ExternalName")
     }
 
-    /// Callers of a Service without one dial endpoints at a port that we cannot change.
+    /// Without a cluster IP, callers connect straight to the endpoints, at a port that we cannot change.
     pub fn has_cluster_ip(&self) -> bool {
         !matches!(self.spec.cluster_ip.as_deref(), None | Some("" | "None"))
     }
@@ -148,7 +151,7 @@ impl ServiceInfo {
 /// Who writes an EndpointSlice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manager {
-    /// With the [`fingerprint`] of its contents.
+    /// Zeroscale, with the [`fingerprint`] of the slice's contents.
     Zeroscale(Key),
     /// Kubernetes, from the Service's selector.
     Selector,
@@ -163,21 +166,22 @@ pub struct SliceInfo {
     pub service: Key,
     pub manager: Manager,
     pub has_ready: bool,
-    /// Of our own slices: the port's number, and each pod by its [`listed_key`] with whether it is ready.
-    /// The others are terminating: pods that are listed only for Prometheus are left out.
+    /// The number of the slice's first port.
     pub port: Option<u16>,
+    /// For a slice of ours, whether each pod is ready (true) or terminating (false), by its [`listed_key`]. Pods that
+    /// are listed only for Prometheus are left out.
     pub pods: BTreeMap<Key, bool>,
-    /// Its ready endpoints, if it also has terminating ones. When one of those is withdrawn, these are written
-    /// again, although their pods may be gone by then.
+    /// The ready endpoints of a slice that also has terminating ones. Withdrawing a terminating endpoint rewrites the
+    /// slice, and the ready endpoints' pods may have left the cache by then.
     pub ready_beside_terminating: Vec<Endpoint>,
 }
 
-/// Finds the slices that send new connections to the activator with this UID.
+/// Returns the index key of the slices that send new connections to the activator with this UID.
 pub fn listed_key(uid: &str) -> Key {
     Key::new(("listed", uid))
 }
 
-/// Finds our own slices.
+/// Returns the index key of our own slices.
 pub fn own_key() -> Key {
     Key::new(names::MANAGER)
 }
@@ -226,7 +230,7 @@ impl Entry for SliceInfo {
     }
 }
 
-/// Equal for slices that route alike and belong to the same Service object.
+/// Returns a hash that is equal for slices that route alike and belong to the same Service object.
 pub fn fingerprint(slice: &EndpointSlice) -> Key {
     let contents = (&slice.ports, &slice.endpoints, &slice.metadata.owner_references);
     Key::new((serde_json::to_vec(&contents).ok(), slice.labels().get(names::NO_BACKUP_LABEL)))
@@ -254,7 +258,7 @@ impl Entry for HpaInfo {
 #[derive(PartialEq)]
 pub struct NodeInfo {
     pub name: Name,
-    /// Its kubelet has stopped reporting.
+    /// The node's kubelet has stopped reporting.
     pub(crate) is_unreachable: bool,
     /// In bytes.
     pub allocatable_memory: u64,
@@ -277,7 +281,7 @@ impl Entry for NodeInfo {
     }
 }
 
-/// Finds the unreachable nodes.
+/// Returns the index key of the unreachable nodes.
 pub(crate) fn unreachable_key() -> Key {
     Key::new(())
 }

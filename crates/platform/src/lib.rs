@@ -21,7 +21,7 @@ pub mod process {
     pub use reaper as guard;
     #[doc(hidden)]
     pub use supervisor::config::ReaperCommand as GuardCommand;
-    pub use supervisor::config::{Probing, ReaperCommand, Seat};
+    pub use supervisor::config::{Probing, ReaperCommand, RunningSidecar as Seat};
     pub use supervisor::{Backoff, HARD_MAX_PODS, Line, Output, PodProcess, Sink, Stream};
 
     /// The process that is the pods' parent.

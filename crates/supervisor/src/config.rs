@@ -299,13 +299,13 @@ pub struct SidecarRequest {
     pub lease: Option<Arc<std::net::TcpListener>>,
     /// Cancelled when the container has exited. A process needs none, because its port then refuses connections.
     pub exited: Option<CancellationToken>,
-    /// If the pod is gone by then, the [`Seat`] is dropped, which stops the sidecar.
-    pub reply: oneshot::Sender<io::Result<Seat>>,
+    /// If the pod is gone by then, the [`RunningSidecar`] is dropped, which stops the sidecar.
+    pub reply: oneshot::Sender<io::Result<RunningSidecar>>,
 }
 
 /// A handle to a running sidecar. Dropping it shuts the sidecar down.
 #[derive(Debug)]
-pub struct Seat {
+pub struct RunningSidecar {
     pub address: SocketAddr,
     /// Cancel it to make the sidecar drain and close.
     pub shutdown: CancellationToken,
@@ -313,7 +313,7 @@ pub struct Seat {
     pub ended: oneshot::Receiver<()>,
 }
 
-impl Drop for Seat {
+impl Drop for RunningSidecar {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }

@@ -1,7 +1,7 @@
 //! Stops a pod: waits for its requests to finish, closes its sidecar, then sends the stop signal and
 //! SIGKILL.
 
-use crate::config::Seat;
+use crate::config::RunningSidecar;
 use crate::launch::Launched;
 use crate::pod::PodTask;
 use model::service::ServiceSpec;
@@ -60,7 +60,7 @@ pub(super) async fn stop_requested(desired: &mut watch::Receiver<Desired>) {
 
 /// Closes the sidecar of a process that has ended, or sooner if the returned token is cancelled. Requests may
 /// still be on their way to it, and an open sidecar hands them back for another pod, where closing would reset them.
-pub(super) fn close_later(sidecar: Seat) -> CancellationToken {
+pub(super) fn close_later(sidecar: RunningSidecar) -> CancellationToken {
     let close = sidecar.shutdown.clone();
     tokio::spawn(async move {
         let _ = timeout(HAND_BACK_TIME, sidecar.shutdown.cancelled()).await;
@@ -70,7 +70,7 @@ pub(super) fn close_later(sidecar: Seat) -> CancellationToken {
 }
 
 /// Stops a pod. One without a sidecar was never ready, so it has no requests to drain.
-pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Option<Seat>) {
+pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Option<RunningSidecar>) {
     if let Some(mut sidecar) = sidecar {
         tokio::select! {
             // If the process exits, no request is left to wait for.
@@ -93,7 +93,7 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
 }
 
 /// Waits until no proxy holds the pod, the drain times out or is overdue, or the platform shuts down.
-async fn drained(pod: &PodTask, sidecar: &Seat) {
+async fn drained(pod: &PodTask, sidecar: &RunningSidecar) {
     let mut holding = pod.shared.links.holding.clone();
     let mut desired = pod.desired.clone();
     let Desired::Drain(version, _) = *desired.borrow() else {

@@ -34,7 +34,9 @@ impl Exposure {
     pub(crate) fn set(&self, warning: Option<String>) {
         let mut registry = self.registry.lock();
         let history = registry.histories.entry(self.revision.clone()).or_default();
-        if let (None, Some(warning)) = (&history.exposure, &warning) {
+        if history.exposure.is_none()
+            && let Some(warning) = &warning
+        {
             warn!(pod = %self.pod, "{warning}");
         }
         history.exposure = warning;

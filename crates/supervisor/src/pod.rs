@@ -1,7 +1,7 @@
 //! The task that starts a pod, restarts it after a crash, and stops it. It reports each change
 //! to the reconciler.
 
-use crate::config::{App, Check, Form, Probing, Seat, SidecarRequest, Startup};
+use crate::config::{App, Check, Form, Probing, RunningSidecar, SidecarRequest, Startup};
 use crate::container::Located;
 use crate::container::existing::Endpoint;
 use crate::control::StartedPod;
@@ -121,7 +121,7 @@ struct Started {
     took: Duration,
     passed: Passed,
     owner: Option<Owner>,
-    sidecar: Seat,
+    sidecar: RunningSidecar,
 }
 
 impl PodTask {
@@ -226,7 +226,7 @@ impl PodTask {
         &self,
         launched: &mut Launched,
         endpoint: Endpoint,
-        sidecar: &mut Option<Seat>,
+        sidecar: &mut Option<RunningSidecar>,
     ) -> (RunEnd, Option<Duration>) {
         let Started { took, passed, owner, sidecar: given } = match self.start_up(launched, endpoint).await {
             Ok(started) => started,
@@ -279,8 +279,8 @@ impl PodTask {
         let lease = launched.lease.clone();
         let exited = launched.process.exit_token();
         let sidecar = async |app, readiness| {
-            let seat = self.request_sidecar(app, readiness, lease.clone(), exited.clone()).await;
-            seat.map_err(|error| self.sidecar_failure(&error))
+            let sidecar = self.request_sidecar(app, readiness, lease.clone(), exited.clone()).await;
+            sidecar.map_err(|error| self.sidecar_failure(&error))
         };
         let readiness = self.app.readiness.for_hosts(&self.app.hosts).swap_remove(0);
         let mut desired = self.desired.clone();
@@ -334,7 +334,7 @@ impl PodTask {
         readiness: Check,
         lease: Option<Arc<TcpListener>>,
         exited: Option<CancellationToken>,
-    ) -> io::Result<Seat> {
+    ) -> io::Result<RunningSidecar> {
         let (reply, sidecar) = oneshot::channel();
         let request =
             SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream, readiness, lease, exited, reply };
@@ -347,7 +347,7 @@ impl PodTask {
     async fn while_ready(
         &self,
         launched: &mut Launched,
-        sidecar: &mut Seat,
+        sidecar: &mut RunningSidecar,
         watched: Watched,
         readiness: &Check,
     ) -> RunEnd {

@@ -179,7 +179,8 @@ impl Folder {
     fn save_revisions(&mut self) -> io::Result<()> {
         self.claim()?;
         let path = self.path.join(REVISIONS);
-        if let Some(content) = self.revisions.as_ref().filter(|_| !self.are_revisions_saved || !path.exists()) {
+        let Some(content) = &self.revisions else { return Ok(()) };
+        if !self.are_revisions_saved || !path.exists() {
             journal::replace(&path, &self.path.join("new"), |to| to.write_all(content))?;
             self.are_revisions_saved = true;
         }

@@ -11,7 +11,7 @@ const QUEUED: &str = "Requests to the target are being buffered as resources are
 const NO_TRAFFIC: &str = "The target is not receiving traffic.";
 const TIMED_OUT: &str = "The target could not be activated.";
 
-/// Whether it is starting, active or idle, and since when.
+/// Returns whether the revision is starting, active or idle, and since when.
 pub(super) fn activity(conditions: &Conditions, now: Moment) -> Activity {
     let initialized = conditions.holds(SCALE_TARGET_INITIALIZED);
     let Some(active) = conditions.get(ACTIVE) else {
@@ -28,17 +28,26 @@ pub(super) fn activity(conditions: &Conditions, now: Moment) -> Activity {
     Activity::restore(state, active.since, initialized)
 }
 
-/// Updates `Active` and `ScaleTargetInitialized`. A revision without a Service (`reached`) is not initialized.
-pub(super) fn mark_active(conditions: &mut Conditions, seen: &Standing, reached: bool, now: Moment, compat: Compat) {
+/// Updates `Active` and `ScaleTargetInitialized`. A revision is not initialized until it `has_service`.
+pub(super) fn mark_active(
+    conditions: &mut Conditions,
+    standing: &Standing,
+    has_service: bool,
+    now: Moment,
+    compat: Compat,
+) {
     let mut activity = activity(conditions, now);
-    let ready = i64::from(seen.ready) >= i64::from(activity.enough(seen));
-    let stays = seen.want < 0 && ready && activity.enough(seen) > 0 && matches!(activity.active(), Active::No(_));
-    activity.settle(seen, now, compat);
-    if activity.initialized() && reached {
+    let is_idle = matches!(activity.active(), Active::No(_));
+    let needed_pods = activity.enough(standing);
+    let has_enough_pods = needed_pods > 0 && i64::from(standing.ready) >= i64::from(needed_pods);
+    let has_decision = standing.want >= 0;
+    let keeps_condition = is_idle && has_enough_pods && !has_decision;
+
+    activity.settle(standing, now, compat);
+    if activity.initialized() && has_service {
         conditions.mark_true(SCALE_TARGET_INITIALIZED, now);
     }
-    // An idle revision with enough pods and no decision keeps its condition.
-    if stays {
+    if keeps_condition {
         return;
     }
     let active = activity.active();

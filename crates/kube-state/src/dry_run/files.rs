@@ -15,34 +15,37 @@ use kube_watch::cluster::scaled::Scaled;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-pub(super) struct Files(Vec<(Name, Value)>);
+/// The objects in the files, each with its name.
+pub(super) struct Files {
+    objects: Vec<(Name, Value)>,
+}
 
 impl Files {
-    /// An object that names no namespace gets `namespace`.
-    pub(super) fn new(objects: Vec<Value>, namespace: &str) -> Files {
-        let objects = objects.into_iter().filter(|object| object["metadata"].is_object()).map(|mut object| {
+    /// Adds the API server's defaults to the objects. An object without a namespace gets `default_namespace`.
+    pub(super) fn new(objects: Vec<Value>, default_namespace: &str) -> Files {
+        let mut named = Vec::new();
+        for mut object in objects {
+            if !object["metadata"].is_object() {
+                continue;
+            }
             defaults::fill_in(&mut object);
             let metadata = &mut object["metadata"];
-            let namespace =
-                if metadata["namespace"].is_string() { metadata["namespace"].take() } else { namespace.into() };
-            let name = Name::new(namespace.as_str().unwrap_or_default(), metadata["name"].as_str().unwrap_or_default());
-            metadata["namespace"] = namespace;
-            (name, object)
-        });
-        Files(objects.collect())
+            let namespace = metadata["namespace"].as_str().unwrap_or(default_namespace).to_owned();
+            let name = Name::new(namespace.as_str(), metadata["name"].as_str().unwrap_or_default());
+            metadata["namespace"] = namespace.into();
+            named.push((name, object));
+        }
+        Files { objects: named }
     }
 
-    /// Each ScaledService, or why the API server would not take it.
+    /// Returns each ScaledService, or the reason why the API server would refuse it.
     pub(super) fn scaled_services(&self) -> impl Iterator<Item = (&Name, Result<ScaledService, String>)> {
         let crd = serde_json::to_value(ScaledService::crd()).unwrap_or_default();
         let schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone();
-        self.of_kind("ScaledService").map(move |(name, object)| {
-            let unknown = unknown_field(&object["spec"], &schema).map(|path| format!("spec{path}: unknown field"));
-            (name, unknown.map_or_else(|| decode(object), Err))
-        })
+        self.of_kind("ScaledService").map(move |(name, object)| (name, scaled_service(object, &schema)))
     }
 
-    /// Puts what the checks read into the caches. The ScaledServices are not among that.
+    /// Puts the objects that the checks read into the caches, as if they were applied. ScaledServices are left out.
     pub(super) fn assume(&self, context: &Context) -> Result<(), String> {
         let caches = &context.caches;
         for (resource, cache) in &caches.workloads {
@@ -57,14 +60,15 @@ impl Files {
         self.put("NetworkPolicy", &caches.policies)
     }
 
-    /// The scale of a built-in workload that is in the files.
+    /// Returns the scale subresource of a ScaledService's workload, if that is of a built-in kind and in the files.
     pub(super) fn scale(&self, context: &Context, scaled: &Scaled) -> Option<Scale> {
         let target = &scaled.spec.scale_target_ref;
         let mut kinds = context.caches.workloads.iter().map(|(resource, _)| resource);
         let resource = kinds.find(|it| it.kind == target.kind && it.api_version == target.api_version)?;
         let wanted = Name::new(scaled.name.namespace.clone(), target.name.as_str());
         let (_, workload) = self.of_kind(&target.kind).find(|(name, _)| **name == wanted)?;
-        let selector = Selector::try_from(decode::<LabelSelector>(&workload["spec"]["selector"]).ok()?).ok()?;
+        let selector: LabelSelector = decode(&workload["spec"]["selector"]).ok()?;
+        let selector = Selector::try_from(selector).ok()?;
         let replicas = workload["spec"]["replicas"].as_i64().unwrap_or(1);
         Some(Scale {
             target: target.clone(),
@@ -74,11 +78,9 @@ impl Files {
         })
     }
 
-    /// Knative has a kind `Service` too.
     fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = (&'a Name, &'a Value)> {
-        let is_knative = |object: &Value| object["apiVersion"].as_str().is_some_and(|it| it.contains("knative.dev/"));
-        let all = self.0.iter().filter(move |(_, object)| object["kind"] == kind && !is_knative(object));
-        all.map(|(name, object)| (name, object))
+        let objects = self.objects.iter().map(|(name, object)| (name, object));
+        objects.filter(move |(_, object)| object["kind"] == kind && !is_of_knative(object))
     }
 
     fn put<T: Entry>(&self, kind: &str, cache: &Cache<T>) -> Result<(), String> {
@@ -86,14 +88,27 @@ impl Files {
     }
 }
 
+/// Knative's objects are left out, because its kind `Service` would be taken for Kubernetes' own.
+fn is_of_knative(object: &Value) -> bool {
+    object["apiVersion"].as_str().is_some_and(|version| version.contains("knative.dev/"))
+}
+
+fn scaled_service(object: &Value, spec_schema: &Value) -> Result<ScaledService, String> {
+    match unknown_field(&object["spec"], spec_schema) {
+        Some(path) => Err(format!("spec{path}: unknown field")),
+        None => decode(object),
+    }
+}
+
 fn set<T: Entry>(cache: &Cache<T>, name: &Name, object: &Value) -> Result<(), String> {
     let kind = object["kind"].as_str().unwrap_or_default();
     let object = decode(object).map_err(|error| format!("{kind} {}: {error}", name.name))?;
-    cache.set(name, Some(T::new(name.clone(), object, cache.get(name).as_deref())), |_, _| {});
+    let entry = T::new(name.clone(), object, cache.get(name).as_deref());
+    cache.set(name, Some(entry), |_, _| {});
     Ok(())
 }
 
-/// A namespace keeps the labels that `kubectl label` has given it, such as the one for injection.
+/// Adds a namespace to the cache. It keeps the labels that `kubectl label` has given it, such as the one for injection.
 fn set_namespace(cache: &Cache<NamespaceInfo>, name: &Name, object: &Value) -> Result<(), String> {
     let mut labels = cache.get(name).map(|live| live.labels.clone()).unwrap_or_default();
     let own: Option<Labels> =
@@ -107,23 +122,29 @@ fn set_namespace(cache: &Cache<NamespaceInfo>, name: &Name, object: &Value) -> R
 fn decode<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
     let text = object.to_string();
     let decoded = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(&text));
-    // The position is in no file of the user's.
+    // The error's line and column refer to `text`, not to the user's file, so they are cut off.
     decoded.map_err(|error| error.to_string().split(" at line ").next().unwrap_or_default().to_owned())
 }
 
-/// The path of the first field that the schema lacks. Decoding would ignore it, but `kubectl` refuses it.
+/// Returns the path of the first field that the schema lacks. Decoding would ignore the field, but `kubectl` refuses it.
 fn unknown_field(value: &Value, schema: &Value) -> Option<String> {
-    match value {
-        Value::Array(items) => (items.iter().enumerate())
-            .find_map(|(index, item)| Some(format!("[{index}]{}", unknown_field(item, &schema["items"])?))),
-        Value::Object(fields)
-            if schema["properties"].is_object() && schema["x-kubernetes-preserve-unknown-fields"] != true =>
-        {
-            fields.iter().find_map(|(key, field)| match schema["properties"].get(key) {
-                Some(schema) => Some(format!(".{key}{}", unknown_field(field, schema)?)),
-                None => Some(format!(".{key}")),
-            })
+    if let Value::Array(items) = value {
+        for (index, item) in items.iter().enumerate() {
+            if let Some(path) = unknown_field(item, &schema["items"]) {
+                return Some(format!("[{index}]{path}"));
+            }
         }
-        _ => None,
+        return None;
     }
+    if schema["x-kubernetes-preserve-unknown-fields"] == true {
+        return None;
+    }
+    let known = schema["properties"].as_object()?;
+    for (key, field) in value.as_object()? {
+        let Some(field_schema) = known.get(key) else { return Some(format!(".{key}")) };
+        if let Some(path) = unknown_field(field, field_schema) {
+            return Some(format!(".{key}{path}"));
+        }
+    }
+    None
 }

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use supervisor::config::{App, Check, Probing, ReaperCommand, Seat, SidecarRequest};
+use supervisor::config::{App, Check, Probing, ReaperCommand, RunningSidecar as Seat, SidecarRequest};
 use supervisor::{Backoff, Output, PodProcess};
 use supervisor::{config, control, setup};
 use tokio::sync::{mpsc, oneshot, watch};

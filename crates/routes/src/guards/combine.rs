@@ -5,11 +5,14 @@ use ipnet::IpNet;
 use std::sync::Arc;
 
 impl Guards {
-    /// Guards that admit only the clients that both admit. Of a guard that is no access check, `self` has the say.
+    /// Returns guards that admit only the clients that both sets admit. If both have a guard that is not an access
+    /// check, such as a rate limit, the one in `self` applies.
     pub fn and(&self, other: &Guards) -> Guards {
+        // A request can go to only one auth server, so two different servers close the route.
         let has_two_auth_servers = differ(&self.external_auth, &other.external_auth);
         let mut responses = self.responses.clone();
         responses.extend(other.responses.iter().filter(|response| !self.responses.contains(response)).cloned());
+        let rate_limits = if self.rate_limits.is_empty() { &other.rate_limits } else { &self.rate_limits };
         Guards {
             closed: self.closed || other.closed || has_two_auth_servers,
             deny: join(&self.deny, &other.deny, Ranges::union),
@@ -18,7 +21,7 @@ impl Guards {
             basic_auth: join(&self.basic_auth, &other.basic_auth, BasicAuth::with_common_users),
             external_auth: self.external_auth.clone().or_else(|| other.external_auth.clone()),
             https_redirect: self.https_redirect.or(other.https_redirect),
-            rate_limits: if self.rate_limits.is_empty() { &other.rate_limits } else { &self.rate_limits }.clone(),
+            rate_limits: rate_limits.clone(),
             max_connections: self.max_connections.or(other.max_connections),
             cors: self.cors.clone().or_else(|| other.cors.clone()),
             max_body_bytes: self.max_body_bytes.or(other.max_body_bytes),
@@ -26,18 +29,22 @@ impl Guards {
         }
     }
 
-    /// An access check of which both have their own version, so that together they may admit nobody.
+    /// Returns the name of an access check that the two sets configure differently. Together they may admit nobody.
     pub fn conflict(&self, other: &Guards) -> Option<&'static str> {
-        let [own_source, other_source] = [self, other].map(|guards| Some(&guards.basic_auth.as_ref()?.source));
-        let checks = [
-            ("allow", differ(&self.allow, &other.allow)),
-            ("basicAuth", differ(&own_source, &other_source)),
-            ("externalAuth", differ(&self.external_auth, &other.external_auth)),
-        ];
-        checks.into_iter().find_map(|(name, differs)| differs.then_some(name))
+        let own_users = self.basic_auth.as_ref().map(|auth| &auth.source);
+        let other_users = other.basic_auth.as_ref().map(|auth| &auth.source);
+        if differ(&self.allow, &other.allow) {
+            Some("allow")
+        } else if differ(&own_users, &other_users) {
+            Some("basicAuth")
+        } else if differ(&self.external_auth, &other.external_auth) {
+            Some("externalAuth")
+        } else {
+            None
+        }
     }
 
-    /// Only the guards that keep clients out, and the redirect that protects a password.
+    /// Returns only the guards that keep clients out, and the redirect that protects a password.
     pub fn access_checks(&self) -> Guards {
         let Guards { closed, deny, allow, responses, basic_auth, external_auth, https_redirect, .. } = self.clone();
         let https_redirect = if basic_auth.is_some() { https_redirect } else { None };
@@ -45,21 +52,25 @@ impl Guards {
     }
 }
 
+/// Returns whether both values are set, and are different.
 fn differ<T: PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
     one.is_some() && other.is_some() && one != other
 }
 
-/// The one that is set, or what `both` makes of the two.
-fn join<T: Clone>(one: &Option<T>, other: &Option<T>, both: fn(&T, &T) -> T) -> Option<T> {
+/// Returns the value that is set, or merges the two values if both are.
+fn join<T: Clone>(one: &Option<T>, other: &Option<T>, merge: fn(&T, &T) -> T) -> Option<T> {
     match (one, other) {
-        (Some(one), Some(other)) => Some(both(one, other)),
+        (Some(one), Some(other)) => Some(merge(one, other)),
         _ => one.clone().or_else(|| other.clone()),
     }
 }
 
 impl BasicAuth {
     fn with_common_users(&self, other: &BasicAuth) -> BasicAuth {
-        let users = self.users.as_ref().zip(other.users.as_ref()).and_then(|(own, others)| own.common(others));
+        let users = match (&self.users, &other.users) {
+            (Some(own), Some(others)) => own.common(others),
+            _ => None,
+        };
         BasicAuth { users: users.map(Arc::new), ..self.clone() }
     }
 }
@@ -69,7 +80,7 @@ impl Ranges {
         Ranges::merged(self.0.iter().chain(other.0.iter()).copied().collect())
     }
 
-    /// Of two ranges that overlap, one lies wholly in the other.
+    /// If two CIDR ranges overlap, one contains the other. The intersection is therefore the contained ranges.
     fn intersection(&self, other: &Ranges) -> Ranges {
         let own = self.0.iter().filter(|range| other.covers(range));
         let others = other.0.iter().filter(|range| self.covers(range));

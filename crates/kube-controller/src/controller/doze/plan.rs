@@ -1,4 +1,6 @@
-//! The next step for a pod that dozes or should, and the requests that it may give back. No I/O.
+//! Decides, without I/O, the next step for a pod that dozes or wakes, and which resource requests it may lower.
+//!
+//! The steps keep their progress in the pod's [`Record`].
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -13,7 +15,7 @@ use std::time::Duration;
 
 /// How long a woken pod may wait for room on its node.
 const DEFERRED_MAX: Duration = Duration::from_secs(5);
-/// Millicores, which cover timers and probes.
+/// A dozing container's CPU request in millicores, which is enough for its timers and probes.
 const CPU_REQUEST: i64 = 10;
 
 /// What a pod's service needs of it.
@@ -34,7 +36,7 @@ pub(super) enum Step {
     Resize(Requests),
     /// Follows the pod's memory.
     Watch,
-    /// Records that it has woken.
+    /// Records that the pod has woken.
     MarkWoken,
     /// Replaces or removes the record.
     Write(Option<Box<Record>>),
@@ -56,42 +58,56 @@ fn write(record: Record) -> Option<Step> {
     Some(Step::Write(Some(record.into())))
 }
 
-/// A reclaim and a resize never overlap, because both write the cgroup's swap limit.
 fn while_dozing(Dozing { record, requests, resize }: &Dozing, room: Room) -> Option<Step> {
+    if record.evicted {
+        return None;
+    }
+    if room == Room::Evicted {
+        return write(Record { evicted: true, ..record.clone() });
+    }
+    // A reclaim ends before any resize begins, because both write the cgroup's swap limit.
+    if record.reclaim.is_some() {
+        return Some(Step::Measure);
+    }
+    if matches!(resize, Resize::Infeasible) && record.given_back(&record.lowered, MEMORY) > 0 {
+        let mut record = record.clone();
+        record.keep_memory(kept("the memory request stays, because the kubelet refuses to change it"));
+        return write(record);
+    }
+    let target = dozing_requests(record, room);
+    if differ(&target, requests) {
+        return Some(Step::Resize(target));
+    }
+    let is_paged_out = matches!(resize, Resize::Done) && record.swap.is_some();
+    is_paged_out.then_some(Step::Watch)
+}
+
+/// Returns the requests that a dozing pod should have. A pod that waits for room in the swap keeps its memory request.
+fn dozing_requests(record: &Record, room: Room) -> Requests {
     let mut target = record.original.clone();
     for (container, requests) in &mut target {
         let lowered = record.lowered.get(container).cloned().unwrap_or_default();
         requests.extend(lowered.into_iter().filter(|(resource, _)| resource == CPU || room != Room::Waits));
     }
-    match resize {
-        _ if record.evicted => None,
-        _ if room == Room::Evicted => write(Record { evicted: true, ..record.clone() }),
-        _ if record.reclaim.is_some() => Some(Step::Measure),
-        Resize::Infeasible if record.given_back(&record.lowered, MEMORY) > 0 => {
-            let mut record = record.clone();
-            record.keep_memory(kept("the memory request stays, because the kubelet refuses to change it"));
-            write(record)
-        }
-        _ if differ(&target, requests) => Some(Step::Resize(target)),
-        Resize::Done if record.swap.is_some() => Some(Step::Watch),
-        _ => None,
-    }
+    target
 }
 
 fn while_waking(Dozing { record, requests, resize }: &Dozing, goal: Goal, now: Timestamp) -> Option<Step> {
-    let is_overdue = record.woke.as_ref().is_some_and(|woke| age(woke, now) >= DEFERRED_MAX);
-    match resize {
-        _ if differ(&record.original, requests) => Some(Step::Resize(record.original.clone())),
-        _ if goal == Goal::Release => Some(Step::Write(None)),
-        Resize::Done => Some(Step::Write(None)),
-        _ if record.woke.is_none() => Some(Step::MarkWoken),
-        Resize::Deferred | Resize::Infeasible if is_overdue && !record.replace => {
-            write(Record { replace: true, ..record.clone() })
-        }
-        _ => None,
+    if differ(&record.original, requests) {
+        return Some(Step::Resize(record.original.clone()));
     }
+    if goal == Goal::Release || matches!(resize, Resize::Done) {
+        return Some(Step::Write(None));
+    }
+    let Some(woke) = &record.woke else { return Some(Step::MarkWoken) };
+    let lacks_room = matches!(resize, Resize::Deferred | Resize::Infeasible);
+    if lacks_room && age(woke, now) >= DEFERRED_MAX && !record.replace {
+        return write(Record { replace: true, ..record.clone() });
+    }
+    None
 }
 
+/// Returns the problem of requests that are not lowered, as a reason code and a message.
 pub(super) fn kept(message: impl Into<String>) -> (String, String) {
     (reason::REQUESTS_KEPT.to_owned(), message.into())
 }
@@ -111,10 +127,11 @@ pub(super) fn after_refusal(record: &Record, goal: Goal, message: &str, now: Tim
 
 /// The record that asks for a second reclaim, if the first warm-up has undone the first.
 pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) -> Option<Record> {
-    let is_undone =
-        record.memory.is_none() && report.is_paged_out && doze::needs_second_page_out(report.before, report.total());
-    let memory = Some((report.before, report.total()));
-    is_undone.then(|| Record { reclaim: Some(MicroTime(now)), memory, ..record.clone() })
+    let is_first_reclaim = record.memory.is_none();
+    if !is_first_reclaim || !report.is_paged_out || !doze::needs_second_page_out(report.before, report.total()) {
+        return None;
+    }
+    Some(Record { reclaim: Some(MicroTime(now)), memory: Some((report.before, report.total())), ..record.clone() })
 }
 
 /// The record after the agent has found `usage` bytes in memory, if that changes it.
@@ -139,7 +156,7 @@ pub(super) fn cap(allocatable: u64, percentage: f64, swap: u64) -> u64 {
     ((allocatable as f64 * percentage / 100.0) as u64).min(swap)
 }
 
-/// What decides a pod's lower requests.
+/// The inputs from which a dozing pod's lower requests are computed.
 pub(super) struct Lowering<'a> {
     pub(super) spec: &'a PodSpec,
     /// Why no request may change.
@@ -152,7 +169,7 @@ pub(super) struct Lowering<'a> {
 }
 
 impl Lowering<'_> {
-    /// The record at the end of a reclaim. It holds the problems so far.
+    /// Returns `record` as it is at the end of a reclaim: with the measured memory, the lower requests and any problems.
     pub(super) fn apply(self, mut record: Record) -> Record {
         record.reclaim = None;
         record.lowered = Requests::new();
@@ -161,13 +178,13 @@ impl Lowering<'_> {
         record.memory = measured.map(|report| (before.unwrap_or(report.before), report.total()));
         let paged_out = measured.filter(|report| report.is_paged_out);
         record.swap = paged_out.map(|report| report.swap);
-        // The scheduler counts a pod's own requests, whatever its containers have.
+        // With pod-level resources, the scheduler ignores the containers' requests, so lowering those frees nothing.
         if self.spec.resources.as_ref().is_some_and(|own| own.requests.is_some() || own.limits.is_some()) {
             record.problems.extend([kept("the requests stay, because the pod has pod-level resources")]);
             return record;
         }
         if !record.original.is_empty()
-            && let Some(obstacle) = self.obstacle
+            && let Some(obstacle) = &self.obstacle
         {
             record.problems.extend([kept(format!("the requests stay, because {obstacle}"))]);
             return record;
@@ -175,38 +192,48 @@ impl Lowering<'_> {
         if paged_out.is_some_and(|report| report.has_swap_share) {
             record.problems.extend([kept("the memory request stays, because the kubelet has LimitedSwap")]);
         }
-        // A pod alone never exceeds the cap, or it would go to zero at once.
-        let mut room = i64::try_from(self.cap >> 20).unwrap_or(i64::MAX).saturating_mul(resources::MIB);
+        let usage = paged_out.filter(|report| !report.has_swap_share);
+        self.lower_requests(&mut record, usage);
+        record
+    }
+
+    /// Records each request that can be lowered. Without a `report`, the memory requests stay.
+    fn lower_requests(&self, record: &mut Record, report: Option<&Report>) {
+        // One pod gives back at most the cap. A pod that exceeded the cap by itself would be scaled to zero at once.
+        let mut memory_left = i64::try_from(self.cap >> 20).unwrap_or(i64::MAX).saturating_mul(resources::MIB);
         for container in &self.spec.containers {
-            for (resource, original) in record.original.get(&container.name).into_iter().flatten() {
-                let usage = paged_out.filter(|it| !it.has_swap_share).and_then(|it| it.usage.get(&container.name));
+            let name = &container.name;
+            let usage = report.and_then(|report| report.usage.get(name)).copied();
+            for (resource, original) in record.original.get(name).into_iter().flatten() {
                 let Some(original) = thousandths(&original.0) else { continue };
-                let needed = match usage {
-                    _ if resource == CPU => CPU_REQUEST,
-                    Some(bytes) => (doze::allowance(*bytes).div_ceil(1 << 20) as i64).saturating_mul(resources::MIB),
-                    None => continue,
-                };
+                let Some(needed) = needed_while_dozing(resource, usage) else { continue };
                 let mut policies = container.resize_policy.iter().flatten();
                 if policies.any(|it| it.resource_name == *resource && it.restart_policy == "RestartContainer") {
-                    let name = &container.name;
-                    record
-                        .problems
-                        .extend([kept(format!("a request of {name} stays, because a resize would restart it"))]);
+                    let problem = kept(format!("a request of {name} stays, because a resize would restart it"));
+                    record.problems.extend([problem]);
                     continue;
                 }
-                let limit =
-                    container.resources.as_ref().and_then(|it| thousandths(&it.limits.as_ref()?.get(resource)?.0));
+                let limits = container.resources.as_ref().and_then(|resources| resources.limits.as_ref());
+                let limit = limits.and_then(|limits| thousandths(&limits.get(resource)?.0));
                 let mut request = needed.max(resources::least_request(self.ranges, resource, limit));
                 if resource == MEMORY {
-                    request = request.max(original.saturating_sub(room));
-                    room -= original.saturating_sub(request).max(0);
+                    request = request.max(original.saturating_sub(memory_left));
+                    memory_left -= original.saturating_sub(request).max(0);
                 }
                 if request < original {
-                    let lowered = record.lowered.entry(container.name.clone()).or_default();
+                    let lowered = record.lowered.entry(name.clone()).or_default();
                     lowered.insert(resource.clone(), Quantity(resources::text(resource, request)));
                 }
             }
         }
-        record
     }
+}
+
+/// Returns what a dozing container needs of a resource, in thousandths. `usage` is its memory in bytes, if known.
+fn needed_while_dozing(resource: &str, usage: Option<u64>) -> Option<i64> {
+    if resource == CPU {
+        return Some(CPU_REQUEST);
+    }
+    let mebibytes = doze::allowance(usage?).div_ceil(1 << 20);
+    Some((mebibytes as i64).saturating_mul(resources::MIB))
 }

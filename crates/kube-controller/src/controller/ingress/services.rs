@@ -24,9 +24,18 @@ const LABEL_MAX: usize = 63;
 /// Activator ports, by listener port.
 type Ports = BTreeMap<u16, u16>;
 
-/// What was last written for each Gateway, which the cache may not show yet.
+/// What was last written for each Gateway. The cache may not show these writes yet.
 #[derive(Default)]
-pub(super) struct Services(HashMap<Name, (Ports, Key)>);
+pub(super) struct Services {
+    written: HashMap<Name, Written>,
+}
+
+#[derive(PartialEq)]
+struct Written {
+    ports: Ports,
+    /// The hash of the whole Service.
+    manifest: Key,
+}
 
 impl Services {
     /// Writes the Gateway's Service if it differs.
@@ -38,64 +47,98 @@ impl Services {
         gateway: Option<&Gateway>,
     ) -> Result<(), Problem> {
         let Some(gateway) = gateway else {
-            self.0.remove(name);
+            self.written.remove(name);
             return Ok(());
         };
-        let problem = |message| Problem::new(Reason::NoResources, message);
-        let ports = self.assign(sources, name, gateway);
-        let ports = ports.ok_or_else(|| problem(format!("all {} activator ports are in use", GATEWAY_PORTS.len())))?;
-        // A Service needs a port. An existing one stays, so that a bad edit does not cost the address.
+        let Some(ports) = self.assign(sources, name, gateway) else {
+            return Err(no_resources(format!("all {} activator ports are in use", GATEWAY_PORTS.len())));
+        };
+        // A Service needs a port. An existing Service stays, so that a bad edit does not cost the Gateway its address.
         if ports.is_empty() {
             return Ok(());
         }
         let shared = sources.services.get(&shared_service(sources));
-        let model = shared.as_ref().and_then(|shared| shared.entrance.as_ref());
-        let model = model.ok_or_else(|| problem(format!("Service {} does not exist", shared_service(sources))))?;
-        let desired = manifest(name, gateway, &ports, model);
-        let current = sources.services.get(&gateway.service);
-        let has_ports =
-            current.is_some_and(|now| ports.iter().all(|(port, target)| now.target_of(*port) == Some(*target)));
-        let written = (ports, Key::new(&desired));
-        if has_ports && self.0.get(name) == Some(&written) {
+        let Some(shared) = shared.as_ref().and_then(|shared| shared.entrance.as_ref()) else {
+            return Err(no_resources(format!("Service {} does not exist", shared_service(sources))));
+        };
+        let desired = manifest(name, gateway, &ports, shared);
+        let has_ports = sources.services.get(&gateway.service).is_some_and(|current| has_ports(&current, &ports));
+        let written = Written { ports, manifest: Key::new(&desired) };
+        if has_ports && self.written.get(name) == Some(&written) {
             return Ok(());
         }
         let api = context.api::<Service>(&gateway.service);
         if let Err(error) = api.patch(&gateway.service.name, &patch_params().force(), &Patch::Apply(desired)).await {
             failed(&format!("Service {}", gateway.service), &error);
-            return Err(problem(format!("cannot write Service {}: {}", gateway.service, message(&error))));
+            return Err(no_resources(format!("cannot write Service {}: {}", gateway.service, message(&error))));
         }
-        self.0.insert(name.clone(), written);
+        self.written.insert(name.clone(), written);
         Ok(())
     }
 
-    /// Keeps the ports that the Gateway has and finds free ones for the rest.
+    /// Returns the activator port of each listener. A listener keeps the port that it has, or gets a free one.
     fn assign(&self, sources: &Sources, name: &Name, gateway: &Gateway) -> Option<Ports> {
-        let all = sources.services.find(ServiceInfo::gateways_key(&sources.namespace));
-        let stored = all.iter().filter(|other| other.name != gateway.service).flat_map(|other| &other.ports);
-        let written = self.0.iter().filter(|(other, _)| *other != name).flat_map(|(_, (ports, _))| ports.values());
-        let mut taken: HashSet<u16> = stored.filter_map(|port| port.target_number()).chain(written.copied()).collect();
+        let mut taken = self.ports_of_others(sources, name, gateway);
         let mut ports = Ports::new();
-        let mut missing = HashSet::new();
+        let mut unassigned = HashSet::new();
         for listener in gateway.listeners.iter().filter(|listener| listener.rejected.is_none()) {
-            let last = self.0.get(name).and_then(|(ports, _)| ports.get(&listener.port).copied());
-            match last.or(listener.activator_port).filter(|port| !taken.contains(port)) {
-                Some(port) => _ = ports.insert(listener.port, port),
-                None => _ = missing.insert(listener.port),
+            let last_written = self.written.get(name).and_then(|written| written.ports.get(&listener.port).copied());
+            if let Some(port) = last_written.or(listener.activator_port)
+                && !taken.contains(&port)
+            {
+                ports.insert(listener.port, port);
+            } else {
+                unassigned.insert(listener.port);
             }
         }
         taken.extend(ports.values());
         // A random start makes it unlikely that a port is reused while a stale proxy still sends to it.
         let start = RandomState::new().hash_one(name) as usize % GATEWAY_PORTS.len();
-        let mut free = GATEWAY_PORTS.skip(start).chain(GATEWAY_PORTS).filter(|port| taken.insert(*port));
-        for port in missing {
-            ports.insert(port, free.next()?);
+        for listener_port in unassigned {
+            let port = first_free(start, &taken)?;
+            taken.insert(port);
+            ports.insert(listener_port, port);
         }
         Some(ports)
     }
+
+    /// Returns the activator ports of all other Gateways, both in the cache and as last written.
+    fn ports_of_others(&self, sources: &Sources, name: &Name, gateway: &Gateway) -> HashSet<u16> {
+        let mut ports = HashSet::new();
+        for service in sources.services.find(ServiceInfo::gateways_key(&sources.namespace)) {
+            if service.name != gateway.service {
+                ports.extend(service.ports.iter().filter_map(|port| port.target_number()));
+            }
+        }
+        for (other, written) in &self.written {
+            if other != name {
+                ports.extend(written.ports.values());
+            }
+        }
+        ports
+    }
 }
 
-/// It is exposed like `model`, which also owns it, so it goes when the ingress is uninstalled.
-fn manifest(name: &Name, gateway: &Gateway, ports: &Ports, model: &Entrance) -> Value {
+/// Returns the first activator port that is not taken. The search begins at the index `start`, and wraps around.
+fn first_free(start: usize, taken: &HashSet<u16>) -> Option<u16> {
+    GATEWAY_PORTS.skip(start).chain(GATEWAY_PORTS).find(|port| !taken.contains(port))
+}
+
+fn has_ports(service: &ServiceInfo, ports: &Ports) -> bool {
+    ports.iter().all(|(port, target)| service.target_of(*port) == Some(*target))
+}
+
+fn no_resources(message: String) -> Problem {
+    Problem::new(Reason::NoResources, message)
+}
+
+fn service_port((port, target): (&u16, &u16)) -> Value {
+    json!({"name": format!("port-{port}"), "protocol": "TCP", "port": port, "targetPort": target})
+}
+
+/// Returns the Gateway's Service. It is exposed in the same way as the ingress's `shared` Service. That Service is also
+/// its owner, so that uninstalling the ingress deletes it.
+fn manifest(name: &Name, gateway: &Gateway, ports: &Ports, shared: &Entrance) -> Value {
     let infrastructure = &gateway.source.spec.infrastructure;
     let mut labels = infrastructure.labels.clone();
     let mut annotations = infrastructure.annotations.clone();
@@ -103,10 +146,8 @@ fn manifest(name: &Name, gateway: &Gateway, ports: &Ports, model: &Entrance) -> 
     if name.name.len() <= LABEL_MAX {
         labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), name.name.to_string());
     }
-    let port =
-        |(port, target)| json!({"name": format!("port-{port}"), "protocol": "TCP", "port": port, "targetPort": target});
-    let mut spec = json!({"ports": ports.iter().map(port).collect::<Value>()});
-    let copied = json!(model.spec);
+    let mut spec = json!({"ports": ports.iter().map(service_port).collect::<Value>()});
+    let copied = json!(shared.spec);
     for field in
         ["selector", "type", "ipFamilyPolicy", "externalTrafficPolicy", "loadBalancerClass", "loadBalancerSourceRanges"]
     {
@@ -121,13 +162,14 @@ fn manifest(name: &Name, gateway: &Gateway, ports: &Ports, model: &Entrance) -> 
             "name": gateway.service.name,
             "labels": labels,
             "annotations": annotations,
-            "ownerReferences": [{"apiVersion": "v1", "kind": "Service", "name": names::INGRESS, "uid": model.uid}],
+            "ownerReferences": [{"apiVersion": "v1", "kind": "Service", "name": names::INGRESS, "uid": shared.uid}],
         },
         "spec": spec,
     })
 }
 
-/// A Gateway cannot own an object in another namespace, so Kubernetes does not do this.
+/// Deletes the Services of Gateways that are gone. Kubernetes' garbage collector cannot do that, because a Gateway cannot
+/// own an object in another namespace.
 pub(super) async fn delete_unused(context: &Context, sources: &Sources, table: &Table) -> kube::Result<()> {
     let used: HashSet<&Name> = table.gateways().map(|(_, gateway)| &gateway.service).collect();
     for service in sources.services.find(ServiceInfo::gateways_key(&sources.namespace)) {
