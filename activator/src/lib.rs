@@ -142,7 +142,7 @@ struct Shared {
     tunnels: Shutdown,
     /// The current value of [`config::Config::time_out_mute_tunnels`]. [`Activator::time_out_mute_tunnels`] can turn it
     /// on while the listeners are open.
-    tunnels_must_start: AtomicBool,
+    time_out_mute_tunnels: AtomicBool,
     /// Notified when a request is queued at zero, which wakes the task that repeats pokes.
     waits: Notify,
     tracked: stats::tracked::Tracked,
@@ -223,7 +223,7 @@ impl Activator {
             successors: ArcSwap::default(),
             keeper: keeper::Client::default(),
             provided_sockets: Default::default(),
-            tunnels_must_start: AtomicBool::new(config.time_out_mute_tunnels),
+            time_out_mute_tunnels: AtomicBool::new(config.time_out_mute_tunnels),
             replaced_observer: OnceLock::new(),
             observer: config.observer.clone(),
         });

@@ -74,7 +74,7 @@ impl Activator {
     /// Closes an upgraded connection on which the app sends nothing within the response-start
     /// timeout, as Knative's users expect. Otherwise the `101` counts as the response's start.
     pub fn time_out_mute_tunnels(&self) {
-        self.shared.tunnels_must_start.store(true, Ordering::Relaxed);
+        self.shared.time_out_mute_tunnels.store(true, Ordering::Relaxed);
     }
 
     /// Returns the same activator, with the setters' values in its settings.

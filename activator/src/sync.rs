@@ -116,7 +116,7 @@ impl Writer {
                 continue;
             }
             match table.revisions.get(id) {
-                Some(revision) if revision.is_shown_by(view) => revision.apply(view),
+                Some(revision) if revision.matches_view(view) => revision.apply(view),
                 _ => {
                     let revision = self.start_revision(id, view);
                     revision.apply(view);
@@ -149,7 +149,7 @@ impl Writer {
         let mut removed = Vec::new();
         for revision in table.revisions.all() {
             match snapshot.revisions.get(&revision.id) {
-                Some(view) if revision.is_shown_by(view) => live.push(revision.clone()),
+                Some(view) if revision.matches_view(view) => live.push(revision.clone()),
                 _ => removed.push(revision.clone()),
             }
         }

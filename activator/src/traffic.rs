@@ -156,7 +156,7 @@ impl Revision {
 
     /// Counts the reason for which a response was cut off.
     #[cold]
-    pub(crate) fn note_reason(&self, reason: ReasonCode) {
+    pub(crate) fn note_cut_off(&self, reason: ReasonCode) {
         self.count_reason(self.events.lock(), reason);
     }
 

@@ -105,7 +105,7 @@ impl Source {
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             snapshot: Some(SnapshotStatus { version, fault, good, bad }),
-            state_error: self.autoscaler.state_trouble(),
+            state_error: self.autoscaler.state_error(),
             revisions: self.autoscaler.report(query),
         }
     }

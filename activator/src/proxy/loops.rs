@@ -41,7 +41,7 @@ pub(super) fn count(
     head: &mut impl RequestHead,
     earlier_passes: usize,
 ) -> Result<(), Box<Response<Body>>> {
-    let may_be_in_loop = session.forwarded || session.matched.as_ref().is_some_and(Matched::changes_request_headers);
+    let may_be_in_loop = session.forwarded || session.matched.as_ref().is_some_and(Matched::removes_request_headers);
     if may_be_in_loop { add_pass(session, head, earlier_passes) } else { Ok(()) }
 }
 

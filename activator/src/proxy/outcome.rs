@@ -44,8 +44,8 @@ impl Meter for Cutoff {
 
     fn ended(&mut self, how: Ended, _: Instant) {
         match how {
-            Ended::Limit(reason) => self.revision.note_reason(reason.into()),
-            Ended::Broken => self.revision.note_reason(ReasonCode::BadAnswer),
+            Ended::Limit(reason) => self.revision.note_cut_off(reason.into()),
+            Ended::Broken => self.revision.note_cut_off(ReasonCode::BadAnswer),
             Ended::Whole | Ended::Left => {}
         }
     }

@@ -113,7 +113,7 @@ fn tunnel_options(ctx: &RequestContext, response_headers: &HeaderMap, stream: Op
     let is_websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
     let (timeouts, _) = upstream::timeouts(ctx);
     let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
-    let must_start = ctx.session.activator.shared.tunnels_must_start.load(Ordering::Relaxed);
+    let must_start = ctx.session.activator.shared.time_out_mute_tunnels.load(Ordering::Relaxed);
     let first_byte = if must_start { timeouts.response_start } else { None };
     TunnelOptions { is_websocket, limits, first_byte, stream, revision: Some(ctx.revision.id.clone()) }
 }

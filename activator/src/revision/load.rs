@@ -79,7 +79,7 @@ impl Revision {
     }
 
     /// Returns whether the next tick may have a report.
-    pub(crate) fn is_reported(&self) -> bool {
+    pub(crate) fn may_have_report(&self) -> bool {
         !self.is_retired() && self.meter.lock().is_tracked()
     }
 
@@ -89,12 +89,12 @@ impl Revision {
     }
 
     /// Marks the revision as being in the list of revisions to report. Returns false if it already was.
-    pub(crate) fn list(&self) -> bool {
+    pub(crate) fn mark_listed(&self) -> bool {
         !self.is_listed.swap(true, Ordering::Relaxed)
     }
 
-    /// Clears the mark that [`Revision::list`] has set. Returns whether the mark was set.
-    pub(crate) fn unlist(&self) -> bool {
+    /// Clears the mark that [`Revision::mark_listed`] has set. Returns whether the mark was set.
+    pub(crate) fn clear_listed(&self) -> bool {
         self.is_listed.swap(false, Ordering::Relaxed)
     }
 
@@ -136,7 +136,7 @@ impl Revision {
     }
 
     /// Returns whether a request is queued.
-    pub(crate) fn is_waited_for(&self) -> bool {
+    pub(crate) fn has_queued_requests(&self) -> bool {
         self.limiter.read(Admission::waiting) > 0
     }
 

@@ -264,7 +264,7 @@ impl Revision {
     }
 
     /// Returns whether `view` describes this revision, rather than a recreated one or one on another port.
-    pub(crate) fn is_shown_by(&self, view: &ServiceView) -> bool {
+    pub(crate) fn matches_view(&self, view: &ServiceView) -> bool {
         self.port == view.port
     }
 

@@ -54,7 +54,7 @@ impl Matched {
     }
 
     /// Returns whether a filter removes or replaces request headers. Adding a header does not count.
-    pub(crate) fn changes_request_headers(&self) -> bool {
+    pub(crate) fn removes_request_headers(&self) -> bool {
         self.filters().any(|filters| removes_headers(&filters.request_headers))
     }
 

@@ -57,7 +57,7 @@ fn revisions_to_wake(activator: &Activator, snapshot: &Snapshot) -> HashSet<Revi
     let tracked = activator.shared.tracked.all();
     tracked
         .into_iter()
-        .filter(|revision| revision.is_waited_for())
+        .filter(|revision| revision.has_queued_requests())
         .map(|revision| revision.id.clone())
         .filter(|id| !snapshot.revisions.get(id).is_some_and(|view| has_ordered_pod(view)))
         .collect()

@@ -24,7 +24,7 @@ impl Tracked {
     pub(crate) fn add(&self, revision: &Arc<Revision>) {
         {
             let mut revisions = self.revisions.lock();
-            let is_new = revision.list();
+            let is_new = revision.mark_listed();
             if !is_new {
                 return;
             }
@@ -54,10 +54,10 @@ impl Tracked {
         for index in idle_indexes.into_iter().rev() {
             // A request may have arrived since the visit. `add` takes the same lock, so such a revision either stays
             // here or is added again.
-            if revisions[index].is_reported() {
+            if revisions[index].may_have_report() {
                 continue;
             }
-            let was_listed = revisions[index].unlist();
+            let was_listed = revisions[index].clear_listed();
             if was_listed {
                 revisions.swap_remove(index);
             }

@@ -46,7 +46,7 @@ impl Row {
             view: decider.view.clone(),
             desired: u32::try_from(decider.status.desired).ok(),
             wanted: decider.requested,
-            ready: decider.ready_then(),
+            ready: decider.ready_at_last_decision(),
             excess_burst_capacity: decider.status.excess_burst_capacity,
             in_panic: decider.is_in_panic(),
             stable_load,

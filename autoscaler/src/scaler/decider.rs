@@ -338,7 +338,7 @@ impl Decider {
     }
 
     /// Returns the number of pods that were ready at the last successful decision.
-    pub(crate) fn ready_then(&self) -> Option<u32> {
+    pub(crate) fn ready_at_last_decision(&self) -> Option<u32> {
         self.last_summary().map(|summary| summary.ready)
     }
 

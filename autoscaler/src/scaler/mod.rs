@@ -75,7 +75,7 @@ pub struct Autoscaler {
     /// The restored state of revisions that no snapshot has listed yet.
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
     /// The error message of the last save of the state file, if that save failed.
-    pub(crate) state_trouble: Arc<Mutex<Option<String>>>,
+    pub(crate) state_error: Arc<Mutex<Option<String>>>,
     /// Code that needs both locks takes `deciders` first.
     pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
     /// Copies the deciders' inputs to the recordings.
@@ -99,7 +99,7 @@ impl Autoscaler {
             owners: None,
             reconciler: None,
             saved: Arc::default(),
-            state_trouble: Arc::default(),
+            state_error: Arc::default(),
             profiles: Arc::default(),
             tap: Arc::default(),
             why_lock: Arc::default(),
@@ -147,8 +147,8 @@ impl Autoscaler {
 
     /// Returns why [`state::keep`] cannot save at present, if it cannot.
     #[doc(hidden)]
-    pub fn state_trouble(&self) -> Option<String> {
-        self.state_trouble.lock().clone()
+    pub fn state_error(&self) -> Option<String> {
+        self.state_error.lock().clone()
     }
 
     /// Returns what has been learned about a revision's requests and starts.

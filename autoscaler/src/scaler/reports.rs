@@ -55,7 +55,7 @@ impl Autoscaler {
 
     /// Records the stats of a gRPC stream, and returns the orders that pokes among them caused. It is faster than
     /// [`Autoscaler::record_stats`], because each row caches the indexes of its decider and of its reporter.
-    pub(crate) fn ingest_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
+    pub(crate) fn record_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for batch in rows.chunks_mut(PREFETCH_BATCH) {

@@ -249,7 +249,7 @@ async fn save_on_blocking_thread(files: Arc<Mutex<Files>>, autoscaler: Autoscale
 /// Publishes a save's error for the status. Logs only the first failure of a series, and the recovery.
 fn report_save(autoscaler: &Autoscaler, path: &Path, error: Option<io::Error>) {
     let message = error.as_ref().map(|error| format!("cannot save {} (--state): {error}", path.display()));
-    let mut trouble = autoscaler.state_trouble.lock();
+    let mut trouble = autoscaler.state_error.lock();
     let was_failing = trouble.is_some();
     *trouble = message;
     if let Some(error) = error {

@@ -46,7 +46,7 @@ impl Intake {
                 sink.send(StatBatch { at, stats, poke: false })
             }
             Intake::Decisions(autoscaler, orders) => {
-                let urgent_orders = autoscaler.ingest_rows(at, rows, clock::now());
+                let urgent_orders = autoscaler.record_rows(at, rows, clock::now());
                 autoscaler.give(urgent_orders, orders);
                 true
             }
