@@ -47,7 +47,8 @@ struct Update<'a, T> {
 #[cfg_attr(test, derive(ts_rs::TS))]
 struct SourceState<'a> {
     name: &'a str,
-    /// `instance`, `autoscaler` or `activator`; `None` if it has never responded.
+    /// `None` if the source has never responded.
+    #[cfg_attr(test, ts(type = r#""instance" | "autoscaler" | "activator" | null"#))]
     kind: Option<&'static str>,
     error: Option<&'a str>,
     notices: &'a [String],

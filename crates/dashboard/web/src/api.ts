@@ -488,9 +488,9 @@ woken: WakeReport | null, };
 
 export type SourceState = { name: string,
 /**
- * `instance`, `autoscaler` or `activator`; `None` if it has never responded.
+ * `None` if the source has never responded.
  */
-kind: string | null, error: string | null, notices: Array<string>,
+kind: "instance" | "autoscaler" | "activator" | null, error: string | null, notices: Array<string>,
 /**
  * A notice is about no single service, so it counts as a problem of its own.
  */
