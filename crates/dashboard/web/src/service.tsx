@@ -93,7 +93,8 @@ function RecentRequests({ service: { recent, last_request } }: { service: Servic
 function Details({ service }: { service: ServiceView }) {
   const lead = service.revisions.find(({ revision }) => revision === service.lead);
   if (!lead) return null;
-  const perPod = lead.target === null ? "" : `, target ${number(lead.target)} per pod`;
+  // JSON carries an infinite target as null.
+  const perPod = Number.isFinite(lead.target) ? `, target ${number(lead.target)} per pod` : "";
   const { samples } = service.history;
   return (
     <>
