@@ -2,46 +2,165 @@
 
 use std::fmt;
 
-/// A variant's name is the reason of the condition or the Event.
+/// A variant's name is the reason of the condition or the Event. The Gateway API defines many of the names.
+///
+/// The manual's tables are generated from the comments here, one for each group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    // The Gateway API defines these, and Ingresses use some too.
-    AddressNotAssigned,
+    // Routes and backends
+    /// The backend's Service or port does not exist, so its share of the requests gets 500.
+    ///
+    /// Remedy: Create the Service, or name one of its TCP ports.
     BackendNotFound,
-    Invalid,
-    InvalidCertificateRef,
+    /// The backend is not a Service, or the rule has an `ExtensionRef` filter. Those requests get 500.
+    ///
+    /// Remedy: Route to a Service, and remove the filter.
     InvalidKind,
-    InvalidParameters,
-    InvalidRouteKinds,
-    ListenersNotValid,
-    NoMatchingListenerHostname,
-    NoMatchingParent,
-    NoResources,
-    NotAllowedByListeners,
-    Pending,
-    ProtocolConflict,
+    /// No ReferenceGrant allows a reference to another namespace. A backend's share of the requests then gets 500.
+    ///
+    /// Remedy: Create a ReferenceGrant in the namespace of the Service or the Secret.
     RefNotPermitted,
-    UnsupportedAddress,
+    /// The backend's `appProtocol` asks for TLS, so its share of the requests gets 500. On a Gateway, a listener is
+    /// neither HTTP nor HTTPS.
+    ///
+    /// Remedy: Use a backend port that speaks clear-text HTTP, and only HTTP or HTTPS listeners.
     UnsupportedProtocol,
+    /// A rule with an invalid match is dropped, or closed if it has an access check. A rule with an unsupported filter
+    /// or option responds with 500. A route without a valid rule is not accepted, nor is a listener with client
+    /// certificates.
+    ///
+    /// Remedy: Correct or remove the field that the message names. See docs/kubernetes/ingress.md#gateway-api.
     UnsupportedValue,
-
-    // Our own.
-    AnnotationIgnored,
-    CanaryNotServed,
-    ClearTextPassword,
-    Duplicate,
-    GuardsIgnored,
-    HostConflict,
-    InvalidSpec,
-    LiteralPath,
-    NoAuthRoute,
-    NoCertificate,
-    NoEndpoints,
-    NoHost,
-    PathDiffers,
-    RouteClosed,
+    /// Another rule has the same match for the host, or another Ingress gets the host's unmatched requests. The oldest
+    /// object wins, and then the first by namespace and name. A Gateway API route shows this in the condition
+    /// `zeroscale.dev/Shadowed`, and a KIngress in `Ready: False`.
+    ///
+    /// Remedy: Change or remove one of the two rules.
     RouteConflict,
+    /// The Secret is missing, or its certificate or key is invalid, so handshakes that need it fail. After an invalid
+    /// edit, running activators keep the last valid pair.
+    ///
+    /// Remedy: Create a Secret of the type `kubernetes.io/tls` with a supported key. See docs/reference/routes.md#tls.
+    InvalidCertificateRef,
+
+    // Access checks
+    /// An access check cannot be enforced, so the route's requests get 503.
+    ///
+    /// Remedy: Correct or remove the annotation that the message names. See
+    /// docs/moving/ingress-nginx.md#what-fails-closed.
+    RouteClosed,
+    /// An access check does not restrict access, because it stands on a Service or a Gateway, or is one of
+    /// ingress-nginx's on a Gateway API route.
+    ///
+    /// Remedy: Put `zeroscale.dev/guards` on the Ingress, HTTPRoute or GRPCRoute.
+    GuardsIgnored,
+    /// Another route serves a guarded path from the same backend, and its requests are not checked.
+    ///
+    /// Remedy: Guard that route too, or remove it.
     UnguardedPath,
+    /// No rule of the host serves the route's auth URL, so the route's requests get 503.
+    ///
+    /// Remedy: Add a rule for that path on the same host. See docs/reference/guards.md#external-auth.
+    NoAuthRoute,
+    /// A host under `tls` has basic auth with the redirect to HTTPS turned off, so clients are asked for the password
+    /// over plain HTTP.
+    ///
+    /// Remedy: Remove the setting that turns the redirect off.
+    ClearTextPassword,
+
+    // Ingresses
+    /// An annotation is unsupported or invalid, and has no effect.
+    ///
+    /// Remedy: Correct or remove it. See docs/moving/ingress-nginx.md#annotations.
+    AnnotationIgnored,
+    /// A canary gets no requests, because it has no main Ingress or adds an access check.
+    ///
+    /// Remedy: Give it the namespace, host, path and access checks of its main Ingress.
+    CanaryNotServed,
+    /// The input of `zeroscale check` has the Ingress more than once, and only the last one is checked.
+    Duplicate,
+    /// Another namespace provides the host's certificate or has reserved the host, so this Ingress's certificate or
+    /// rules are not used.
+    ///
+    /// Remedy: Move the Ingress to that namespace, or use another host. See
+    /// docs/kubernetes/ingress.md#hosts-and-namespaces.
+    HostConflict,
+    /// A path looks like a pattern, such as `/*`, but is matched literally.
+    ///
+    /// Remedy: Write a `Prefix` path, or add the annotation `nginx.ingress.kubernetes.io/use-regex`.
+    LiteralPath,
+    /// No Ingress names a Secret for a host under `tls`, so its handshakes fail.
+    ///
+    /// Remedy: Set `secretName`, or add a default certificate. See
+    /// docs/kubernetes/ingress.md#serve-a-domain-over-https.
+    NoCertificate,
+    /// A rule has no host, so it gets the unmatched requests for all hosts. `zeroscale check` also reports a default
+    /// backend that does so.
+    ///
+    /// Remedy: Set `host`, unless you want that.
+    NoHost,
+    /// ingress-nginx would read a path as a regular expression. The message says how Zeroscale matches it.
+    ///
+    /// Remedy: Add `use-regex` to get ingress-nginx's reading. See docs/moving/ingress-nginx.md#paths.
+    PathDiffers,
+
+    // Gateways
+    /// The Gateway's Service has no address yet, so the Gateway is not programmed.
+    ///
+    /// Remedy: If this lasts, run `kubectl describe` on the Service that the message names.
+    AddressNotAssigned,
+    /// The Gateway's Service has no ready activator yet.
+    Pending,
+    /// The Gateway's Service cannot be written, or all activator ports are in use.
+    ///
+    /// Remedy: Raise the quota or change the policy that the message names, or delete unused Gateways.
+    NoResources,
+    /// The Gateway has `spec.tls.backend`, or a listener cannot be programmed. `zeroscale check` also reports an
+    /// Ingress that it cannot decode.
+    ///
+    /// Remedy: Correct or remove the field that the message names.
+    Invalid,
+    /// The Gateway or its class has a `parametersRef`, which is not supported.
+    ///
+    /// Remedy: Remove the field.
+    InvalidParameters,
+    /// The Gateway asks for a fixed address, which is not supported.
+    ///
+    /// Remedy: Remove `spec.addresses`.
+    UnsupportedAddress,
+    /// At least one listener is not accepted. The valid listeners are still served.
+    ///
+    /// Remedy: Correct the listener that the message names.
+    ListenersNotValid,
+    /// An HTTP listener and an HTTPS listener have the same port, which stays closed.
+    ///
+    /// Remedy: Give them different ports.
+    ProtocolConflict,
+    /// A listener's `allowedRoutes.kinds` has an unsupported kind.
+    ///
+    /// Remedy: List only HTTPRoute and GRPCRoute.
+    InvalidRouteKinds,
+    /// No listener has the route's `sectionName` and `port`, so that Gateway does not serve the route.
+    ///
+    /// Remedy: Correct the route's `parentRefs`.
+    NoMatchingParent,
+    /// No listener allows the route's kind from its namespace, so that Gateway does not serve the route.
+    ///
+    /// Remedy: Admit the route in a listener's `allowedRoutes`.
+    NotAllowedByListeners,
+    /// No listener serves any of the route's hosts, so that Gateway does not serve the route.
+    ///
+    /// Remedy: Change the route's `hostnames` or a listener's `hostname`.
+    NoMatchingListenerHostname,
+
+    // KIngresses
+    /// A field is invalid, so `Ready` is `False`. The valid rules are still served.
+    ///
+    /// Remedy: Correct the field that the message names.
+    InvalidSpec,
+    /// A backend Service that does not belong to a revision has no ready pod yet. `Ready` is `Unknown`, as it is while
+    /// a Service or a Secret is missing or unusable.
+    NoEndpoints,
 }
 
 impl fmt::Display for Reason {
