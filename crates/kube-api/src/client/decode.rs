@@ -1,4 +1,7 @@
 //! Decodes the API server's objects one by one, so that one that fails leaves the others usable.
+//!
+//! If such an object decoded before, a running replica keeps its last good version until its deletion begins. A
+//! replica that starts later does not see it.
 
 use super::appliers;
 use crate::cache::Key;

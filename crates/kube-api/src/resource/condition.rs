@@ -56,55 +56,101 @@ pub enum Reason {
     /// True, also at zero: Zeroscale scales the workload.
     Managed,
     /// The activators have not taken over the Service yet.
+    ///
+    /// Remedy: If it lasts more than a few seconds, check that the activators are ready, and that no policy keeps the
+    /// autoscalers from the port in the message. If your network plugin ignores `endPort`, set the chart value
+    /// `networkPolicy.portRanges=false`.
     Pending,
-    /// A pod is starting, to try a changed template. See docs/scaledservice.md#a-changed-template.
+    /// A pod is starting, to try a changed template. See docs/kubernetes/releases.md.
+    ///
+    /// Remedy: If the pod does not start, read the `Active` condition.
     TryingTemplate,
-    /// The pods of the workload's template do not start.
+    /// The pods of the workload's template do not start. An older pod that still serves is kept.
+    ///
+    /// Remedy: Fix the cause in the message, or roll back.
     TemplateFailed,
 
     // Refusals
     /// An admission policy or a quota rejects one of Zeroscale's writes.
+    ///
+    /// Remedy: Change the policy or quota that the message names. If it names `zeroscale-autoscaler`, another mutating
+    /// webhook changes the object too. Exempt the autoscalers' service account from that webhook, or set the chart
+    /// value `admissionPolicy.enabled=false`.
     WriteDenied,
-    /// A field is invalid. See docs/scaledservice.md#causes-of-invalidspec.
+    /// The field that the message names is invalid. An error in `staticResponses`, `waitingPage` or `affinity` turns
+    /// off all three.
     InvalidSpec,
-    /// The port is missing or ambiguous, or does not speak clear-text HTTP. See
-    /// docs/scaledservice.md#the-apps-protocol.
+    /// The port is missing or ambiguous, or does not speak clear-text HTTP.
+    ///
+    /// Remedy: Set `service.port` to a port's number or name. If the port does speak clear-text HTTP, give it
+    /// `appProtocol: http`. For another protocol, leave out `service`, and scale the workload as a worker.
     InvalidPort,
     /// The Service does not exist.
+    ///
+    /// Remedy: Correct the name. The object must be in the ScaledService's namespace.
     ServiceNotFound,
     /// The Service has the type `ExternalName`, and so no cluster IP.
+    ///
+    /// Remedy: Give the callers a Service with a cluster IP, and name that Service.
     ExternalNameService,
     /// The Service is headless, and so has no cluster IP.
+    ///
+    /// Remedy: Give the callers a Service with a cluster IP, and name that Service.
     HeadlessService,
     /// Argo Rollouts manages the Service's selector.
     ManagedService,
-    /// The Service selects other pods than the workload's. See docs/scaledservice.md#blue-green-switches.
+    /// The Service selects other pods than the workload's, as it does after a blue-green switch.
+    ///
+    /// Remedy: Correct the Service's selector or `scaleTargetRef`.
     SelectorMismatch,
-    /// A NetworkPolicy would keep the activators from reaching the pods. The message has the rule to add.
+    /// A NetworkPolicy would keep the activators from reaching the pods. It counts even if the network plugin does not
+    /// enforce policies.
+    ///
+    /// Remedy: Add the rule from the message, and keep the rules for your callers. See
+    /// docs/kubernetes/security.md#networkpolicies.
     PolicyBlocksActivators,
-    /// A cloud load balancer sends to the pods, and `acknowledge` does not name its vendor. See
-    /// docs/where-it-runs.md#conflicts-and-remedies.
+    /// A cloud load balancer sends to the pods, and `acknowledge` does not name its vendor.
+    ///
+    /// Remedy: Apply the vendor's remedy, and then add the vendor to `acknowledge`. See
+    /// docs/kubernetes/platforms.md#load-balancers-and-meshes.
     PodTargets,
     /// A Route or an Application Gateway names the app's port by its number.
+    ///
+    /// Remedy: Put the name of the Service's port in the Route. For Application Gateway, give the Service a named
+    /// `targetPort`.
     NumericTargetPort,
     /// The workload is in a service mesh that `acknowledge` does not name.
+    ///
+    /// Remedy: Apply the vendor's remedy, and then add the vendor to `acknowledge`. See
+    /// docs/kubernetes/platforms.md#load-balancers-and-meshes.
     ServiceMesh,
     /// The workload does not exist.
+    ///
+    /// Remedy: Correct the name. The object must be in the ScaledService's namespace. For a StatefulSet, set
+    /// `scaleTargetRef.kind`.
     TargetNotFound,
     /// The workload has no scale subresource, or that has no selector.
     TargetNotScalable,
-    /// The chart value `scaleTargets` does not list the workload's kind.
+    /// The autoscalers may not scale this kind of workload.
+    ///
+    /// Remedy: Add the resource to the chart value `scaleTargets`.
     TargetForbidden,
     /// The workload's API group does not respond, as when an APIService is down.
     TargetUnavailable,
     /// A HorizontalPodAutoscaler scales the workload, and the spec has neither `scaledBy: keda` nor `paused: true`.
+    ///
+    /// Remedy: Replace the HPA, or set `scaledBy: keda` to keep KEDA. See docs/moving/keda.md.
     TargetHasHPA,
-    /// `minScale` or `activationScale` asks for several pods, which would write to one volume claim. See
-    /// docs/kubernetes-volumes.md.
+    /// `minScale` or `activationScale` asks for several pods, which would write to one volume claim.
+    ///
+    /// Remedy: Lower both to 1. If the pods can share the claim, set `acknowledge: [shared-claim]`. See
+    /// docs/kubernetes/volumes.md.
     TargetRunsOnce,
     /// Another ScaledService has the Service or the workload.
+    ///
+    /// Remedy: Delete one of the two. To scale one workload by several Services, use `additionalPorts`.
     Conflict,
-    /// All activator ports that the service could use are taken. See docs/kubernetes.md#limits.
+    /// All activator ports that the service could use are taken. See docs/kubernetes/install.md#limits.
     TooManyServices,
     /// `helm uninstall` has restored the workload.
     Uninstalling,
@@ -112,32 +158,53 @@ pub enum Reason {
     // Active
     /// True: pods are ready.
     Serving,
-    /// True: the last pod dozes. See docs/doze.md#see-it.
+    /// True: the last pod dozes, for `scaling.doze.for`. See docs/tasks/doze.md.
     Dozing,
     /// The workload is at zero until something wakes it.
+    ///
+    /// Remedy: If it stays while a request is held, check that an autoscaler is the leader. With `scaledBy: keda`,
+    /// check the ScaledObject, and use the trigger type `external-push`.
     Idle,
     /// No pod is ready yet.
+    ///
+    /// Remedy: `kubectl describe pod` shows the current step. If the message names an old pod, make the app exit on
+    /// SIGTERM. If a pod is ready, check that it has the labels of the Service's selector.
     Starting,
     /// The first pod waits for a dependency with `ready: true`.
+    ///
+    /// Remedy: Read the `Active` condition of that dependency.
     WaitingForNeeds,
 
     // Failures
     /// No pod can start, or an awaited dependency cannot or is not ready in time. Held requests get `start_failed`.
+    ///
+    /// Remedy: Run `kubectl describe pod`, or `kubectl logs --previous` after a crash.
     StartFailed,
-    /// No pod became ready within `timeouts.start`. Held requests get `start_timeout`.
+    /// No pod became ready within `timeouts.start` of being scheduled. Held requests get `start_timeout`.
+    ///
+    /// Remedy: Check the app's readiness probe and the Service's `targetPort`. For a slow app, raise `timeouts.start`.
     StartTimeout,
     /// No node fits the pod. Held requests keep waiting.
+    ///
+    /// Remedy: Add capacity, or lower the pod's resource requests.
     Unschedulable,
-    /// Pods cannot be created, as under a full quota or an admission policy. Held requests get `start_failed` after 20
-    /// s.
+    /// Pods cannot be created. After 20 s, held requests get `start_failed`.
+    ///
+    /// Remedy: Change the quota or the admission policy that the message names.
     ReplicaFailure,
     /// The containers have run for 30 s, but the app's port is closed or its probe fails. Held requests keep waiting.
+    ///
+    /// Remedy: Make the Service's `targetPort` match the port on which the app listens. If the app's own probe fails,
+    /// read the app's log and the pod's Events.
     ProbeFailing,
-    /// Kubernetes reports the pods as ready, but a request and the activators' probes have failed, typically because of
-    /// a NetworkPolicy. Held requests keep waiting.
+    /// Kubernetes reports the pods as ready, but a request and the activators' probes have failed. Held requests keep
+    /// waiting.
+    ///
+    /// Remedy: Check that the app listens, and that `trustedRanges` covers the activators. Check that all policies
+    /// admit the activators, including those of Cilium, Calico or a service mesh, which Zeroscale cannot see.
     Unreachable,
     /// No pod is ready, and one is on a lost node. The message says whether it will be replaced. Held requests keep
-    /// waiting.
+    /// waiting. See docs/kubernetes/failures.md#lost-nodes.
     NodeUnreachable,
     /// A start was given up for one of these reasons, and no pod has been ready since. The next wake-up tries again.
     LastStartFailed,
@@ -147,13 +214,22 @@ pub enum Reason {
     Injected,
     /// The spec has `sidecar: false`, or a concurrency limit that covers several ports.
     Disabled,
-    /// Pods did not start with the sidecar, so new ones get none. See docs/kubernetes-sidecar.md#fallback.
+    /// Pods did not start with the sidecar, so new ones get none.
+    ///
+    /// Remedy: Fix the cause at the end of the message, and restart the workload. See
+    /// docs/kubernetes/sidecar.md#fallback.
     FellBack,
     /// There are no pods.
     NoPods,
     /// Some pods have no sidecar, and the activators serve them.
+    ///
+    /// Remedy: Fix the cause in the message: raise the quota or set `sidecarResources`, rename your own container
+    /// `queue-proxy`, or declare the port that `targetPort` names. On the host network or in a mesh, set
+    /// `sidecar: false`. For other causes, see docs/kubernetes/troubleshoot.md#no-sidecar-is-injected.
     Missing,
-    /// Some sidecars have an earlier limit, timeout, port or address, until their pods are replaced.
+    /// Some sidecars have an earlier limit, timeout, port or address. An earlier image does not count.
+    ///
+    /// Remedy: Run `kubectl rollout restart` on the workload.
     Outdated,
 
     // SignalsHealthy
@@ -162,6 +238,8 @@ pub enum Reason {
     /// Some signals have not been read yet.
     NotReadYet,
     /// A signal cannot be read. The message has each such signal and its error.
+    ///
+    /// Remedy: See docs/kubernetes/troubleshoot.md#a-trigger-or-a-cpu-target-has-no-effect.
     SignalFailed,
 
     // Compatible
@@ -170,44 +248,66 @@ pub enum Reason {
 
     // Warnings
     /// The Service selects by a label that the template lacks, such as `role: primary`. Only those pods get requests.
-    /// No pod is removed, because a new one might never get the label.
+    /// No pod is removed, because a new one might never get the label. A selector for a single pod of a StatefulSet
+    /// causes no warning, and wakes enough replicas to include that pod.
+    ///
+    /// Remedy: Add the label to the pod template, or remove it from the selector.
     NarrowSelector,
     /// The last pod is kept but does not doze, because the chart value `deletionCost.enabled` is `false`.
     CannotDoze,
     /// The Service also selects the pods of another workload, which get no requests.
     SharedService,
-    /// Another Service selects the same pods, and wakes nothing unless `additionalPorts` lists it.
+    /// Another Service selects the same pods. Its requests are not counted, and wake nothing.
+    ///
+    /// Remedy: List it in `additionalPorts`.
     OtherService,
-    /// The Service has another port, which wakes nothing unless `additionalPorts` lists it.
+    /// The Service has another port. Its requests are not counted, and wake nothing.
+    ///
+    /// Remedy: List it in `additionalPorts`, or set `scaling.minScale`.
     OtherPort,
     /// The ScaledService or its Service has an annotation for guards, which only routes can have.
     GuardsIgnored,
-    /// The workload's NetworkPolicy is not copied, so the activators admit callers that it denies. See
-    /// docs/kubernetes-security.md#limits-of-the-copies.
+    /// The workload's NetworkPolicy is not copied, so the activators admit callers that it denies.
+    ///
+    /// Remedy: Turn on the chart values `networkPolicy.enabled` and `networkPolicy.perService`.
     PolicyBypassed,
-    /// An egress policy lets pods call the workload, but not the activators. See
-    /// docs/kubernetes-security.md#egress-rules.
+    /// An egress policy lets pods call the workload, but not the activators.
+    ///
+    /// Remedy: Allow the activators too. See docs/kubernetes/security.md#egress-rules.
     PolicyBlocksCallers,
     /// The Service has a traffic policy of `Local`. While the activators are in the path, only their nodes respond.
+    ///
+    /// Remedy: Use the policy `Cluster`.
     LocalTrafficPolicy,
     /// The Service has `sessionAffinity: ClientIP`, but the spec's `affinity` overrides it.
     SessionAffinity,
-    /// Pods from before the adoption stay until you replace them. See docs/kubernetes.md#pods-from-before-the-adoption.
+    /// Zeroscale cannot replace the pods that ran before the adoption, so they stay.
+    ///
+    /// Remedy: Replace them as the message says. See docs/kubernetes/adopt.md#pods-from-before-the-adoption.
     UncountedPods,
     /// Helm or another tool sets the workload's `replicas` by server-side apply. Once Zeroscale has scaled the
-    /// workload, the warning stays until the template changes or the autoscalers restart. See docs/gitops.md.
+    /// workload, the warning stays until the template changes or the autoscalers restart.
+    ///
+    /// Remedy: Remove `replicas` from the manifest. For a chart that you cannot change, see
+    /// docs/kubernetes/releases.md#gitops.
     ReplicasApplied,
     /// A PodDisruptionBudget's `minAvailable` allows no eviction at `minScale`, or at one pod if that is 0. That blocks
     /// node drains.
+    ///
+    /// Remedy: Give it `maxUnavailable` instead.
     DisruptionBudget,
     /// The StatefulSet is never scaled down, also not for a pause, because Kubernetes would delete its claims. KEDA
-    /// does not heed that. See docs/needs.md#statefulsets.
+    /// does not heed that. See docs/tasks/database.md.
     DeletesClaims,
     /// The workload's pods would write to one volume claim, so it gets only one pod. The message says if it can get
-    /// more. See docs/kubernetes-volumes.md.
+    /// more.
+    ///
+    /// Remedy: Set `scaling.maxScale: 1`, or `acknowledge: [shared-claim]` if the pods can share the claim. See
+    /// docs/kubernetes/volumes.md.
     SharedClaim,
-    /// Another object controls the workload, and its operator may set the replicas too. See
-    /// docs/scaledservice.md#replicas-that-others-set.
+    /// Another object controls the workload, and its operator may set the replicas too.
+    ///
+    /// Remedy: Have the operator leave `replicas` unset. See docs/kubernetes/releases.md#replicas-that-others-set.
     ControllingOwner,
     /// The workload loses what it stores whenever it sleeps.
     EphemeralData,
@@ -216,6 +316,8 @@ pub enum Reason {
     /// True: the replicas are held or left alone. It is also a reason of `Active`, at zero.
     Paused,
     /// KEDA or an HPA writes the replicas, so the pause has no effect.
+    ///
+    /// Remedy: Pause the ScaledObject or remove the HPA.
     ScaledElsewhere,
 
     #[serde(untagged)]

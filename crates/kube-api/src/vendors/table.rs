@@ -1,6 +1,19 @@
-//! What each vendor's ingress, load balancer or mesh needs. `docs/where-it-runs.md` names the sources.
+//! What each vendor's ingress, load balancer or mesh needs.
 //!
 //! The first row that applies to a subject wins, so a row without an effect says that its subject is harmless.
+//!
+//! The rows follow this code of each vendor:
+//!
+//! | vendor | source |
+//! | --- | --- |
+//! | `gke` | ingress-gce: `IsGCEIngress`, `GatherEndpointPorts` |
+//! | `aws` | AWS Load Balancer Controller: `buildTargetGroupBindingNetworking` |
+//! | `azure` | Application Gateway Ingress Controller: `resolveBackendPort` |
+//! | `openshift` | OpenShift router: `endpointsForAlias` |
+//! | `istio` | Istio: `injectRequired`, `enablement_selector.go` |
+//! | `linkerd` | Linkerd: `pkg/inject/report.go` |
+//! | `kuma` | Kuma: `needToInject` |
+//! | `consul` | consul-k8s: `consul_dataplane_sidecar.go` |
 
 use super::facts::Case;
 use super::router::Resource;

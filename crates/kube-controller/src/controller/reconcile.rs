@@ -3,6 +3,9 @@
 //! After the `unbound` Services, a pass is either a `handover`, or the `route`, the `replicas`, the replacement of
 //! pods and the `status`. Each is planned after the one before has been written or has failed, so that the replicas
 //! follow the latest order and the real path. A plan writes only what differs, and every write triggers the next pass.
+//!
+//! A pass resolves the spec and reads its inputs from the caches once. A plan is a pure function that returns writes.
+//! It gets the latest order and timers anew, and what it needs of an earlier step as an argument.
 
 use super::conditions::Observed;
 use super::execute::{execute, try_each};

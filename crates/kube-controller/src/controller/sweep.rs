@@ -1,7 +1,8 @@
 //! Replaces activators in the slices of all services, without a deadline.
 //!
 //! A terminating activator keeps accepting until the leader confirms that no slice lists it. So a planned
-//! change can wait for the next one and share its writes, and only a failure is urgent.
+//! change can wait for the next one and share its writes, and only a failure is urgent. A rollout of the activators
+//! therefore usually takes two writes for each slice.
 
 use super::liveness;
 use kube_api::names::{ACTIVATOR, UNLISTED};

@@ -1,6 +1,7 @@
 //! Routes the Services that a refused spec names and that have no selector. No I/O.
 //!
 //! They lead straight to the pods, and nothing is scaled. The status lists them first, so that none is forgotten.
+//! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
 use super::handover::{has_finalizer, set_finalizer};
 use super::plan::{FAST_POLL, Plan, Write};

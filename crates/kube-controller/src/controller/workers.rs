@@ -1,5 +1,9 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
 //! the tasks share slots in such a way that slow or failing services do not delay the others.
+//!
+//! A pass that fails is retried at doubling intervals. A refused object is checked again at once when it, its Service,
+//! an HPA or a conflicting ScaledService changes, or when its target gets a pod. Other causes, such as a permission,
+//! are only found by the backoff.
 
 use super::plan::Plan;
 use super::{CONCURRENCY, backoff, reconcile};

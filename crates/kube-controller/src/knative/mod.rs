@@ -3,6 +3,11 @@
 //! A replica handles the KPA-class PodAutoscalers in the buckets whose Lease it holds. The scaler
 //! gets their views and returns raw decisions; `knative::pa` alone applies bounds and scale-to-zero.
 //!
+//! It watches PodAutoscalers, Metrics, ServerlessServices, Deployments and the pods of revisions. It writes a
+//! Deployment's replicas and a PodAutoscaler's status, and creates and updates its ServerlessService and its Metric.
+//! A scale-up is written first. The scale to zero follows Knative's steps: the mode `Proxy`, the condition
+//! `Active=False`, a probe that reaches an activator, and the grace period.
+//!
 //! | job | module |
 //! | --- | --- |
 //! | config maps | `settings` |

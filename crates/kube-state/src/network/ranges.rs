@@ -2,6 +2,9 @@
 //!
 //! EKS's policy agent keeps 24 port entries for each caller. So one range opens [`SHARED`] to the default callers, and
 //! a service that admits fewer gets a port above it, which is closed until its own rule exists.
+//!
+//! If two rows of one namespace meet, both take the next free ports, and each new service can then add an entry. A
+//! service that becomes restricted after its adoption splits the shared range, which can add two.
 
 use super::access::Peers;
 use kube_api::names::SERVICE_PORTS;

@@ -1,4 +1,8 @@
 //! Takes the announcements of Knative's pods, which reveal a ready pod before its Endpoints do.
+//!
+//! A sidecar gets the activators' addresses from port 8008 of `activator-service`, and calls each with its token once
+//! the app is ready. The token must name a pod of the revision's Deployment. The activator then probes the caller's
+//! address, and uses it until the Endpoints list the pod or the announcement expires.
 
 use super::objects::Objects;
 use super::settings::has_our_audience;

@@ -1,5 +1,9 @@
 //! The activator in Knative's `activator` Deployment.
 //!
+//! It watches only what Knative's role allows: Revisions, their Endpoints and private Services, the Endpoints and
+//! config maps of the system namespace, and the Secret `routing-serving-certs`. While it serves KIngresses, it also
+//! watches those, Services, EndpointSlices and TLS Secrets.
+//!
 //! | job | module |
 //! | --- | --- |
 //! | the config maps' keys | [`settings`] |
