@@ -7,6 +7,10 @@
 //!
 //! A reset alone proves nothing. Linux delays its acknowledgement of a small request, and ignores the one that a reset
 //! carries, so a request that was read can look unacknowledged.
+//!
+//! One case passes as proof and is not safe. An app half-closes, reads a request that crossed its FIN, and aborts the
+//! connection before its kernel has acknowledged anything, which takes 40 ms or more. That needs `SO_LINGER` with a
+//! zero timeout, or a close in the middle of the request. A socket cannot tell that reset from the kernel's.
 
 use super::unacked;
 use rustix::net::Shutdown;

@@ -1,4 +1,8 @@
 //! TCP keepalive: detects peers that vanish without a FIN or a reset.
+//!
+//! Keepalive does not run while sent data is unacknowledged, and [`limit_unacknowledged`] covers that case only towards
+//! upstreams. Elsewhere the request's timeouts and the send timeout apply. A tunnel has neither by default, so it lasts
+//! until the kernel stops retransmitting.
 
 use rustix::net::sockopt;
 use std::os::fd::AsFd;

@@ -1,4 +1,8 @@
 //! Graceful shutdown: the GOAWAY frames in both directions, and the PINGs that separate our two.
+//!
+//! The first GOAWAY accepts all streams, because some may be on their way. The final one follows when the client has
+//! replied to two PINGs, or after a timeout. Some clients fail their open requests at a GOAWAY, so none is sent before
+//! the port closes: an earlier one would cost them again on each new connection.
 
 use super::super::frame::{self, kind};
 use super::super::outbox::Outbox;
