@@ -27,6 +27,6 @@ pub struct StatBatch {
     /// One entry for each revision and reporter.
     pub stats: Vec<(RevisionId, Stat)>,
     /// Whether the autoscaler should evaluate at once, because load arrived at zero pods or exceeds the ordered
-    /// capacity.
+    /// capacity. Such a batch is called a *poke*, and is sent without waiting for the next regular report.
     pub poke: bool,
 }

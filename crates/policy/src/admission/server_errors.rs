@@ -50,7 +50,7 @@ impl Streak {
         is_long && others_do_well && !self.is_ejected()
     }
 
-    /// Ejects the pod, and returns for how long.
+    /// Ejects the pod, and returns for how long. Each further ejection in a streak doubles the time, up to a cap.
     pub(super) fn eject(&mut self, now: Moment, balance: i64) -> Duration {
         self.baseline = balance;
         self.ejections = self.ejections.saturating_add(1);
