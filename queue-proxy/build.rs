@@ -1,5 +1,5 @@
 //! Links the unwinder statically, so that the sidecar needs only the C library.
-//! See `docs/decisions/0013-link.md`.
+//! See `docs/internals/decisions.md#linking-the-sidecar`.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

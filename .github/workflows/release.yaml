@@ -1,4 +1,4 @@
-# docs/releasing.md describes the variables and the secret.
+# docs/internals/releasing.md describes the variables and the secret.
 name: Release
 
 on:

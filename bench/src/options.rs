@@ -13,7 +13,7 @@ bench/compare [FLAGS]: measures the components beside their peers, on this machi
 --peers A,B      only these: direct floor queue-proxy activator both ingress
                  zeroscale nginx haproxy knative hyper pingora
 --out FOLDER     where compare.json, .md and .svg go (target/compare)
---pages          also update the results in docs/performance.md and bench/README.md
+--pages          also update the results in docs/reference/performance.md and bench/README.md
 --list           the rows
 
 KNATIVE_QUEUE_PROXY   a binary of Knative's queue-proxy, to measure it too

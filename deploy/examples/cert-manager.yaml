@@ -1,5 +1,5 @@
 # Serves the Service web at https://web.example.com, with a certificate that cert-manager issues and renews.
-# Needs cert-manager and the chart value ingress.enabled. See docs/cert-manager.md.
+# Needs cert-manager and the chart value ingress.enabled. See docs/kubernetes/ingress.md#certificates-from-cert-manager.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata: {name: letsencrypt}

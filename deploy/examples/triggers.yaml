@@ -1,4 +1,4 @@
-# Triggers for a local queue consumer. docs/triggers.md lists every key.
+# Triggers for a local queue consumer. docs/reference/triggers.md lists every key.
 #
 #   REDIS_PASSWORD=... zeroscale run --worker --triggers deploy/examples/triggers.yaml -- ./consumer
 pollingInterval: 5

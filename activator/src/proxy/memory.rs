@@ -1,6 +1,6 @@
 //! Charges requests to the process's memory limit.
 //!
-//! The amounts are rounded up from measurements of floods: see `docs/design/connections.md`.
+//! The amounts are rounded up from measurements of floods: see `docs/internals/proxies.md`.
 
 use super::context::{InboundRequest, Session};
 use crate::revision::Revision;

@@ -26,16 +26,18 @@ const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
 
 /// Paths are relative to the repository's root, where `bench/compare` runs.
 pub(crate) fn update_results(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
-    replace("docs/performance.md", "results", &headlines(book))?;
+    replace("docs/reference/performance.md", "results", &headlines(book))?;
     replace("bench/README.md", "results", &goals(book, judged, second_load))
 }
 
 pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
     let Some((table, chart)) = goodput::table(book).zip(goodput::svg(book)) else {
-        eprintln!("the goodput in docs/performance.md stays as it is, because not all of its cases were measured");
+        eprintln!(
+            "the goodput in docs/reference/performance.md stays as it is, because not all of its cases were measured"
+        );
         return Ok(());
     };
-    replace("docs/performance.md", "goodput", &table)?;
+    replace("docs/reference/performance.md", "goodput", &table)?;
     Ok(std::fs::write("docs/goodput.svg", chart)?)
 }
 

@@ -106,7 +106,7 @@ impl<'a> Fields<'a> {
         Err(match input::closest(word, known.iter().map(String::as_str)) {
             Some(_) if word != unknown => invalid(word, "must be followed by a colon and a space"),
             Some(near) => invalid(word, format!("unknown key; did you mean `{near}`?")),
-            None => invalid(word, "unknown or unsupported key; docs/triggers.md lists the keys of each type"),
+            None => invalid(word, "unknown or unsupported key; docs/reference/triggers.md lists the keys of each type"),
         })
     }
 }

@@ -73,7 +73,7 @@ doze:
 # For an API server that cannot reach pods, as on EKS with an overlay network.
 webhook:
   # The name or address at which the API server reaches the Service zeroscale-webhook, with a port unless that is 443.
-  # See docs/where-it-runs.md#an-api-server-that-cannot-reach-pods.
+  # See docs/kubernetes/platforms.md#an-api-server-that-cannot-reach-pods.
   host: ""
   service:
     # The type of that Service.
@@ -86,7 +86,7 @@ admissionPolicy:
   enabled: true
 
 # The times of the autoscalers' Lease, which must decrease in this order. See
-# docs/kubernetes-failures.md#a-slow-api-server.
+# docs/kubernetes/failures.md#a-slow-api-server.
 leaderElection:
   # How long a standby waits for a leader that has crashed. Nothing scales or wakes meanwhile.
   leaseDuration: 15s
@@ -108,7 +108,7 @@ podMonitor:
   labels: {}
   # The time between scrapes.
   interval: 30s
-# A PrometheusRule with the alerts. See docs/alerts.md.
+# A PrometheusRule with the alerts. See docs/reference/alerts.md.
 prometheusRule:
   enabled: false
   # Labels for the operator's selector.
@@ -117,7 +117,7 @@ prometheusRule:
 triggers:
   credentials:
     # Existing namespaces in which the autoscalers may read triggers' credentials. See
-    # docs/signals.md#permissions-for-triggers.
+    # docs/kubernetes/security.md#permissions-for-triggers.
     namespaces: []
     # Allows that in every namespace.
     allNamespaces: false
@@ -156,7 +156,7 @@ ingress:
   # The time to send a request's head.
   headerTimeout: 10s
   # The time that a connection stays open without a request. Keep it above your load balancer's. See
-  # docs/timeouts.md#client-connections.
+  # docs/reference/timeouts.md#client-connections.
   idleTimeout: 75s
 
 activator:
@@ -223,7 +223,7 @@ sidecar:
   env: {}
 
 networkPolicy:
-  # NetworkPolicies for Zeroscale's own ports. See docs/kubernetes-security.md#ports.
+  # NetworkPolicies for Zeroscale's own ports. See docs/kubernetes/security.md#ports.
   enabled: true
   # Copies each workload's NetworkPolicies onto its activator ports. If false, `callers` applies to all services.
   perService: true

@@ -126,7 +126,7 @@ pub(crate) enum LogFormat {
 /// Knative compatibility mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CompatFlag {
-    /// Fix Knative's known flaws (see docs/compatibility.md).
+    /// Fix Knative's known flaws (see docs/reference/compatibility.md).
     #[value(alias = "default")]
     Better,
     /// Match Knative exactly.

@@ -77,7 +77,7 @@ fn check_keys(app: &Field<'_>) {
         if let Some((_, ours)) = SYNONYMS.iter().find(|(other, _)| *other == key) {
             field.error(format_args!("unknown field; use {ours}"));
         } else if key == "image" {
-            field.error("an app is a command; docs/containers.md shows how to run containers");
+            field.error("an app is a command; docs/machine/containers.md shows how to run containers");
         } else if known().any(|known| known == key) {
             // A key without a value is often one whose lines have lost their indentation.
             field.required();

@@ -217,7 +217,7 @@ impl Reader<'_> {
             }
             _ => kind.error(
                 "must be Service, with apiVersion serving.knative.dev/v1, unless the document has `apps`; \
-                 docs/up.md has an example, and `zeroscale run` needs no file",
+                 docs/machine/apps.md has an example, and `zeroscale run` needs no file",
             ),
         }
         true

@@ -61,14 +61,16 @@ fn of_other(key: &str) -> Value {
         "hosts" => {
             (words, "The names under which other machines reach the service, such as `shop.example, *.shop.example`")
         }
-        "guards" => (mapping, "Who may reach the service. See docs/guards.md"),
-        "needs" => (list, "The services that wake and sleep with this one. See docs/needs.md"),
-        "worker" => (json!({"type": "boolean"}), "The command serves no requests. See docs/signals.md#workers"),
+        "guards" => (mapping, "Who may reach the service. See docs/reference/guards.md"),
+        "needs" => (list, "The services that wake and sleep with this one. See docs/tasks/database.md"),
+        "worker" => (json!({"type": "boolean"}), "The command serves no requests. See docs/tasks/queue.md#workers"),
         "triggers" => (
             json!({"type": ["string", "array", "object"]}),
-            "Event sources that wake and scale the service. See docs/triggers.md",
+            "Event sources that wake and scale the service. See docs/reference/triggers.md",
         ),
-        "static-responses" => (list, "Responses that do not wake the service. See docs/ingress.md#static-responses"),
+        "static-responses" => {
+            (list, "Responses that do not wake the service. See docs/tasks/stays-awake.md#static-responses")
+        }
         "waiting-page" => (
             json!({"type": ["boolean", "string", "object"]}),
             "A page for browsers while the service starts: `true`, or a `title` and a `message`",

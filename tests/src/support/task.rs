@@ -1,4 +1,4 @@
-//! The examples of a page in `docs/tasks/`. The cluster tests include this file too.
+//! The examples of a page of the manual. The cluster tests include this file too.
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Platform {
@@ -15,6 +15,12 @@ pub struct Example {
 }
 
 impl Example {
+    /// The example in the section of a page that has this `##` heading.
+    pub fn in_section(page: &str, heading: &str, platform: Platform) -> Option<Example> {
+        let section = page.split("\n## ").find(|section| section.lines().next() == Some(heading))?;
+        Example::of(section, platform)
+    }
+
     /// `None` if the page has no block for that platform.
     pub fn of(page: &str, platform: Platform) -> Option<Example> {
         let mut example = Example::default();

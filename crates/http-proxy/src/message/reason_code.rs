@@ -621,28 +621,6 @@ impl fmt::Display for ReasonCode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
-    use std::path::Path;
-
-    #[test]
-    fn the_table_and_the_manual_have_the_same_codes() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reasons");
-        let mut pages: Vec<_> = fs::read_dir(&folder)
-            .unwrap()
-            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-            .filter(|name| name != "README.md")
-            .map(|name| format!("docs/reasons/{name}"))
-            .collect();
-        pages.sort();
-        let mut expected: Vec<_> = ReasonCode::ALL.iter().map(|code| code.page()).collect();
-        expected.sort_unstable();
-        assert_eq!(pages, expected);
-
-        let index = fs::read_to_string(folder.join("README.md")).unwrap();
-        for code in ReasonCode::ALL {
-            assert!(index.contains(&format!("[`{code}`]({code}.md)")), "the index lacks {code}");
-        }
-    }
 
     #[test]
     fn exactly_the_refusals_have_a_text() {

@@ -72,10 +72,10 @@ mod tests {
 
     #[test]
     fn each_is_documented() {
-        let text = include_str!("../../../../docs/autoscaling.md");
+        let text = include_str!("../../../../docs/moving/knative.md");
         for key in ALL {
             let name = key.name.rsplit('/').next().unwrap();
-            assert!(text.contains(&format!("`{name}`")), "{name} is not in docs/autoscaling.md");
+            assert!(text.contains(&format!("`{name}`")), "{name} is not in docs/moving/knative.md");
         }
         assert!(text.contains(&format!("`{}`", PROGRESS_DEADLINE.name)));
         // The page lists the keys that have no legacy spelling.

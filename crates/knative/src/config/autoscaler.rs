@@ -191,8 +191,10 @@ mod tests {
         let (_, parsed) = include_str!("autoscaler.rs").split_once("pub fn parse").unwrap();
         let (parsed, _) = parsed.split_once("let whole").unwrap();
         let keys: Vec<&str> = parsed.split('"').skip(1).step_by(2).collect();
-        let pages =
-            [include_str!("../../../../docs/autoscaling.md"), include_str!("../../../../docs/reference/settings.md")];
+        let pages = [
+            include_str!("../../../../docs/moving/knative.md"),
+            include_str!("../../../../docs/reference/settings.md"),
+        ];
         for key in &keys {
             assert!(pages.iter().any(|page| page.contains(&format!("| `{key}` |"))), "{key} is in neither table");
         }

@@ -206,7 +206,7 @@ fn the_chart_lets_the_autoscalers_watch_each_resource_and_the_manual_has_each_ve
         let grants = |rule: &str| [resource.group, resource.plural, "[list, watch]"].iter().all(|it| rule.contains(it));
         assert!(rules.lines().any(grants), "{resource:?}");
     }
-    let manual = include_str!("../../../../docs/where-it-runs.md");
+    let manual = include_str!("../../../../docs/kubernetes/platforms.md");
     for vendor in names() {
         assert!(manual.contains(&format!("| `{vendor}` |")), "{vendor}");
     }

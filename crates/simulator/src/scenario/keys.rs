@@ -147,7 +147,7 @@ pub(super) fn check(key: &str) -> Result<Kind, String> {
     let is_misplaced = |known: &&str| known.rsplit('.').next() == key.rsplit('.').next();
     Err(match input::closest(key, known.clone()).or_else(|| known.find(is_misplaced)) {
         Some(closest) => format!("unknown key; did you mean `{closest}`?"),
-        _ => "unknown key; docs/simulator.md lists them".to_owned(),
+        _ => "unknown key; docs/reference/simulator.md lists them".to_owned(),
     })
 }
 
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_key() {
-        let manual = include_str!("../../../../docs/simulator.md");
+        let manual = include_str!("../../../../docs/reference/simulator.md");
         for key in OWN.iter().filter(|key| !key.starts_with("behavior.")) {
             let name = key.trim_end_matches(".*").rsplit('.').next().unwrap();
             assert!(manual.contains(&format!("`{name}`")) || manual.contains(&format!("{name}: ")), "{key}");

@@ -85,7 +85,7 @@ impl Query {
                 let problem = format!(
                     "`{:.40}` is not built in; the types are prometheus, redis, redis-streams, cron, metrics-api, \
                     external, external-push, cpu and memory. For others, use a KEDA ScaledObject with \
-                    Zeroscale's external scaler (docs/signals.md)",
+                    Zeroscale's external scaler (docs/moving/keda.md#keda-calls-zeroscale)",
                     kind.escape_debug().to_string()
                 );
                 return Err(Invalid::new("type", problem));

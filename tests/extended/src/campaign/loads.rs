@@ -27,7 +27,7 @@ pub(super) const ABOUT: &str = "loads through the shipped decisions, strict and 
   time from when it needs a number of pods until so many are ready (time to the needed count), most
   pods wanted, changes of the number wanted, requests that wait on average.
   Checked: the default mode takes at most 1.05 of strict's pod-seconds, and is not later at the
-  needed count (with restarts: than strict mode with them, or without, the row `calm`). The model: docs/simulator.md";
+  needed count (with restarts: than strict mode with them, or without, the row `calm`). The model: docs/reference/simulator.md";
 
 pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
     let files = arguments.words();

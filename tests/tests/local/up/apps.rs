@@ -114,7 +114,7 @@ fn the_same_mistakes_in_a_knative_service_are_warnings() {
 
 #[test]
 fn every_trigger_in_the_manual_is_valid() {
-    let manual = std::fs::read_to_string(repository().join("docs/triggers.md")).unwrap();
+    let manual = std::fs::read_to_string(repository().join("docs/reference/triggers.md")).unwrap();
     let examples = Vec::from_iter(manual.split("```yaml\n").skip(1).map(|rest| rest.split_once("```").unwrap().0));
     assert!(examples.len() >= 9);
     for triggers in examples {

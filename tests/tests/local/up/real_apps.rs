@@ -1,4 +1,4 @@
-//! The apps of `docs/apps.md`, set up as that page says. Each keeps its data through a sleep, a restart and an edit.
+//! The apps of `docs/machine/real-apps.md`, set up as that page says. Each keeps its data through a sleep, a restart and an edit.
 
 use super::*;
 use crate::support::installed;
@@ -96,7 +96,7 @@ async fn survives(name: &str, write: &str, read: &str) {
 
 /// The page's first code block in this language.
 fn block(language: &str) -> String {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/apps.md")).unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/machine/real-apps.md")).unwrap();
     let (_, rest) = page.split_once(&format!("```{language}\n")).unwrap();
     rest.split_once("```").unwrap().0.to_owned()
 }

@@ -205,7 +205,7 @@ async fn the_metrics_name_only_the_revisions_that_exist() {
 
 #[tokio::test]
 async fn the_manuals_certbot_hook_serves_the_challenge_and_restarts_nothing() {
-    let page = std::fs::read_to_string(repository().join("docs/server.md")).unwrap();
+    let page = std::fs::read_to_string(repository().join("docs/machine/server.md")).unwrap();
     let line = |part: &str| page.lines().find(|line| line.contains(part)).unwrap();
     let command = &entry(&app_command(), json!({}))["command"];
     let file = File::with(format!("apps:\n  web:\n    command: {command}\n{}\n", line("static-responses: []")));

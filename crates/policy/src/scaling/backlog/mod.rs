@@ -8,7 +8,7 @@
 //! count applies as a *fallback*. [`Case`] names these situations.
 //!
 //! On each evaluation, `track` follows the backlog through the seconds that have passed, `queue` picks the case, and
-//! `sum` and `fallback` compute the two counts. `docs/design/scaling.md` has a worked example.
+//! `sum` and `fallback` compute the two counts. `docs/internals/scaling.md` has a worked example.
 
 mod estimate;
 mod fallback;

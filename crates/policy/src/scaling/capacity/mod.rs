@@ -6,7 +6,7 @@
 //! The pods are *behind* when their responses have slowed and most clients give up. The best rate of responses that a
 //! pod has reached then counts as its capacity. Long polls and a slow database can look the same, so by default the
 //! capacity only leads to advice: a [`Finding`]. With `learn-capacity`, it also sets a minimum scale until the overload
-//! ends. `docs/design/scaling.md` lists the rules.
+//! ends. `docs/internals/scaling.md` lists the rules.
 
 mod responses;
 #[cfg(test)]

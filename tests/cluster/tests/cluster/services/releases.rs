@@ -4,7 +4,7 @@ use crate::support::*;
 
 /// Runs the manual's command for the ScaledService `web`.
 fn verdict(ns: &Namespace) -> Result<String, String> {
-    let manual = sh("cat docs/scaledservice.md");
+    let manual = sh("cat docs/kubernetes/releases.md");
     let command = manual.lines().find(|line| line.starts_with("zeroscale rollout-status")).unwrap();
     try_sh(&command.replace("-n default", &format!("-n {} --timeout 150s", ns.0)), b"")
 }

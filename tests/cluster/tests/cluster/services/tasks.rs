@@ -6,8 +6,8 @@ use crate::support::*;
 fn the_idle_time_and_a_static_response() {
     let ns = Namespace::new("task");
     ns.deploy(&App::new("web"));
-    ns.do_task("idle-time");
-    ns.do_task("stays-awake");
+    ns.do_task("tasks/idle-time");
+    ns.do_task("tasks/stays-awake");
     until("the static response", || ns.exec("curl -s -w %{http_code} web/healthz") == "204");
     ns.curl("web");
     until("ten minutes to go", || {
@@ -22,9 +22,9 @@ fn office_hours_and_a_database() {
     let ns = Namespace::new("task");
     ns.deploy(&App::new("web"));
     ns.apply(&App::new("db").stateful().workload.to_string());
-    ns.do_task("office-hours");
+    ns.do_task("tasks/office-hours");
     until("a decision with the trigger", || ns.why("web").contains("office-hours"));
-    ns.do_task("database");
+    ns.do_task("tasks/database");
     ns.curl("web");
     ns.until_pods("db", 1);
 }
@@ -32,7 +32,7 @@ fn office_hours_and_a_database() {
 /// The installation is shared, so Helm only renders what it would apply.
 #[test]
 fn the_values_for_the_chart() {
-    for page in ["alerts", "sizing", "upgrade"] {
+    for page in ["tasks/monitor", "tasks/sizing", "tasks/upgrade"] {
         let example = task_example(page);
         let script = example.script.replace("helm upgrade", "helm template").replace(" --reset-then-reuse-values", "");
         example.assert_printed(&sh(&script));

@@ -117,9 +117,9 @@ pub(crate) fn assert_none_lost(what: &str, report: &Value) {
     assert!(report["ok"].as_u64() > Some(0) && report["failures"] == json!({}), "{what}: {report}");
 }
 
-/// The part for Kubernetes of a page in `docs/tasks/`.
+/// The part for Kubernetes of a page of the manual, such as `tasks/upgrade`.
 pub(crate) fn task_example(page: &str) -> task::Example {
-    task::Example::of(&sh(&format!("cat docs/tasks/{page}.md")), task::Platform::Kubernetes).unwrap()
+    task::Example::of(&sh(&format!("cat docs/{page}.md")), task::Platform::Kubernetes).unwrap()
 }
 
 impl Namespace {

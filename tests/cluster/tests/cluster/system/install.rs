@@ -56,7 +56,7 @@ fn the_documented_uninstall_leaves_every_workload_running() {
     ns.deploy(&App::new("gitops").service(json!({"selector": null})));
     ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
     ns.until_pods("web", 1);
-    let commands = task_example("uninstall").script;
+    let commands = task_example("kubernetes/uninstall").script;
     let report = ns.under_load(|| _ = sh(&format!("set -e\n{commands}")));
     let responses = ["asleep", "gitops", "web"].map(|app| ns.try_exec(&format!("curl -sSf {app}"), b""));
     sh("kubectl apply -f deploy/kustomize/namespace.yaml");

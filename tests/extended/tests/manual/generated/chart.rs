@@ -54,17 +54,18 @@ fn flow(value: &Value) -> String {
     }
 }
 
+/// A section for each alert, from its rule.
 pub(super) fn alerts() -> String {
     let file: Value = serde_saphyr::from_str(&read("deploy/helm/zeroscale/alerts.yaml")).unwrap();
     let rules = file["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap());
-    let label = Regex::new(r"\{\{ *\$labels\.([a-z]+) *\}\}").unwrap();
-    let measured = Regex::new(r"\{\{ *\$value[^}]*\}\}").unwrap();
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let rows = rules.map(|rule| {
-        let name = text(&rule["alert"]);
-        let summary = label.replace_all(&text(&rule["annotations"]["summary"]), "*$1*").into_owned();
-        let summary = measured.replace_all(&summary, "*value*").into_owned();
-        [format!("[{name}](#{})", name.to_lowercase()), text(&rule["labels"]["severity"]), text(&rule["for"]), summary]
-    });
-    table(["Alert", "Severity", "After", "Summary"], rows)
+    let mut text = String::new();
+    for rule in rules {
+        let name = rule["alert"].as_str().unwrap();
+        let severity = rule["labels"]["severity"].as_str().unwrap();
+        let when = rule["for"].as_str().map_or("at once".to_owned(), |time| format!("after {time}"));
+        let description =
+            rule["annotations"]["description"].as_str().unwrap_or_else(|| panic!("{name} lacks a description"));
+        text += &format!("## {name}\n\n*{severity}, {when}*\n\n{}\n\n", description.trim());
+    }
+    text
 }

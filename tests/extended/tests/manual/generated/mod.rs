@@ -1,24 +1,38 @@
 //! The manual's references match the code. `UPDATE_GENERATED=1` rewrites them.
 
 mod chart;
+mod comment;
 mod help;
+mod moved;
+mod reason_codes;
 mod schemas;
 mod source;
 
 use crate::{read, repository};
+use http_proxy::message::reason_code::ReasonCode;
 use regex::{Captures, Regex};
 
 /// Renders the part of a page between two lines `<!-- generated: NAME -->`.
 fn check(page: &str, name: &str, content: &str) {
     let marker = format!("<!-- generated: {name} -->\n");
     let text = read(page);
-    let [before, shown, after] = Vec::from_iter(text.split(&marker))[..] else { panic!("{page} lacks {marker}") };
+    let [before, _, after] = Vec::from_iter(text.split(&marker))[..] else { panic!("{page} lacks {marker}") };
     let content = format!("\n{}\n\n", with_links(page, content.trim()));
+    assert_current(page, &[before, &content, after].join(&marker));
+}
+
+/// Renders a page that is generated as a whole.
+fn check_page(page: &str, content: &str) {
+    assert_current(page, &with_links(page, content));
+}
+
+fn assert_current(page: &str, text: &str) {
     if std::env::var_os("UPDATE_GENERATED").is_some() {
-        return std::fs::write(repository().join(page), [before, &content, after].join(&marker)).unwrap();
+        return std::fs::write(repository().join(page), text).unwrap();
     }
     assert_eq!(
-        shown, content,
+        read(page),
+        text,
         "{page} is stale; run: UPDATE_GENERATED=1 tests/run --workspace --test manual generated"
     );
 }
@@ -29,10 +43,17 @@ fn with_links(page: &str, content: &str) -> String {
     let path = Regex::new(r"(?-u)docs/([\w/-]+)\.md(#[\w-]+)?").unwrap();
     let link = |found: &Captures<'_>| {
         let anchor = found.get(2).map_or("", |anchor| anchor.as_str());
-        let topic = anchor.strip_prefix('#').or(found[1].rsplit('/').next()).unwrap();
-        format!("[{}]({up}{}.md{anchor})", topic.replace('-', " "), &found[1])
+        let topic = match anchor.strip_prefix('#') {
+            Some(section) => section.replace('-', " "),
+            None => title(&format!("docs/{}.md", &found[1])),
+        };
+        format!("[{topic}]({up}{}.md{anchor})", &found[1])
     };
     path.replace_all(content, link).into_owned()
+}
+
+fn title(page: &str) -> String {
+    read(page).lines().find_map(|line| line.strip_prefix("# ")).unwrap().to_owned()
 }
 
 fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
@@ -80,7 +101,26 @@ fn metrics() {
 
 #[test]
 fn conditions() {
-    check("docs/reference/conditions.md", "reasons", &source::reasons());
+    let of_services = source::reasons("crates/kube-api/src/resource/condition.rs", "##");
+    let of_routes = source::reasons("crates/kube-ingress/src/problem.rs", "###");
+    check("docs/reference/conditions.md", "reasons", &format!("{of_services}## Reasons of routes\n\n{of_routes}"));
+}
+
+#[test]
+fn reason_codes() {
+    check("docs/reasons/README.md", "codes", &reason_codes::index());
+    for &code in ReasonCode::ALL {
+        check_page(code.page(), &reason_codes::page(code));
+    }
+    let pages = crate::links::files(&repository().join("docs/reasons"), &["md"]);
+    assert_eq!(pages.len(), ReasonCode::ALL.len() + 1, "a page belongs to no code");
+}
+
+#[test]
+fn moved_pages() {
+    for (page, text) in moved::stubs() {
+        check_page(&page, &text);
+    }
 }
 
 #[test]
@@ -90,7 +130,7 @@ fn fields() {
 
 #[test]
 fn keys() {
-    check("docs/up.md", "keys", &schemas::of_short_form());
+    check("docs/reference/apps-file.md", "keys", &schemas::of_short_form());
 }
 
 #[test]
@@ -100,5 +140,5 @@ fn values() {
 
 #[test]
 fn alerts() {
-    check("docs/alerts.md", "alerts", &chart::alerts());
+    check("docs/reference/alerts.md", "alerts", &chart::alerts());
 }

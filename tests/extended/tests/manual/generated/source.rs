@@ -1,5 +1,6 @@
 //! Tables from the names in the source, and the comments or help texts beside them.
 
+use super::comment::Comment;
 use super::{code, table};
 use crate::links::files;
 use crate::{read, repository};
@@ -64,15 +65,20 @@ pub(super) fn metrics() -> String {
     text
 }
 
-/// The variants of `Reason`, under the comments that group them.
-pub(super) fn reasons() -> String {
-    let source = read("crates/kube-api/src/resource/condition.rs");
-    let variants = source.split_once("pub enum Reason {").unwrap().1.split_once("#[serde(untagged)]").unwrap().0;
-    let variant = Regex::new(r"(?m)((?:^ +/// .*\n)*)^ +([A-Za-z]+),$").unwrap();
+/// The variants of the file's `Reason`, under the comments that group them. `level` is that of the groups' headings.
+pub(super) fn reasons(file: &str, level: &str) -> String {
+    let source = read(file);
+    let (_, rest) = source.split_once("pub enum Reason {").unwrap();
+    let variants = rest.split("\n}").next().unwrap().split("#[serde(untagged)]").next().unwrap();
+    let variant = Regex::new(r"(?m)((?:^ +///.*\n)*)^ +([A-Za-z]+),$").unwrap();
     let mut text = String::new();
     for group in variants.split("\n    // ").skip(1) {
-        let rows = variant.captures_iter(group).map(|found| [code(&found[2]), sentence(&found[1])]);
-        text += &format!("## {}\n\n{}", group.lines().next().unwrap(), table(["Reason", "Meaning"], rows));
+        let rows = variant.captures_iter(group).map(|found| {
+            let comment = Comment::parse(&found[1]);
+            let remedy = comment.labelled("Remedy").map(|remedy| format!(" **Remedy:** {remedy}"));
+            [code(&found[2]), comment.text().join(" ") + &remedy.unwrap_or_default()]
+        });
+        text += &format!("{level} {}\n\n{}", group.lines().next().unwrap(), table(["Reason", "Meaning"], rows));
     }
     text
 }

@@ -13,7 +13,7 @@ const NGINX: &str = "echo Welcome to nginx >/tmp/index.html; httpd -p 80 -h /tmp
 fn the_task_works_as_pasted(engine: Engine) {
     checked(Command::new(engine.0).args(["create", "--name", "nginx", "localhost/base:1", "sh", "-c", NGINX]));
     engine.run("commit nginx nginx:latest");
-    let page = std::fs::read_to_string(repository().join("docs/tasks/compose.md")).unwrap();
+    let page = std::fs::read_to_string(repository().join("docs/machine/containers.md")).unwrap();
     let example = Example::of(&page, Platform::Local).unwrap();
     let script = example.script.replace("docker compose", "docker-compose");
     let folder = tempfile::tempdir().unwrap();

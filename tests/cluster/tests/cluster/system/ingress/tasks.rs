@@ -8,8 +8,8 @@ fn a_password_and_https() {
     enable();
     let ns = Namespace::new("task");
     ns.deploy(&App::new("web"));
-    ns.do_task("password");
-    ns.do_task("https");
+    ns.do_task("tasks/restrict-access");
+    ns.do_task("kubernetes/ingress");
     ns.until_status(&format!("-H 'Host: staff.example.com' {HOST}/"), 401);
     assert!(ns.pods("web").is_empty());
     ns.until_status(&format!("-u ann:change-me -H 'Host: staff.example.com' {HOST}/"), 200);
