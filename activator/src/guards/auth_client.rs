@@ -23,7 +23,7 @@ use tower::util::BoxCloneSyncService;
 /// Few idle connections are kept, because their buffers do not count towards any request's memory.
 const IDLE_CONNECTIONS_MAX: usize = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an idle connection is kept. Without requests, a name's old address stays in use for this long.
+/// How long an idle connection is kept, even if the server's name resolves to another address by then.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Connector = HttpConnector<BoxCloneSyncService<Name, std::vec::IntoIter<SocketAddr>, io::Error>>;
@@ -40,8 +40,7 @@ enum Pool {
 }
 
 impl AuthClient {
-    /// Sends `request`, if the routes of `namespace` are `allowed` to call the server's address. The caller must apply
-    /// a timeout.
+    /// Sends `request`, unless `allowed` refuses the server's address for `namespace`. The caller must apply a timeout.
     pub(crate) async fn send(
         &self,
         request: Request<Empty<Bytes>>,

@@ -27,7 +27,7 @@ pub(crate) fn client_key(client: IpAddr) -> u128 {
 
 #[derive(Clone, Copy, Default)]
 struct Bucket {
-    /// A hash of the limit and the client.
+    /// A hash of [`Rate::scope`] and the client.
     key: u64,
     /// When the bucket will be empty, in nanoseconds since [`Rates::began`].
     empty_at: u64,
@@ -47,16 +47,16 @@ pub(crate) struct Rates {
 /// One rate limit of a route or a rule.
 pub(crate) struct Rate {
     pub(crate) limit: RateLimit,
-    /// A hash that tells the buckets of this limit from those of other limits.
+    /// A hash of the limit and of the route or rule that owns it. It is part of each bucket's key.
     scope: u64,
     /// The time in which one request leaks out of a bucket, in nanoseconds.
     interval: u64,
 }
 
 impl Rate {
-    /// Creates a rate. Rates with the same `limit` and `scope` share their buckets, even after the routes change.
-    pub(super) fn new(limit: RateLimit, scope: impl Hash) -> Rate {
-        let scope = foldhash::quality::FixedState::default().hash_one((limit, scope));
+    /// Creates a rate. Rates with the same `limit` and `owner` share their buckets, even after the routes change.
+    pub(super) fn new(limit: RateLimit, owner: impl Hash) -> Rate {
+        let scope = foldhash::quality::FixedState::default().hash_one((limit, owner));
         let interval = (limit.period.as_nanos() as u64 / u64::from(limit.requests)).max(1);
         Rate { limit, scope, interval }
     }

@@ -15,18 +15,19 @@ use runtime::quota::Quota;
 use std::sync::Arc;
 use weak_map::WeakMap;
 
-/// The memory that the requests for one [`Authority`] may hold even when others have used up the total.
+/// The memory that the requests for one [`Authority`] may hold even when other authorities have used up the total.
+/// An authority always gets 256 KiB, and may take a quarter of what is left for all reserves.
 const RESERVED_BYTES: Reserve = Reserve { min: 256 << 10, max: usize::MAX, divisor: 4 };
 
 /// A rule's guards with their state, which survives changes to other routes.
 pub(crate) struct LiveGuards {
     pub(crate) spec: Arc<Guards>,
     pub(crate) rates: Box<[Rate]>,
-    /// The count for each client, if the guards have `max_connections`.
+    /// The connections of each client, by [`limits::client_key`], if the guards have `max_connections`.
     pub(crate) connections: Option<Arc<Quota<u128>>>,
     /// The credentials that have passed basic auth.
     pub(crate) verified: Verified,
-    /// It is set if the guards have basic or external auth.
+    /// The resources for authenticating requests, if the guards have basic or external auth.
     pub(crate) authority: Option<Arc<Authority>>,
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct Authority {
     pub(crate) memory: Arc<Budget>,
 }
 
-/// The guards' state that is in use. Rules, hosts and ports with the same guards get the same state from it.
+/// Finds the state that guards have already, so that rules, hosts and ports with the same guards share it.
 #[derive(Clone, Default)]
 pub(crate) struct Registry {
     /// The guards by the memory address of their spec.
@@ -97,6 +98,7 @@ impl Registry {
 impl Authorities {
     fn get_or_create(&mut self, key: AuthorityKey) -> Arc<Authority> {
         let total = self.memory.get_or_insert_with(|| Arc::new(Budget::of_memory(memory::limit() / 4, RESERVED_BYTES)));
+        // Only the total limits an authority's part.
         self.by_key.get_or_create(key, || Authority { client: AuthClient::default(), memory: total.part(usize::MAX) })
     }
 }

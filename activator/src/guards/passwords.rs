@@ -2,8 +2,8 @@
 //!
 //! A password hash is slow to compute, so only one check runs at a time, outside the worker threads. A check passes
 //! four queues in order: those of its user name, its client, its route and the hashing thread. Only the first check in
-//! a queue enters the next queue. So whoever guesses passwords delays each other user by just one check, even if they
-//! share an address.
+//! a queue enters the next queue. So a flood of guesses for one user name delays another user by just one check, even
+//! if both come from the same address.
 
 use super::weak_map::WeakMap;
 use parking_lot::{Mutex, RwLock};
@@ -81,7 +81,8 @@ pub(crate) struct Hasher {
 #[derive(Default)]
 struct Queues {
     by_key: WeakMap<QueueKey, Queue>,
-    /// The number of entries at which those of empty queues are removed.
+    /// The size of `by_key` at which the entries of empty queues are removed. It is at least twice the size after the
+    /// last sweep, so that sweeping costs each check a constant time on average.
     sweep_at: usize,
 }
 

@@ -49,6 +49,7 @@ impl Matched {
         if let Some(host) = self.filters().rev().find_map(|filters| filters.host.as_ref()) {
             head.set_host(host.as_str());
         }
+        // Apps may take `_` for `-`, so a request header is removed in both spellings.
         self.filters().for_each(|filters| change_headers(head, &filters.request_headers, is_same_name));
         Ok(())
     }
@@ -94,16 +95,18 @@ pub(super) fn location(
     matched_length: usize,
     port: &Port,
 ) -> Option<HeaderValue> {
+    // TLS is offloaded if a load balancer in front of this port has terminated it.
     let is_tls_offloaded = !port.tls && variables::is_https(head);
     let request_scheme = if port.tls || is_tls_offloaded { Scheme::HTTPS } else { Scheme::HTTP };
     let scheme = redirect.scheme.clone().unwrap_or(request_scheme);
     let host = bare_host(redirect.host.as_ref().map_or(head.host(), |host| host.as_str()));
 
-    let scheme_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
-    // If a load balancer has terminated TLS, the client is connected to the scheme's default port there.
-    let implied_port = if redirect.scheme.is_some() || is_tls_offloaded { scheme_port } else { port.public_port };
+    let default_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
+    // A redirect that names a scheme implies that scheme's default port. So does offloaded TLS, because the client is
+    // connected to the load balancer's default port.
+    let implied_port = if redirect.scheme.is_some() || is_tls_offloaded { default_port } else { port.public_port };
     let port_number = redirect.port.unwrap_or(implied_port);
-    let port_suffix = if port_number == scheme_port { String::new() } else { format!(":{port_number}") };
+    let port_suffix = if port_number == default_port { String::new() } else { format!(":{port_number}") };
 
     let rewritten = redirect.path.as_ref().map(|rewrite| path::rewrite(rewrite, head.path_and_query(), matched_length));
     let target = rewritten.as_deref().unwrap_or(head.target());

@@ -47,7 +47,9 @@ impl<T> HostMap<T> {
     /// Returns the values whose pattern covers `host`, most specific first.
     pub(super) fn covering<'m>(&'m self, host: &str) -> impl Iterator<Item = &'m T> {
         let has_wildcards = !self.one_label.is_empty() || !self.subdomains.is_empty();
-        let positions = if has_wildcards && host.len() <= NAME_MAX { 1..host.len() } else { 0..0 };
+        let tries_wildcards = has_wildcards && host.len() <= NAME_MAX;
+        // The search for dots skips the first byte, because a wildcard does not match an empty label.
+        let positions = if tries_wildcards { 1..host.len() } else { 0..0 };
         let dots = positions.filter(move |position| host.as_bytes()[*position] == b'.');
         // The parent domains of `a.b.c` are `b.c` and `c`.
         let parent_domains = dots.map(move |dot| &host[dot + 1..]);

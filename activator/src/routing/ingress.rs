@@ -1,7 +1,8 @@
 //! The routes and certificates of the ingress ports, compiled for lookup.
 //!
-//! A request belongs to the port's most specific listener that covers its host. Within that listener, the rules of
-//! each host pattern that covers the host are tried, from the most specific pattern to the least.
+//! As in the Gateway API, a port has *listeners*, each with a host pattern and with routes that have host patterns of
+//! their own. A request belongs to the most specific listener that covers its host. The listener's routes that cover
+//! the host are then tried, from the most specific pattern to the least.
 
 use super::certificates::Certificates;
 use super::hosts::HostMap;
@@ -114,7 +115,7 @@ impl PortTable {
         !is_same_listener || self.certificates.is_misdirected(server_name, host)
     }
 
-    /// Returns whether a rule for `host` matches on a header whose name has other spellings.
+    /// Returns whether a rule for `host` matches on a header name with `-` or `_`, which apps may confuse.
     #[inline(always)]
     fn has_ambiguous_headers(&self, listener: &HostMap<RuleIndex>, host: &str) -> bool {
         self.matches_headers && listener.covering(host).any(RuleIndex::has_ambiguous_headers)
@@ -129,7 +130,7 @@ impl PortTable {
         rule.guards.as_deref().is_some_and(|rule_guards| std::ptr::eq(rule_guards, guards))
     }
 
-    /// Finds the rule for the auth request that the rule `guarded` makes.
+    /// Finds the rule for a request to an auth server. `guarded` is the rule whose guard sends that request.
     ///
     /// A default backend, or a rule of a less specific host pattern than that of `guarded`, does not count. Such a
     /// fallback may respond 200 to anything, which would let every client in.
@@ -143,7 +144,8 @@ impl PortTable {
         let listener = self.listeners.covering(host).next()?;
         let rule_position = listener.covering(host).position(|rules| rules.contains(rule))?;
         let guarded_position = listener.covering(host).position(|rules| rules.contains(guarded))?;
-        if rule_position > guarded_position {
+        let is_less_specific = rule_position > guarded_position;
+        if is_less_specific {
             return None;
         }
         Some((rule, matched_length))
@@ -159,8 +161,8 @@ impl PortTable {
         candidates.find(|(rule, _)| rule.spec().audience != Audience::ThisMachine).ok_or_else(no_route)
     }
 
-    /// Finds the rule for a request that another port has passed on. `host`, if given, is matched in place of the
-    /// request's host.
+    /// Normalizes the path and finds the rule, without the SNI check of [`PortTable::find`]. This serves probes, and
+    /// requests that another port has passed on. `host`, if given, is matched in place of the request's host.
     pub(super) fn find_passed_on(
         &self,
         head: &mut impl RequestHead,

@@ -2,6 +2,7 @@
 //!
 //! The app must resolve the same path as the rule matched, or a client could get around a rule's guards. So the app
 //! receives the normalized path, and a request is refused if an app could read its path as that of another rule.
+//! [`path`] defines the terms *normal form*, *key*, *other readings* and *plain*.
 
 use super::hosts::HostMap;
 use super::path;
@@ -29,7 +30,8 @@ pub(super) fn find<'t>(
     listener.covering(host).find_map(|rules| rules.find(head, key))
 }
 
-/// Normalizes the request's path and finds its rule. Refuses the request if its path is ambiguous.
+/// Normalizes the request's path, removes headers that imitate those in the rules, and finds the request's rule.
+/// Refuses the request if its path is ambiguous.
 pub(super) fn normalize_and_find<'t>(
     listener: &'t HostMap<RuleIndex>,
     host: &str,
@@ -42,16 +44,16 @@ pub(super) fn normalize_and_find<'t>(
     if path::hides_dot_segment(&key) {
         return Err(ambiguous("the path has a dot segment beside an encoded slash, a backslash or a semicolon"));
     }
-    let Some((rule, key_length)) = find(listener, host, head, &key) else { return Ok(None) };
+    let Some((rule, matched_key_length)) = find(listener, host, head, &key) else { return Ok(None) };
 
-    let (matched, unmatched) = normalized.split_at(path::length_in_path(&normalized, key_length));
+    let (matched, unmatched) = normalized.split_at(path::length_in_path(&normalized, matched_key_length));
     // The rule matched repeated slashes as one, so the app gets a single slash too, unless the rule repeats them.
     let rule_repeats_slashes = rule.spec().matches.iter().any(|conditions| conditions.path.text().contains("//"));
     let matched = if rule_repeats_slashes { matched.to_owned() } else { path::merge_slashes(matched) };
     let forwarded_path = [&matched, unmatched].concat();
 
-    // A rule whose own path has unusual separators asks for such paths, so their other readings do not matter.
-    let rule_has_separators = rule_repeats_slashes || path::has_separator(&key[..key_length]);
+    // A rule whose own path has `//`, `;` or an escaped slash expects such requests, so no other reading is checked.
+    let rule_has_separators = rule_repeats_slashes || path::has_separator(&key[..matched_key_length]);
     if !rule_has_separators {
         for reading in path::other_readings(&forwarded_path, &key) {
             if let Some((other_rule, _)) = find(listener, host, head, &reading)

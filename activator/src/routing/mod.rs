@@ -108,6 +108,7 @@ pub(crate) fn no_backend(rule: &Rule) -> Box<Refusal> {
 pub(crate) fn by_name_or_host(shared: &Scope, head: &impl RequestHead) -> Result<Arc<Revision>, Box<Refusal>> {
     let revisions = &shared.table.load().revisions;
     let host = head.host();
+    // Outside a cluster there is no Knative ingress, so only the host counts.
     let Some(cluster) = &shared.config.cluster else {
         let revision = revisions.for_host(&bare_host(host));
         return revision.cloned().ok_or_else(|| Box::new(Refusal::new(ReasonCode::NoRoute)));

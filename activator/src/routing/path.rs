@@ -82,7 +82,7 @@ fn decode_unreserved(path: &str) -> String {
                 decoded.push_str(&piece[2..]);
             }
             Some(_) => decoded.extend(["%", piece]),
-            // A stray `%` is escaped, or `%%32e` would turn into `%2e`.
+            // A stray `%` is escaped. Otherwise, decoding the `%32` in `%%32e` would produce the new escape `%2e`.
             None => decoded.extend(["%25", piece]),
         }
     }
@@ -173,7 +173,7 @@ fn strip_parameters(key: &str) -> String {
     segments.join("/")
 }
 
-/// Returns whether an app could still find a dot segment in the key of a normalized path.
+/// Returns whether an app could still find a dot segment in the key of a normalized path, as in `/..%2Fa` or `/..;/a`.
 pub(super) fn hides_dot_segment(key: &str) -> bool {
     let decoded = decode_slashes(key).replace("%3B", ";");
     strip_parameters(&decoded).split('/').any(|segment| matches!(segment, "." | ".."))
@@ -199,7 +199,7 @@ pub(super) fn other_readings(path: &str, key: &str) -> Vec<String> {
 
 /// Returns whether `condition` matches a normalized path, or any of the path's other readings.
 pub(crate) fn may_match(condition: &PathMatch, path: &str) -> bool {
-    // The condition is not normalized, because its `/.` is meant as the start of a name.
+    // The condition is not normalized, because a condition such as `/.` means the names that start with a dot.
     let text = condition.text();
     let needs_key = text.contains('%') || text.contains("//");
     let condition_key = if needs_key { Cow::Owned(key(text)) } else { Cow::Borrowed(text) };

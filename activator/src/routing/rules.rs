@@ -1,8 +1,11 @@
 //! Finds the best matching rule among one host's routes.
 //!
-//! A rule has any number of matches, and each match becomes one entry of a [`RuleIndex`]. Entries with a literal path
-//! are sorted by the length of that path, longest first, so a lookup makes one binary search for each length. Entries
-//! whose path is a regular expression are then tried in turn, as long as they outrank the literal entry that matched.
+//! A rule applies to a request that meets any of the rule's *matches*. A match is a set of conditions on the path,
+//! the method, the headers and the query, and it becomes one entry of a [`RuleIndex`].
+//!
+//! Entries with a literal path are sorted by the length of that path, longest first, so a lookup makes one binary
+//! search for each length. Entries whose path is a *pattern*, which is a regular expression, are then tried in turn,
+//! as long as they outrank the literal entry that matched.
 
 use super::path;
 use super::split::Split;
@@ -110,6 +113,7 @@ impl RuleIndex {
         }
     }
 
+    /// Returns whether `sent_name` differs from an ambiguous name only in `-` and `_`, and no rule uses it as it is.
     #[inline]
     fn is_other_spelling(&self, sent_name: &[u8]) -> bool {
         let mut names = self.ambiguous_headers.iter().map(|name| name.as_str().as_bytes());
@@ -138,7 +142,9 @@ impl RuleIndex {
                 break;
             }
             let pattern = entry.conditions().and_then(Match::path_pattern);
-            if pattern.is_some_and(|pattern| pattern.is_match(key.as_bytes())) && entry.matches(head, b"") {
+            let path_matches = pattern.is_some_and(|pattern| pattern.is_match(key.as_bytes()));
+            // The pattern has checked the whole path, so no tail is left to check.
+            if path_matches && entry.matches(head, b"") {
                 return Some(entry);
             }
         }
@@ -190,6 +196,7 @@ struct Specificity {
 /// first, and then the longest text. The fields are compared in order, and the greater value wins.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank<'e> {
+    /// Whether the path is exact, and the rule is not a default backend.
     is_exact_user_rule: bool,
     path_length: usize,
     path: &'e str,
@@ -203,6 +210,7 @@ impl Entry {
     fn new(rule: &Arc<LiveRule>, match_index: usize, position: usize) -> Entry {
         let prefix = match rule.spec().matches.get(match_index).map(|conditions| &conditions.path) {
             Some(PathMatch::Prefix(prefix)) => prefix.trim_end_matches('/'),
+            // Every path starts with `/`, so this match gets the same empty prefix as `Prefix("/")`.
             Some(PathMatch::StartsWith(root)) if &**root == "/" => "",
             Some(path) => path.text(),
             None => "",
