@@ -125,7 +125,8 @@ struct Rejections {
 }
 
 impl Revision {
-    /// Counts a response of the app, and records the latency of its head.
+    /// Counts a response of the app, and records the latency of its head. `is_server_error` overrides `status`, because
+    /// a gRPC call can fail with status 200.
     #[inline]
     pub(crate) fn note_response(&self, status: u16, is_server_error: bool, arrived: Moment, responded: Moment) {
         let mut events = self.events.lock();
@@ -133,7 +134,7 @@ impl Revision {
         events.responses.count(status, is_server_error, responded);
     }
 
-    /// Stores `sample` as the revision's last request, unless the previous sample is very recent.
+    /// Stores `sample` as the revision's last request, unless the next sample is not due yet.
     #[inline]
     pub(crate) fn note_request(&self, arrived: Moment, sample: impl FnOnce() -> Sample) {
         if arrived.unix_nanos() >= self.next_sample.load(Ordering::Relaxed) {
@@ -149,7 +150,10 @@ impl Revision {
         let mut events = self.events.lock();
         match reason {
             ReasonCode::ClientGone => events.responses.count_abandoned(clock::now()),
-            _ => events.responses.count(reason.status().as_u16(), false, clock::now()),
+            _ => {
+                let is_grpc_error = false;
+                events.responses.count(reason.status().as_u16(), is_grpc_error, clock::now());
+            }
         }
         self.count_reason(events, reason);
     }

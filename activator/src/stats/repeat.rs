@@ -1,4 +1,4 @@
-//! Repeats the poke for a revision at zero, because a poke may be lost.
+//! Repeats the poke that asks the autoscaler to wake a revision at zero, because a poke may be lost.
 //!
 //! The pokes go on, with backoff, until a pod appears or the platform reports why none can.
 
@@ -25,14 +25,14 @@ struct Backoff {
 }
 
 /// Sends all pokes that are due in one message. The task sleeps while no request is queued at zero.
-pub(crate) async fn run(activator: Activator, world: watch::Receiver<Arc<Snapshot>>) {
+pub(crate) async fn run(activator: Activator, snapshots: watch::Receiver<Arc<Snapshot>>) {
     let mut backoffs: HashMap<RevisionId, Backoff> = HashMap::new();
     loop {
         if backoffs.is_empty() {
             activator.shared.waits.notified().await;
         }
         tokio::time::sleep(CHECK_EVERY).await;
-        let snapshot = world.borrow().clone();
+        let snapshot = snapshots.borrow().clone();
         let now = Instant::now();
         let revisions = revisions_to_wake(&activator, &snapshot);
         backoffs.retain(|revision, _| revisions.contains(revision));
@@ -66,5 +66,7 @@ fn revisions_to_wake(activator: &Activator, snapshot: &Snapshot) -> HashSet<Revi
 /// Returns whether a pod has been ordered: it exists, waits for room, or has failed to start.
 fn has_ordered_pod(view: &ServiceView) -> bool {
     let has_pod = view.pods.iter().any(|pod| !pod.is_leaving());
-    has_pod || view.over_limit > 0 || view.trouble.is_some()
+    let waits_for_room = view.over_limit > 0;
+    let has_failed = view.trouble.is_some();
+    has_pod || waits_for_room || has_failed
 }

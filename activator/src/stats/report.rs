@@ -1,6 +1,8 @@
 //! Reports each revision's load every second, and pokes the autoscaler about load that cannot wait.
 //!
-//! A regular report leaves out the requests that pokes have announced, so those pokes must be sent before it.
+//! A *poke* is a stat that is sent ahead of the regular report: for a revision's first request, or for a *burst* of
+//! requests. The regular report leaves out the requests that pokes have announced, so those pokes must be sent first.
+//! Only the revisions in [`super::tracked`] are reported.
 
 use super::tracked::Activity;
 use crate::Activator;
@@ -29,7 +31,7 @@ const BURST_DELAY: Duration = Duration::from_millis(5);
 const BURST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The load in a repeated poke. The request has been counted already, so the values are tiny. They are not zero,
-/// because the autoscaler would ignore that.
+/// because the autoscaler ignores a stat without load.
 const STILL_WAITING: MeterReport = MeterReport { average_concurrency: 1e-6, request_count: 1e-6, drop: false };
 
 /// The pokes that [`poke_soon`] has collected.
@@ -63,19 +65,21 @@ fn send_report(activator: &Activator, tracks_all_requests: bool) -> bool {
     let mut in_flight = 0;
     let mut has_queued_requests = false;
     let is_any_tracked = shared.tracked.visit_and_prune(|revision| {
-        let (running, queued) = revision.level();
-        in_flight += running;
+        let (at_pods, queued) = revision.level();
+        in_flight += at_pods;
         let Some(report) = revision.tick() else { return Activity::Idle };
         has_queued_requests |= queued > 0;
         stats.push((revision.id.clone(), to_stat(activator, &report)));
-        if report.drop { Activity::Idle } else { Activity::Busy }
+        let is_last_report = report.drop;
+        if is_last_report { Activity::Idle } else { Activity::Busy }
     });
     if !tracks_all_requests {
         in_flight = shared.table.all().iter().map(|revision| revision.in_flight()).sum();
     }
-    shared.metrics.update_gauges(shared.budgets.requests.used(), in_flight);
+    let held = shared.budgets.requests.used();
+    shared.metrics.update_gauges(held, in_flight);
     if has_queued_requests {
-        // A revision may have lost its pods since its poke, and then the poke must be repeated.
+        // A revision may have lost its pods since its poke, so the task that repeats pokes must check again.
         shared.waits.notify_one();
     }
     flush_pokes(activator);
@@ -134,7 +138,8 @@ pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, work
             }
             wheel.sleep(BURST_INTERVAL).await;
             revision.burst.finish();
-            if !revision.burst_begins() {
+            let has_grown = revision.burst_begins();
+            if !has_grown {
                 return;
             }
         }

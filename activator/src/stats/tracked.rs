@@ -1,5 +1,5 @@
 //! Tracks the revisions that had requests in the last second. A report visits only these, because most revisions are
-//! idle.
+//! idle. Each revision has a *listed* flag that says whether it is in the list, so that adding needs no search.
 
 use crate::revision::Revision;
 use parking_lot::Mutex;
@@ -52,8 +52,8 @@ impl Tracked {
         let mut revisions = self.revisions.lock();
         // The indexes stay valid, because `add` only appends and this loop removes from the back.
         for index in idle_indexes.into_iter().rev() {
-            // A request may have arrived since the visit. `add` takes the same lock, so such a revision either stays
-            // here or is added again.
+            // A revision stays if a request has arrived since the visit. A request after this check is not missed
+            // either, because its `add` waits for the lock and then lists the revision again.
             if revisions[index].may_have_report() {
                 continue;
             }

@@ -51,7 +51,7 @@ pub(super) struct Responses {
     pub(super) abandoned: u64,
     /// The end of the current period, or `None` before the first request.
     period_ends: Option<Moment>,
-    /// The totals when the previous period began.
+    /// The totals when the previous period began. [`Recent`] holds totals here, not a difference.
     before_previous_period: Recent,
     /// The totals when the current period began.
     before_current_period: Recent,
@@ -62,6 +62,7 @@ impl Responses {
     #[inline]
     pub(super) fn count(&mut self, status: u16, is_server_error: bool, at: Moment) {
         self.begin_period_if_due(at);
+        // Status 1xx has index 0. A status beyond the five classes counts towards the nearest one.
         let class = if is_server_error { SERVER_ERRORS } else { usize::from(status / 100).clamp(1, 5) - 1 };
         self.by_class[class] += 1;
     }
@@ -89,6 +90,7 @@ impl Responses {
     #[cold]
     fn begin_period(&mut self, now: Moment) {
         let total = self.total();
+        // After a long pause, the period that has just ended is forgotten rather than kept as the previous one.
         self.before_previous_period = if self.is_period_recent(now) { self.before_current_period } else { total };
         self.before_current_period = total;
         self.period_ends = Some(now + PERIOD);
@@ -96,6 +98,7 @@ impl Responses {
 
     /// Returns whether the current period began less than [`FORGET_AFTER`] ago.
     fn is_period_recent(&self, now: Moment) -> bool {
+        // The period began `PERIOD` before its end.
         self.period_ends.is_some_and(|end| now.since(end) < FORGET_AFTER - PERIOD)
     }
 

@@ -2,7 +2,7 @@
 //! labels are the revision and values from fixed lists.
 //!
 //! Prometheus's `rate` misses the first value of a series, so each series is present from the start, with the value 0.
-//! The refusals are the exception, because there are too many reasons.
+//! Only the series of a refusal appears with its first count, because there are too many reasons.
 
 use super::responses::CLASSES;
 use crate::revision::Revision;

@@ -1,7 +1,8 @@
 //! Reports stats to our autoscaler over `zeroscale.v1.Stats/Report`, and reconnects with backoff.
 //!
-//! One task keeps one `call` open. The bounded `outbox` holds unsent batches, and pokes until their
-//! receipt arrives.
+//! One task keeps one `call` open, on which the autoscaler acknowledges batches with *receipts*. The bounded `outbox`
+//! holds the unsent batches. It also keeps each sent poke until its receipt arrives, because a lost poke would delay a
+//! wake.
 
 mod call;
 #[rustfmt::skip]
@@ -76,8 +77,9 @@ pub async fn run_with_token(
             CallEnd::Flushed => return,
             CallEnd::UnreachableAtShutdown => break,
         };
-        let was_connected = uplink.set_connected(false);
-        if was_connected {
+        let lost_connection = uplink.set_connected(false);
+        if lost_connection {
+            // The previous attempt had succeeded, so the backoff starts over.
             failures = 0;
         }
         uplink.outbox.requeue_unacknowledged();
@@ -106,6 +108,7 @@ struct Uplink {
     outbox: Outbox,
     connected: watch::Sender<bool>,
     metrics: Metrics,
+    /// When the first failure since the last connection occurred.
     outage_began: Option<Instant>,
     /// Whether stats have arrived since the last connection attempt began.
     has_new_stats: bool,
@@ -128,7 +131,7 @@ struct Metrics {
 impl Metrics {
     fn new() -> Metrics {
         let connected = gauge!(CONNECTED);
-        // All uplinks share the gauge, so this one must not set it to zero.
+        // Adding zero makes the gauge appear. Setting it to zero would erase the count of the other uplinks.
         connected.increment(0.0);
         Metrics { connected, failures: counter!(FAILURES), replaced: counter!(REPLACED) }
     }
@@ -247,7 +250,7 @@ impl Uplink {
         }
     }
 
-    /// Publishes the connection state, and returns whether it changed.
+    /// Publishes the connection state in the channel, the gauge and the log. Returns whether the state changed.
     fn set_connected(&mut self, connected: bool) -> bool {
         let changed = self.connected.send_if_modified(|state| {
             let previous = std::mem::replace(state, connected);

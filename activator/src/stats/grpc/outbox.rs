@@ -1,7 +1,7 @@
 //! Holds the batches that are unsent or have no receipt yet, in order.
 //!
-//! A newer regular batch replaces one that is still waiting. A poke is never lost, but each revision has at most one
-//! waiting poke.
+//! A regular batch, which reports one second, replaces an older one that is still waiting. A poke, which announces
+//! urgent load, is kept until its receipt arrives, but each revision has at most one waiting poke.
 
 use model::revision::RevisionId;
 use model::stat::StatBatch;
@@ -46,8 +46,8 @@ impl Outbox {
         replaced
     }
 
-    /// Returns the next batch to send with its sequence number, unless too many receipts are outstanding. Consecutive
-    /// pokes are merged into one batch.
+    /// Records the next batch as sent and returns it with its sequence number, unless too many receipts are
+    /// outstanding. Consecutive pokes are merged into one batch.
     pub(super) fn take(&mut self) -> Option<(u64, StatBatch)> {
         if self.sent.len() >= SENT_MAX {
             return None;

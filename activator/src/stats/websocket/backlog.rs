@@ -1,4 +1,5 @@
-//! The bounded queue of unsent batches. When it is full the oldest report is dropped, never a poke.
+//! The bounded queue of unsent batches. When it is full, the oldest regular report is dropped. A poke, which announces
+//! urgent load, is never dropped for lack of room.
 
 use model::revision::RevisionId;
 use model::stat::StatBatch;
@@ -6,8 +7,8 @@ use std::collections::{HashMap, VecDeque};
 
 /// The most reports that are kept. After two minutes, the autoscaler's window has usually moved on.
 const REPORTS_MAX: usize = 120;
-/// The most entries in all reports together, which bounds the memory with thousands of revisions.
-const ENTRIES_MAX: usize = 65_536;
+/// The most stats in all reports together, which bounds the memory with thousands of revisions.
+const STATS_MAX: usize = 65_536;
 
 #[derive(Default)]
 pub(super) struct Backlog {
@@ -16,9 +17,9 @@ pub(super) struct Backlog {
     /// The number of regular reports in the queue.
     reports: usize,
     /// The number of stats in those reports.
-    entries: usize,
-    /// For each revision with a queued poke, the requests of its later pokes. They are added to the queued poke when
-    /// that leaves the queue, which avoids searching the queue for it.
+    stats: usize,
+    /// For each revision with a queued poke, the total request count of its later pokes. The count is added when the
+    /// poke leaves the queue, which avoids a search of the queue.
     poked: HashMap<RevisionId, f64>,
     /// The number of batches dropped since the last [`Backlog::take_dropped`].
     dropped: u64,
@@ -50,7 +51,7 @@ impl Backlog {
     /// Queues a regular report, and drops the oldest reports while there are too many. The newest always stays.
     fn push_report(&mut self, report: StatBatch) {
         self.reports += 1;
-        self.entries += report.stats.len();
+        self.stats += report.stats.len();
         self.queue.push_back(report);
         while self.reports > 1 && self.is_over_limit() {
             let Some(index) = self.queue.iter().position(|batch| !batch.poke) else { return };
@@ -60,7 +61,7 @@ impl Backlog {
     }
 
     fn is_over_limit(&self) -> bool {
-        self.reports > REPORTS_MAX || self.entries > ENTRIES_MAX
+        self.reports > REPORTS_MAX || self.stats > STATS_MAX
     }
 
     /// Returns pokes that may not have arrived to the front of the queue.
@@ -102,7 +103,7 @@ impl Backlog {
             }
         } else {
             self.reports -= 1;
-            self.entries -= batch.stats.len();
+            self.stats -= batch.stats.len();
         }
         Some(batch)
     }
@@ -144,17 +145,17 @@ mod tests {
         assert_eq!(backlog.take_dropped(), REPORTS_MAX as u64);
         assert!(kept.iter().map(|batch| batch.at).is_sorted());
         assert_eq!(*reports.last().unwrap(), Moment::from_unix_millis(3 * REPORTS_MAX as i64 - 1));
-        assert!(backlog.queue.is_empty() && backlog.poked.is_empty() && (backlog.reports, backlog.entries) == (0, 0));
+        assert!(backlog.queue.is_empty() && backlog.poked.is_empty() && (backlog.reports, backlog.stats) == (0, 0));
     }
 
     #[test]
     fn entries_are_bounded_but_the_newest_report_is_kept() {
         let mut backlog = Backlog::default();
         for _ in 0..5 {
-            backlog.push(batch(false, 0, ENTRIES_MAX / 2));
+            backlog.push(batch(false, 0, STATS_MAX / 2));
         }
         assert_eq!(drained(&mut backlog).len(), 2);
-        backlog.push(batch(false, 0, 2 * ENTRIES_MAX));
+        backlog.push(batch(false, 0, 2 * STATS_MAX));
         assert_eq!(drained(&mut backlog).len(), 1);
     }
 

@@ -1,6 +1,7 @@
 //! Computes the delays between attempts to connect to the autoscaler.
 //!
-//! Strict mode has Knative's delays, which grow to 17 s and then start over. The default mode caps them instead.
+//! Strict mode has Knative's delays, which grow to 17 s and then start over. The default mode, `Compat::Better`, caps
+//! them instead.
 
 use model::compat::Compat;
 use std::time::Duration;

@@ -15,7 +15,8 @@ use tokio::time::timeout;
 
 /// The bytes to queue for one write. The last batch may go beyond this number.
 const WRITE_BYTES: usize = 64 << 10;
-/// The age from which a report carries a timestamp. Without one, the autoscaler would add it to its current second.
+/// The age from which a report carries a timestamp. The autoscaler counts a report without a timestamp towards the
+/// second in which it arrives.
 const LATE: Duration = Duration::from_secs(1);
 /// The time allowed at shutdown for the remaining batches and the closing handshake.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -25,8 +26,8 @@ pub(super) struct Connection {
     compat: Compat,
     /// The sequence number of the next ping.
     next_ping: u64,
-    /// Pings below this number have been acknowledged.
-    acknowledged: u64,
+    /// The sequence number of the oldest ping without a pong. It equals `next_ping` if no ping is in flight.
+    first_unanswered_ping: u64,
     /// The sent pokes that no pong has confirmed yet, oldest first.
     unconfirmed: Vec<SentPoke>,
 }
@@ -39,7 +40,7 @@ struct SentPoke {
 
 impl Connection {
     pub(super) fn new(client: Client, compat: Compat) -> Connection {
-        Connection { client, compat, next_ping: 0, acknowledged: 0, unconfirmed: Vec::new() }
+        Connection { client, compat, next_ping: 0, first_unanswered_ping: 0, unconfirmed: Vec::new() }
     }
 
     /// Sends stats until shutdown. If the connection fails, unconfirmed pokes return to the backlog.
@@ -74,9 +75,9 @@ impl Connection {
     /// Forgets the pokes that the pong with this payload confirms.
     fn confirm(&mut self, pong: &[u8]) {
         let Ok(number) = pong.try_into().map(u64::from_be_bytes) else { return };
-        // A pong cannot acknowledge a ping that has not been sent.
-        let acknowledged = number.saturating_add(1).min(self.next_ping);
-        self.acknowledged = self.acknowledged.max(acknowledged);
+        // A pong cannot answer a ping that has not been sent.
+        let following_ping = number.saturating_add(1).min(self.next_ping);
+        self.first_unanswered_ping = self.first_unanswered_ping.max(following_ping);
         self.unconfirmed.retain(|poke| poke.ping > number);
     }
 
@@ -88,7 +89,7 @@ impl Connection {
         self.next_ping += 1;
     }
 
-    /// Queues the next batches once the previous ones have been written.
+    /// Queues the next batches once the previous ones have been written, and a ping if a poke needs confirming.
     fn queue_batches(&mut self, link: &mut Link) {
         if !self.client.is_flushed() {
             return;
@@ -105,7 +106,7 @@ impl Connection {
         }
         // A pong confirms all earlier pokes, so one ping in flight is enough.
         let needs_ping = self.unconfirmed.last().is_some_and(|poke| poke.ping >= self.next_ping);
-        let is_ping_in_flight = self.acknowledged != self.next_ping;
+        let is_ping_in_flight = self.first_unanswered_ping != self.next_ping;
         if needs_ping && !is_ping_in_flight {
             self.ping();
         }
