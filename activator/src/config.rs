@@ -72,7 +72,8 @@ pub struct Config {
     /// The callback for a revision's first request. Without one, the activator logs the request that wakes a revision.
     #[doc(hidden)]
     pub on_first_request: Option<FirstRequestListener>,
-    /// Tells the sockets of apps from those of other local clients. It is set if apps run as the activator's user.
+    /// A test that distinguishes the sockets of apps from those of other local clients. It is set if apps run as the
+    /// activator's user.
     #[doc(hidden)]
     pub may_be_app: Option<SocketTest>,
 }
@@ -81,7 +82,7 @@ pub struct Config {
 #[doc(hidden)]
 pub type SocketTest = Arc<dyn Fn(u32) -> bool + Send + Sync>;
 
-/// Receives a description of each revision's first request after being idle. It runs on the request path.
+/// A callback that gets a description of the first request for an idle revision. It runs on the request path.
 #[doc(hidden)]
 pub type FirstRequestListener = Arc<dyn Fn(&RevisionId, String) + Send + Sync>;
 
@@ -183,13 +184,15 @@ impl Config {
     }
 }
 
-/// What the compatibility mode means for the request path, resolved at startup.
+/// What the compatibility mode means for the request path, resolved at startup. A *poke* is a stat that is sent ahead
+/// of the regular report, as for a revision's first request.
 pub(crate) struct Behavior {
     /// Simple HTTP/1 requests are forwarded as bytes.
     pub(crate) fast_path: bool,
     /// A request that names no known revision is routed by its host.
     pub(crate) route_by_host: bool,
-    /// Requests are offered to Zeroscale's sidecars and retried where that is safe, and failing pods are ejected.
+    /// Zeroscale's sidecars may hand a request back, requests are retried where that is safe, and failing pods are
+    /// ejected.
     pub(crate) retry: bool,
     /// The queue is fair among clients, and departs from arrival order while most slots are wasted.
     pub(crate) reorder_queue: bool,

@@ -1,4 +1,7 @@
-//! The activator's drain: requests finish, those still queued are rejected, then tunnels close.
+//! Drains the activator after its listeners have closed.
+//!
+//! Requests may finish, but those that are still queued after the *drain's wait* (`Config::drain_wait`) are rejected.
+//! Upgraded connections, or *tunnels*, are closed after the tunnel timeout.
 
 use crate::{Activator, Scope};
 use http_proxy::server::serve::Port;
@@ -24,7 +27,7 @@ pub(crate) fn with_announcement(port: Port, shared: &Scope, announced: Cancellat
     }
     // The linger takes at most half of the drain's wait, because a request that arrives at its end needs time too.
     let remote_linger = shared.config.drain_wait.map_or(REMOTE_LINGER, |wait| REMOTE_LINGER.min(wait / 2));
-    // Inside `zeroscale`, a listener may belong to systemd and stay open, so its handshakes need not finish here.
+    // Outside a cluster, a listener may belong to systemd and stay open, so its handshakes need not finish here.
     let finishes_handshakes = shared.config.cluster.is_some();
     port.with_drain_rules(DrainRules { announced, remote_linger, finishes_handshakes })
 }
@@ -40,7 +43,7 @@ pub(crate) async fn finish(activator: &Activator, requests: &Shutdown) {
     }
 }
 
-/// Sleeps until the last request to leave the queue has had the longest drain timeout of any revision.
+/// Sleeps until the drain's deadline: the longest wait in the queue, plus the longest drain timeout of any revision.
 ///
 /// Without this deadline, a request that has no timeout would hold up the drain for as long as it makes progress. If
 /// every revision has a request timeout, no deadline is needed and this function never returns.

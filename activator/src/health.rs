@@ -42,7 +42,8 @@ impl Health {
         let reach = *self.reach.get()?.borrow();
         let is_healthy = match reach {
             Reach::NeverYet => false,
-            // The default mode tolerates this, or a two-minute outage of the autoscaler would restart every activator.
+            // Only strict mode fails here. The default mode stays healthy, so that a two-minute outage of the
+            // autoscaler does not restart every activator.
             Reach::Lost => self.compat != Compat::Strict,
             Reach::Up => true,
         };

@@ -2,8 +2,9 @@
 //!
 //! kube-proxy goes on sending connections to a dead activator for a second or
 //! two, and a closed port would refuse them. So a second container of the pod
-//! opens the sockets and passes them on: connections wait in the listen backlog
-//! until the activator has restarted and asks for them again.
+//! opens the sockets and passes them to the activator. That container is the
+//! *keeper*. After a crash, connections wait in the listen backlog until the
+//! activator has restarted and asks the keeper for the sockets again.
 
 use parking_lot::Mutex;
 use runtime::net::listen::listen;
@@ -71,8 +72,8 @@ async fn respond(
 /// The activator's client of the keeper.
 #[derive(Default)]
 pub(crate) struct Client {
-    /// The addresses that are being served. The keeper would hand out the same socket for a second request, which
-    /// would mix the requests of two services.
+    /// The addresses that are being served. If asked twice for one address, the keeper would hand out the same socket,
+    /// and two services would then get each other's connections.
     in_use: Mutex<HashSet<SocketAddr>>,
 }
 

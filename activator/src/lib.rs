@@ -67,7 +67,7 @@ pub struct Activator {
 
 /// The activator as one listener sees it. It dereferences to the [`Shared`] state of all listeners.
 ///
-/// An [`Activator`] is a single pointer to a scope, which keeps it small, because every held request has one.
+/// Every held request has an [`Activator`], so these fields are behind a single pointer to keep that handle small.
 struct Scope {
     state: Arc<Shared>,
     config: Arc<config::Config>,
@@ -80,7 +80,7 @@ enum Listener {
     Shared,
     /// All requests go to this revision, regardless of their headers.
     Revision(Arc<revision::Revision>),
-    /// All requests go to this revision, at the pods' port that belongs to this additional port.
+    /// The listener is the revision's additional port with this number. Requests go to the matching port of the pods.
     Additional(Arc<revision::Revision>, u16),
     /// Requests are routed by the rules of this ingress port.
     Ingress { port: u16, tls: bool },
@@ -143,13 +143,14 @@ struct Shared {
     /// The current value of [`config::Config::time_out_mute_tunnels`]. [`Activator::time_out_mute_tunnels`] can turn it
     /// on while the listeners are open.
     time_out_mute_tunnels: AtomicBool,
-    /// Notified when a request is queued at zero, which wakes the task that repeats pokes.
+    /// Notified when a request is queued for a revision without pods. It wakes the task in [`stats::repeat`].
     waits: Notify,
     tracked: stats::tracked::Tracked,
     pending_pokes: stats::report::PendingPokes,
     retirement: Arc<revision::retirement::Retirement>,
     /// See [`Activator::is_synced`].
     synced: AtomicBool,
+    /// The settings that were passed to the setters in [`released`].
     released: released::Inputs,
     hasher: guards::passwords::Hasher,
     rates: guards::limits::Rates,
@@ -163,7 +164,7 @@ struct Shared {
     /// The sockets from [`Activator::provide_socket`] that are not in use yet, by port.
     provided_sockets: parking_lot::Mutex<BTreeMap<u16, Vec<ports::ProvidedSocket>>>,
     observer: Observer,
-    /// Once set, this takes the place of `observer` for new requests.
+    /// The observer from [`Activator::replace_observer`], which takes the place of `observer` for new requests.
     replaced_observer: OnceLock<ArcSwap<Observer>>,
 }
 
@@ -289,7 +290,8 @@ impl Activator {
         self.shared.table.load().revisions.for_host(&head.host).map(|revision| revision.id.clone())
     }
 
-    /// Updates the gauges of the memory limit. Connections use memory even while no load is reported.
+    /// Updates the memory gauges. Load reports update them too, but connections use memory even while no load is
+    /// reported.
     #[doc(hidden)]
     pub fn read_memory(&self) {
         self.shared.metrics.read_memory();
@@ -306,7 +308,7 @@ impl Activator {
         last_used
     }
 
-    /// Returns the revisions whose open connections have all gone quiet.
+    /// Returns the revisions whose open connections have all gone quiet, and so no longer count as load.
     #[doc(hidden)]
     pub fn quiet_revisions(&self) -> Vec<RevisionId> {
         let revisions = self.shared.tracked.all();

@@ -41,13 +41,14 @@ use wiring::{Joined, Membership, Stages, StatsChannels};
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a client of the metrics port or the profiling port may delay the exit.
 const SIDE_PORT_TIMEOUT: Duration = Duration::from_millis(200);
-/// How long connections wait in the listen backlog for the first snapshot, without which they would get 404.
+/// How long connections may wait in the listen backlog for the first snapshot. Before it, every request would get 404.
 const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 /// The least time that the nodes get to stop routing here, after the EndpointSlices no longer list this activator.
 const PROXY_DELAY: Duration = Duration::from_secs(5);
 
-/// A standalone activator serves only its own machine, and leaves the default ports to the autoscaler and a sidecar
-/// there. No Service routes to it, so a drain need not wait for the traffic to move.
+/// The defaults of an activator that was started by hand. It serves only its own machine, and avoids the usual ports,
+/// which an autoscaler and a sidecar on that machine use. No Service routes to it, so a drain need not wait for the
+/// traffic to move.
 const STANDALONE_DEFAULTS: [(&str, &str); 10] = [
     ("POD_NAME", "activator"),
     ("POD_IP", "127.0.0.1"),
@@ -228,13 +229,15 @@ struct Running {
 }
 
 impl Running {
-    /// Waits until no EndpointSlice lists the activator, and then for `settle`. Requests are served meanwhile.
+    /// Waits until no EndpointSlice lists the activator, and then for `settle`. If the activator was listed, the second
+    /// wait lasts at least [`PROXY_DELAY`]. Requests are served meanwhile.
     async fn wait_for_traffic_to_move(&mut self, settle: Duration) {
         let was_listed = match self.membership.take() {
             Some(membership) => membership.unlisted.await,
             None => false,
         };
-        sleep(if was_listed { settle.max(PROXY_DELAY) } else { settle }).await;
+        let delay = if was_listed { settle.max(PROXY_DELAY) } else { settle };
+        sleep(delay).await;
     }
 
     /// Finishes the requests, sends the last stats, and then closes the side ports.
@@ -258,7 +261,7 @@ impl Running {
 async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) -> Result<(Running, Sending), String> {
     // The recorder comes first, because a metric handle that is created before it would record nothing.
     let recorder = metrics::install()?;
-    // Knative's config maps hold settings that everything below is built with.
+    // Knative's config maps change `settings`, so they must be read before anything uses the settings.
     #[cfg(feature = "kube")]
     let knative = match &mode {
         Mode::Knative(options) => Some(on_knative::connect(options.clone(), settings).await?),

@@ -2,7 +2,7 @@
 
 use crate::config::{Config, HELD_BYTES_DEFAULT};
 
-/// The limit if neither the cgroup nor the user sets one. It fits a process of 256 MiB.
+/// The limit if neither the cgroup nor the user sets one. It is 11/16 of 256 MiB; see [`default`].
 const DEFAULT_BYTES: usize = 176 << 20;
 /// The lowest limit that a user may set.
 const MIB_MIN: usize = 16;
@@ -20,7 +20,7 @@ pub fn parse(text: &str) -> Result<usize, String> {
 
 /// Returns the limit in bytes for when the user has set none. `available` is the memory of the whole process, if known.
 pub fn default(config: &Config, available: Option<usize>) -> usize {
-    // The other 5/16 are for the program, its routes, the kernel's sockets and what the allocator keeps.
+    // Clients get 11/16. The rest is for the program, its routes, the kernel's sockets and what the allocator keeps.
     let derived = available.map_or(DEFAULT_BYTES, |bytes| bytes / 16 * 11);
     // If the user has raised the limit on held bytes, this default must leave room for them.
     let for_held = if config.held_bytes_max > HELD_BYTES_DEFAULT { config.held_bytes_max.saturating_mul(2) } else { 0 };

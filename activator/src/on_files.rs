@@ -23,8 +23,9 @@ pub(crate) fn join(settings: &mut ProgramSettings, stats: StatsChannels, stages:
 
     let Platform::File(path) = &settings.platform;
     let source = snapshot_file::Source { path: path.clone(), now: clock::now };
-    let last_stage = stages.workers.clone();
-    let (snapshots, routes) = snapshot_file::follow::follow(source, async move { last_stage.stopping().await });
+    let last_shutdown_stage = stages.workers.clone();
+    let (snapshots, routes) =
+        snapshot_file::follow::follow(source, async move { last_shutdown_stage.stopping().await });
     critical::spawn("snapshot file", snapshots.ended);
     settings.config.routes = Some(Routes::new(routes, ports.bind));
     settings.config.auth_servers = AuthServers::Anywhere;

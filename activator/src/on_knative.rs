@@ -39,7 +39,7 @@ impl Options {
     }
 }
 
-/// The connection to the API server, and the config maps.
+/// What [`connect`] hands to [`join`]: the connection to the API server, and the watched config maps.
 pub(crate) struct Connected {
     options: Options,
     installation: Installation,
@@ -122,18 +122,21 @@ pub(crate) async fn join(
     let initial_settings = settings.clone();
     let on_created = Box::new(move |activator| {
         tasks.spawn(follow_config_maps(initial_settings, activator, network, observability));
+        // The program fails as soon as any of the tasks ends.
         critical::spawn("Kubernetes", async move { tasks.join_next().await });
     });
 
     let acceptor = match &settings.tls {
         Some(files) => Acceptor::new(files),
-        None => Acceptor::choosing(&options.tls, move |_| certificates.own()),
+        // The activator presents the certificate from its Secret, whichever server name the client asks for.
+        None => Acceptor::choosing(&options.tls, move |_server_name| certificates.own()),
     };
     let mut serving = wiring::open_clear_text_ports(ports)?;
     let https = wiring::open_port("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?;
     let acceptor = acceptor.map_err(|error| format!("https: {error}"))?;
     serving.push(Port::with_tls(https, acceptor));
     let profiling = wiring::open_port("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
+    // The profiling port doubles as the replica port, on which other activators and sidecars query this activator.
     let replica_port = side::serve(profiling, stages.side_ports.clone(), move |request| {
         std::future::ready(replicas.respond(request.uri().path()))
     });

@@ -47,7 +47,7 @@ impl Options {
     }
 }
 
-/// Starts watching the cluster, accepting announcements and sending stats.
+/// Starts watching the cluster, accepting the sidecars' announcements and sending stats.
 ///
 /// This platform has no shared request port, because through such a port any caller could name any service.
 pub(crate) fn join(
@@ -64,6 +64,7 @@ pub(crate) fn join(
     let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
     tasks.spawn(announce::serve(listener, authenticator, announcements));
     let routes = publish_routes(cluster.clone(), world.clone(), ingress, &mut tasks);
+    // The program fails as soon as any of the tasks ends.
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     settings.config.own_ports = Some(settings.ports.bind);
     settings.config.routes = Some(Routes::new(routes, settings.ports.bind));
@@ -81,7 +82,7 @@ pub(crate) fn join(
     })
 }
 
-/// Sends every batch to every autoscaler replica, until `link` drains.
+/// Sends every batch to every autoscaler replica, over one [`Uplink`] each, until `link` drains.
 async fn send_stats(
     mut replicas: watch::Receiver<BTreeSet<IpAddr>>,
     stats: StatsChannels,
@@ -120,6 +121,7 @@ async fn send_stats(
             }
         }
     }
+    // Dropping the handles makes their tasks flush and end.
     uplinks.clear();
     link.finished().await;
 }

@@ -1,4 +1,8 @@
-//! The listeners that come and go with the platform's objects: the revisions' own ports, and the ingress ports.
+//! The listeners that come and go with the platform's objects.
+//!
+//! A revision may have its own port and *additional* ports, which lead to other ports of its pods. Ingress ports serve
+//! the routes. An ingress port is *public*, unless its socket was provided as *internal*. Requests on public ports may
+//! depend on an internal port, so a drain closes the internal ports last.
 
 use crate::proxy::service::Proxy;
 use crate::revision::Revision;
@@ -33,7 +37,7 @@ pub(crate) struct Ports {
     workers: Workers,
     /// The shutdown of the whole activator.
     process: Shutdown,
-    /// Tracks the tasks of the ingress ports that are not internal.
+    /// Tracks the tasks of the public ingress ports.
     public: Shutdown,
     /// The `removed` token of each ingress port.
     ingress: BTreeMap<IngressPort, CancellationToken>,
@@ -53,7 +57,7 @@ struct IngressPort {
 struct AdditionalPort {
     number: u16,
     /// The revision's serial number, which differs for a recreated revision.
-    revision: u64,
+    revision_serial: u64,
 }
 
 /// A socket from [`Activator::provide_socket`].
@@ -101,7 +105,7 @@ impl Ports {
         for (id, numbers) in wanted {
             let Some(revision) = table.revisions.get(id) else { continue };
             for &number in numbers {
-                let port = AdditionalPort { number, revision: revision.number };
+                let port = AdditionalPort { number, revision_serial: revision.number };
                 let removed = match unwanted.remove(&port) {
                     Some(removed) => removed,
                     None => self.open_additional(SocketAddr::new(ip, number), revision),
@@ -184,10 +188,10 @@ impl Ports {
     ) -> impl Future<Output = Shutdown> + use<> {
         let scope = Arc::new(self.activator.shared.for_listener(listener));
         let mut settings = scope.config.serve.clone();
-        let mut settle = REMOVED_SETTLE;
+        let mut close_delay = REMOVED_SETTLE;
         if scope.is_ingress() {
             settings.head_timeout = scope.config.ingress.header_timeout;
-            settle = Duration::ZERO;
+            close_delay = Duration::ZERO;
         }
         let is_internal = provided.as_ref().is_some_and(|provided| provided.is_internal);
         // The first attempt is made outside the future, so that the port is open when the activator reports ready.
@@ -196,6 +200,7 @@ impl Ports {
         let process = self.process.clone();
         let public = self.public.clone();
         let connections = Shutdown::new();
+        // Cancelling this token warns the port's clients of a drain. SIGTERM cancels it too.
         let announced = scope.terminating.child_token();
         async move {
             let port = loop {
@@ -213,9 +218,8 @@ impl Ports {
                 tokio::select! {
                     () = removed.cancelled() => {
                         announced.cancel();
-                        sleep(settle).await;
+                        sleep(close_delay).await;
                     }
-                    // Requests on the public ports may depend on an internal port, so the internal port closes last.
                     () = process.draining() => if is_internal {
                         announced.cancel();
                         public.finished().await;
@@ -231,7 +235,7 @@ impl Ports {
     }
 }
 
-/// Opens the port for the listener of `scope`, with the TLS and the settings of an ingress port if it is one.
+/// Opens the port for the listener of `scope`. An ingress port also gets its TLS acceptor and the ingress settings.
 fn bind(scope: &Scope, address: SocketAddr, provided: Option<TcpListener>) -> io::Result<Port> {
     let Listener::Ingress { port: number, tls } = scope.listener else {
         return Ok(open_socket(scope, address, provided)?.into());

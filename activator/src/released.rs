@@ -28,7 +28,8 @@ pub struct Links {
     pub workers: Workers,
 }
 
-/// The values that the released setters have been given. Only the first call of each setter has an effect.
+/// The values that were passed to the setters below, such as [`Activator::serve_routes`]. Only the first call of each
+/// setter has an effect.
 #[derive(Default)]
 pub(crate) struct Inputs {
     frontends: OnceLock<Served<Frontends>>,
@@ -105,6 +106,7 @@ pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers 
     };
     let shared = activator.shared.clone();
     let mut converter = Converter::default();
+    // The routes pass through the mirror too, so that they never overtake the converted snapshot with their revisions.
     let (world, mirrored_routes) = bridge::mirror(world, released_routes, move |snapshot| {
         let frontends = shared.released.frontends.get().map(|frontends| frontends.updates.borrow().clone());
         converter.import(snapshot, &frontends.unwrap_or_default())

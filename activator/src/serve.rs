@@ -22,8 +22,8 @@ pub async fn run(activator: Activator, sockets: Sockets, links: Links, shutdown:
     run_reconfigurable(move || activator.clone(), sockets, links, shutdown).await;
 }
 
-/// Implements [`run`]. The released setters may change the settings of a running activator, so `current_activator` is
-/// called again before each snapshot is applied.
+/// Implements [`run`]. The setters in [`crate::released`] may change the settings of a running activator, so
+/// `current_activator` is called again before each snapshot is applied.
 pub(crate) async fn run_reconfigurable(
     current_activator: impl Fn() -> Activator + Send + 'static,
     sockets: Sockets,

@@ -1,6 +1,7 @@
 //! Applies the platform's snapshots and routes to the route table, and opens their ports.
 //!
-//! Nothing else writes the table.
+//! A snapshot has one *view* of each revision, which lists the revision's settings and pods. The routes hold the
+//! ingress ports, the plain upstreams and the rules of each service. Only this module writes the table.
 
 use crate::Activator;
 use crate::ports::Ports;
@@ -22,12 +23,12 @@ use tokio::sync::watch;
 /// How long a removed upstream keeps its endpoints, for requests that were routed just before.
 const UPSTREAM_GRACE: Duration = Duration::from_secs(10);
 
-/// Applies the platform's updates until it stops publishing snapshots. New revisions and ports get the settings of the
-/// activator that `current_activator` returns at that time.
+/// Applies updates until the platform stops publishing snapshots. The activator's settings may change meanwhile, so
+/// each update gets them anew from `current_activator`.
 pub(crate) async fn run(
     current_activator: impl Fn() -> Activator,
-    mut world: watch::Receiver<Arc<Snapshot>>,
-    mut routes: watch::Receiver<Arc<RouteConfig>>,
+    mut snapshot_updates: watch::Receiver<Arc<Snapshot>>,
+    mut route_updates: watch::Receiver<Arc<RouteConfig>>,
     workers: Workers,
     shutdown: Shutdown,
 ) {
@@ -39,26 +40,29 @@ pub(crate) async fn run(
         workers,
         last_number: 0,
         snapshot: Arc::default(),
-        config: Arc::default(),
+        routes: Arc::default(),
         additional_ports: BTreeMap::new(),
     };
     loop {
-        // Routes are published after their revisions, so they must be read before them.
-        let config = routes.borrow_and_update().clone();
-        let snapshot = world.borrow_and_update().clone();
+        // The platform publishes a revision before any route that names it. Reading the routes first therefore
+        // ensures that the snapshot is not older than the routes.
+        let routes = route_updates.borrow_and_update().clone();
+        let snapshot = snapshot_updates.borrow_and_update().clone();
         writer.activator = current_activator();
         ports.activator = writer.activator.clone();
-        let added = writer.apply(&snapshot, &config);
+        let added = writer.apply(&snapshot, &routes);
         for revision in &added {
             ports.open_revision(revision);
         }
         ports.set_additional(&writer.additional_ports);
-        ports.set_ingress(&config);
-        shared.config.routes_applied.send_replace(config.version);
-        shared.synced.store(snapshot.version > 0 && config.version > 0, Ordering::Relaxed);
+        ports.set_ingress(&routes);
+        shared.config.routes_applied.send_replace(routes.version);
+        // Version 0 is the empty value that a channel holds before the platform has published anything.
+        let is_synced = snapshot.version > 0 && routes.version > 0;
+        shared.synced.store(is_synced, Ordering::Relaxed);
         tokio::select! {
-            changed = world.changed() => if changed.is_err() { return },
-            Ok(()) = routes.changed() => {}
+            changed = snapshot_updates.changed() => if changed.is_err() { return },
+            Ok(()) = route_updates.changed() => {}
         }
     }
 }
@@ -72,29 +76,29 @@ struct Writer {
     /// The snapshot that was applied last.
     snapshot: Arc<Snapshot>,
     /// The routes that were applied last.
-    config: Arc<RouteConfig>,
+    routes: Arc<RouteConfig>,
     /// The additional ports of the few revisions that have any. This map saves a second pass over each snapshot.
     additional_ports: BTreeMap<RevisionId, Vec<u16>>,
 }
 
 impl Writer {
     /// Applies what has changed, and returns the new revisions.
-    fn apply(&mut self, snapshot: &Arc<Snapshot>, config: &Arc<RouteConfig>) -> Vec<Arc<Revision>> {
+    fn apply(&mut self, snapshot: &Arc<Snapshot>, routes: &Arc<RouteConfig>) -> Vec<Arc<Revision>> {
         let mut table = Contents::clone(&self.activator.shared.table.load());
         let added = self.update_revisions(snapshot, &table);
         let removed = self.update_membership(snapshot, &added, &mut table);
         for revision in &added {
-            set_service_rules(revision, config);
+            set_service_rules(revision, routes);
         }
-        if !Arc::ptr_eq(config, &self.config) {
+        if !Arc::ptr_eq(routes, &self.routes) {
             // The old keys are visited too, so that a service loses the rules that were deleted.
-            for id in config.services.keys().chain(self.config.services.keys()) {
+            for id in routes.services.keys().chain(self.routes.services.keys()) {
                 if let Some(revision) = table.revisions.get(id) {
-                    set_service_rules(revision, config);
+                    set_service_rules(revision, routes);
                 }
             }
-            self.update_upstreams(config, &mut table);
-            table.set_ports(config);
+            self.update_upstreams(routes, &mut table);
+            table.set_ports(routes);
         }
         self.activator.shared.table.store(table);
         for revision in &removed {
@@ -102,12 +106,12 @@ impl Writer {
         }
         self.activator.shared.retirement.applied(snapshot.version);
         self.snapshot = snapshot.clone();
-        self.config = config.clone();
+        self.routes = routes.clone();
         added
     }
 
-    /// Applies each view that has changed to its revision. Returns the revisions that had to be created, which are not
-    /// in `table` yet.
+    /// Applies each changed view to its revision and to `additional_ports`. Returns the revisions that had to be
+    /// created, which are not in `table` yet.
     fn update_revisions(&mut self, snapshot: &Snapshot, table: &Contents) -> Vec<Arc<Revision>> {
         let mut added = Vec::new();
         for (id, view) in &snapshot.revisions {
@@ -117,6 +121,7 @@ impl Writer {
             }
             match table.revisions.get(id) {
                 Some(revision) if revision.matches_view(view) => revision.apply(view),
+                // The revision is new, has been recreated, or has moved to another port.
                 _ => {
                     let revision = self.start_revision(id, view);
                     revision.apply(view);
@@ -134,7 +139,7 @@ impl Writer {
         added
     }
 
-    /// Updates which revisions and hosts `table` has. Returns the revisions that the snapshot no longer shows.
+    /// Updates which revisions and hosts `table` has. Returns the revisions that were removed or replaced.
     fn update_membership(
         &self,
         snapshot: &Snapshot,
@@ -142,6 +147,7 @@ impl Writer {
         table: &mut Contents,
     ) -> Vec<Arc<Revision>> {
         let has_same_revisions = added.is_empty() && snapshot.revisions.len() == self.snapshot.revisions.len();
+        // A snapshot's `routes` are not the ingress routes. They map hosts to revisions for the shared listeners.
         if has_same_revisions && snapshot.routes == self.snapshot.routes {
             return Vec::new();
         }
@@ -159,14 +165,15 @@ impl Writer {
     }
 
     /// Updates the plain upstreams of `table`. An upstream whose protocol has changed is removed and created again.
-    fn update_upstreams(&mut self, config: &RouteConfig, table: &mut Contents) {
-        if config.upstreams == self.config.upstreams {
+    fn update_upstreams(&mut self, routes: &RouteConfig, table: &mut Contents) {
+        if routes.upstreams == self.routes.upstreams {
             return;
         }
         let upstreams = Arc::make_mut(&mut table.upstreams);
         let removed = upstreams.extract_if(|name, upstream| {
-            let new_protocol = config.upstreams.get(name).map(|spec| spec.protocol);
-            new_protocol != upstream.plain
+            let old_protocol = upstream.plain;
+            let new_protocol = routes.upstreams.get(name).map(|spec| spec.protocol);
+            new_protocol != old_protocol
         });
         for (_, upstream) in removed {
             tokio::spawn(async move {
@@ -174,12 +181,13 @@ impl Writer {
                 upstream.retire();
             });
         }
-        for (name, spec) in &config.upstreams {
-            if self.config.upstreams.get(name) == Some(spec) {
+        for (name, spec) in &routes.upstreams {
+            if self.routes.upstreams.get(name) == Some(spec) {
                 continue;
             }
             let upstream = upstreams.entry(name.clone()).or_insert_with(|| {
-                Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, None)))
+                let no_probing = None;
+                Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, no_probing)))
             });
             plain::set_endpoints(upstream, &spec.endpoints);
         }
@@ -201,17 +209,17 @@ impl Writer {
         revision
     }
 
-    /// Creates the state of a revision or of a plain upstream.
+    /// Creates a [`Revision`] with the next serial number. That type also represents a plain upstream.
     fn create(&mut self, id: RevisionId, view: &ServiceView, readiness: Option<Box<Readiness>>) -> Revision {
         let shared = &self.activator.shared;
         let config = &self.activator.shared.config;
-        let held = (config.as_ref(), shared.budgets.part(config));
+        let queue_limits = (config.as_ref(), shared.budgets.part(config));
         self.last_number += 1;
-        Revision::new(id, view, self.last_number, held, &shared.retirement, readiness, shared.metrics.clone())
+        Revision::new(id, view, self.last_number, queue_limits, &shared.retirement, readiness, shared.metrics.clone())
     }
 }
 
-/// Gives `revision` the rules that `config` has for its service, or none.
-fn set_service_rules(revision: &Revision, config: &RouteConfig) {
-    revision.rules.store(config.services.get(&revision.id).cloned());
+/// Gives `revision` the rules that `routes` have for its service, or none.
+fn set_service_rules(revision: &Revision, routes: &RouteConfig) {
+    revision.rules.store(routes.services.get(&revision.id).cloned());
 }

@@ -38,7 +38,8 @@ pub(crate) struct StatsChannels {
     pub(crate) reach: watch::Sender<Reach>,
 }
 
-/// What a platform's `join` returns. That function also completes the activator's settings.
+/// The activator's connection to its platform. The `join` function of each `on_` module returns it, and also fills in
+/// the platform's part of the settings.
 pub(crate) struct Joined {
     /// The platform's snapshots.
     pub(crate) world: watch::Receiver<Arc<Snapshot>>,
@@ -46,6 +47,7 @@ pub(crate) struct Joined {
     pub(crate) serving: Vec<Port>,
     /// The task that sends stats.
     pub(crate) stats_task: JoinHandle<()>,
+    /// The activator's place in EndpointSlices. Only the Kubernetes platform has it.
     pub(crate) membership: Option<Membership>,
     /// Starts the platform's tasks that need the activator.
     pub(crate) on_created: Option<Box<dyn FnOnce(Activator)>>,

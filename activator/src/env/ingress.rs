@@ -66,7 +66,7 @@ fn read_trusted_ranges(env: &Env, name: &str) -> Ranges {
     env.text(name).parse().unwrap_or_else(|_| Ranges::nobody())
 }
 
-/// Reads a timeout, which the value zero turns off.
+/// Reads a timeout. The value zero means no timeout.
 fn read_timeout(env: &mut Env, name: &str, default_seconds: u64) -> Duration {
     match env.duration(name) {
         Some(Duration::ZERO) => NO_LIMIT,

@@ -1,6 +1,7 @@
 //! Reads the activator's settings from environment variables, and reports all errors together.
 //!
-//! Names and formats are Knative's; our additions start with `ZEROSCALE_`.
+//! Names and formats are Knative's; our additions start with `ZEROSCALE_`. `Env::own` and `Env::own_form` parse an
+//! optional variable. They return `None` if it is unset, empty or invalid, and record an invalid value in the `Env`.
 
 mod domain;
 pub(crate) mod ingress;
@@ -170,8 +171,8 @@ fn read_required(env: &mut Env, name: &str, compat: Compat) -> String {
 
 /// Reads the two lists of trusted ranges. Strict mode validates them, but trusts everybody.
 ///
-/// An unset list also trusts everybody, because Knative sets neither list. The activator's peers are then ingresses,
-/// kubelets and controllers.
+/// An unset list also trusts everybody, because Knative sets neither list. Under Knative, the activator's peers are
+/// ingresses, kubelets and controllers.
 fn read_trust(env: &mut Env, compat: Compat) -> Trust {
     let peers = env.own("ZEROSCALE_TRUSTED_PEERS", str::parse).unwrap_or_else(Ranges::everybody);
     let proxies = env.own("ZEROSCALE_TRUSTED_PROXIES", str::parse).unwrap_or_else(Ranges::everybody);
@@ -243,8 +244,8 @@ fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
     config
 }
 
-/// Reads the ports. Two ports with the same number are an error, except that a conflict of the metrics port only
-/// closes that port and adds a notice to `observe`.
+/// Reads the ports, and reports an error for two ports with the same number. If the metrics port is one of the two,
+/// it stays closed instead, and `observe` gets a notice and loses its Prometheus exporter.
 fn read_ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
     // Knative opens the metrics port only if a ConfigMap enables it.
     let default_metrics_port = if compat == Compat::Strict { None } else { Some(METRICS_PORT) };
