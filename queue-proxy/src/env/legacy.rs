@@ -7,13 +7,13 @@ use serde_json::json;
 
 const METRICS_BACKEND: &str = "SERVING_REQUEST_METRICS_BACKEND";
 
-/// Returns whether such a controller has set the variables. It always sets the metrics backend, which
-/// `OBSERVABILITY_CONFIG` replaced in 1.19.
+/// Returns whether a controller from before Knative 1.19 has set the variables. Such a controller always sets the
+/// metrics backend, which `OBSERVABILITY_CONFIG` replaced in 1.19.
 pub(super) fn is_legacy_controller(env: &Env) -> bool {
     env.raw(METRICS_BACKEND).is_some() && env.raw("OBSERVABILITY_CONFIG").is_none_or(str::is_empty)
 }
 
-/// Turns the total timeout into a first-byte timeout, so that long streams are not cut.
+/// Turns the total timeout into a timeout for the start of the response, so that long streams are not cut.
 pub(super) fn timeouts(timeouts: Timeouts) -> Timeouts {
     let response_start = timeouts.response_start.map_or(timeouts.total, |start| start.min(timeouts.total));
     Timeouts { total: NO_LIMIT, response_start: Some(response_start), ..timeouts }

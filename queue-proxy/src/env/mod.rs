@@ -2,6 +2,9 @@
 //!
 //! Names and formats are Knative's; our additions start with `ZEROSCALE_`. The default mode
 //! also rejects values that Knative accepts but that cannot work, such as an empty `USER_PORT`.
+//!
+//! [`Env::own`] and [`Env::own_form`] parse one of the `ZEROSCALE_` variables, and return `None` if it is unset, empty
+//! or invalid. [`Env::fault`] records an error.
 
 mod legacy;
 mod ports;
@@ -151,7 +154,7 @@ fn read_app_address(env: &mut Env, compat: Compat) -> SocketAddr {
     if compat == Compat::Better && env.raw("USER_PORT") == Some("0") {
         env.fault("USER_PORT: the app cannot listen on port 0");
     }
-    // An empty port is read as 0, and Knative's dialer treats it as 80.
+    // Strict mode accepts an empty port, which is read as 0. Knative then connects to port 80.
     SocketAddr::new(ip, if port == 0 { 80 } else { port })
 }
 
@@ -173,6 +176,7 @@ fn read_timeouts(env: &mut Env, compat: Compat) -> Timeouts {
     let response_start = read_optional_timeout(env, "REVISION_RESPONSE_START_TIMEOUT_SECONDS", compat);
     let idle = read_optional_timeout(env, "REVISION_IDLE_TIMEOUT_SECONDS", compat);
     let upgrade = match env.duration("ZEROSCALE_UPGRADE_TIMEOUT") {
+        // Zero means no limit.
         Some(Duration::ZERO) => None,
         Some(timeout) => Some(timeout),
         None => unless_unlimited(total),
@@ -188,8 +192,8 @@ fn read_request_timeout(env: &mut Env, compat: Compat) -> Duration {
     if compat == Compat::Better {
         return NO_LIMIT;
     }
-    // Zeroscale's controller sets this variable for a ScaledService without a request timeout. Such a service gets
-    // Knative's default.
+    // Zeroscale's controller sets a progress timeout for a ScaledService without a request timeout. In strict mode
+    // such a service gets Knative's default.
     if env.raw(PROGRESS_TIMEOUT).is_some() {
         return DEFAULT_REQUEST_TIMEOUT;
     }

@@ -76,7 +76,8 @@ struct Listener {
     address: SocketAddr,
 }
 
-/// Rejects listeners that share a port, or that use the app's port and would forward to themselves.
+/// Rejects listeners that share a port, or that use the app's port and would forward to themselves. Strict mode accepts
+/// them.
 pub(super) fn reject_clashes(env: &mut Env, ports: &Ports, has_tls: bool, app: SocketAddr, compat: Compat) {
     if compat == Compat::Strict {
         return;

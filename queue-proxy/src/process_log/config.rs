@@ -68,7 +68,7 @@ impl TimeFormat {
     }
 }
 
-/// The log's format and outputs. An empty key omits its field.
+/// The log's format and outputs. Each `*_key` names a field of a line, and an empty key omits that field.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Config {
     pub(super) level: Level,
@@ -137,7 +137,8 @@ impl Config {
         if let Some(outputs) = map.get("outputPaths").filter(|value| !value.is_null()) {
             config.outputs = string_list(outputs).ok_or("outputPaths: is not a list of strings")?;
         }
-        config.show_caller = !map.get("disableCaller").and_then(Value::as_bool).unwrap_or_default();
+        let disable_caller = map.get("disableCaller").and_then(Value::as_bool).unwrap_or(false);
+        config.show_caller = !disable_caller;
         if let Some(Value::Object(fields)) = map.get("initialFields") {
             config.initial_fields = fields.clone();
         }

@@ -150,6 +150,7 @@ fn stackdriver(level: Level) -> &'static str {
 }
 
 fn coloured(level: Level, text: &str) -> String {
+    // These are the ANSI codes for magenta, blue, yellow and red.
     let colour = match level {
         Level::Debug => 35,
         Level::Info => 34,

@@ -1,7 +1,7 @@
 //! The process log, formatted according to Knative's logging configuration.
 //!
-//! The configuration is that of zap, Go's logger. It overrides Knative's built-in one, which writes JSON lines to
-//! standard error with upper-case severities.
+//! The configuration has the format of zap, the Go logger that Knative uses. Its fields override Knative's defaults,
+//! which write JSON lines to standard error with upper-case severities.
 
 mod config;
 mod events;

@@ -31,8 +31,8 @@ pub(crate) struct AttemptSettings<'a> {
     pub(crate) compat: Compat,
     /// Whether HTTP probes try HTTP/2 first.
     pub(crate) detect_http2: bool,
-    /// Whether HTTP probes follow redirects, as the kubelet does. Inside `zeroscale` a redirect passes instead, as it
-    /// does when the platform probes a starting app.
+    /// Whether HTTP probes follow redirects, as the kubelet does. In an embedded sidecar a redirect passes instead,
+    /// as it does when `zeroscale` itself probes a starting app.
     pub(crate) follows_redirects: bool,
     /// Whether the app has shown that it speaks only HTTP/1.
     pub(crate) http1_only: &'a AtomicBool,

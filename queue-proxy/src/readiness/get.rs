@@ -31,7 +31,8 @@ pub(super) async fn check(probe: &HttpGet, settings: &AttemptSettings<'_>) -> Re
     if settings.compat == Compat::Strict {
         return detect_and_check_like_knative(probe, settings).await;
     }
-    // An HTTP/1 app would log the HTTP/2 preface as a bad request, so HTTP/2 is tried again only after a probe fails.
+    // An HTTP/1 app would log the HTTP/2 preface as a bad request, so once an HTTP/1 probe has passed, HTTP/2 is not
+    // tried again until an HTTP/1 probe fails.
     let is_http1_only = settings.http1_only.load(Ordering::Relaxed);
     if !is_http1_only && check_http2(probe, settings).await.is_ok() {
         return Ok(());
@@ -135,8 +136,8 @@ fn request_failed(probe: &HttpGet, error: impl Display) -> ProbeError {
 }
 
 fn http1_request(probe: &HttpGet, compat: Compat) -> Result<Request<()>, http::Error> {
-    let target = probe.path.parse::<PathAndQuery>().or_else(|_| escaped(&probe.path).parse())?;
-    let mut request = Request::get(target);
+    let path = probe.path.parse::<PathAndQuery>().or_else(|_| escaped(&probe.path).parse())?;
+    let mut request = Request::get(path);
     for (name, value) in request_headers(probe, compat) {
         request = request.header(name, value);
     }
@@ -163,6 +164,7 @@ fn is_configurable(name: &HeaderName, compat: Compat) -> bool {
     if compat == Compat::Strict && (name == HOST || name == USER_AGENT) {
         return false;
     }
+    // The sidecar alone decides how the request is framed.
     ![CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER].contains(name)
 }
 
@@ -181,7 +183,8 @@ fn follow_redirect(from: &HttpGet, location: &str) -> Result<HttpGet, String> {
     Ok(HttpGet { target, path: normalize_path(path), https, headers })
 }
 
-/// Splits a location that names a server at its `//`. The first part is `http:`, `https:` or empty.
+/// Splits a location at its `//` into the scheme (`http:`, `https:` or empty) and the rest. Returns `None` if the
+/// location names no server.
 fn split_scheme(location: &str) -> Option<(&str, &str)> {
     let (scheme, after_scheme) = location.split_once("//")?;
     let is_known = ["", "http:", "https:"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
@@ -233,7 +236,8 @@ async fn exchange_http2(
 ) -> Result<u16, ProbeError> {
     let mut sender = sender.ready().await.map_err(|error| request_failed(probe, error))?;
     let request = http2_request(probe, settings.compat).map_err(|error| request_failed(probe, error))?;
-    let (response, _) = sender.send_request(request, true).map_err(|error| request_failed(probe, error))?;
+    let end_of_stream = true;
+    let (response, _) = sender.send_request(request, end_of_stream).map_err(|error| request_failed(probe, error))?;
     let (head, body) = response.await.map_err(|error| request_failed(probe, error))?.into_parts();
     let _ = timeout_at(settings.body_deadline, body::discard_http2(body)).await;
     Ok(head.status.as_u16())

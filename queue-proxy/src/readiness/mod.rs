@@ -1,7 +1,8 @@
 //! Probes the app's readiness on behalf of the kubelet and the activators.
 //!
-//! The pod is ready if the probe of each container passes. A probe either makes one attempt, or is eager and retries
-//! rapidly until enough attempts pass. Callers that ask at the same time share one check.
+//! A *probe* is a container's configured test, a *check* is one run of a probe, and an *attempt* is one connection to
+//! the app. A check either makes one attempt, or is *eager* and retries rapidly until enough attempts pass. The pod is
+//! ready if the check of each container passes. Callers that ask at the same time share the running checks.
 
 mod attempt;
 mod body;
@@ -30,6 +31,10 @@ use std::sync::atomic::AtomicBool;
 use std::task::Poll;
 use std::time::Duration;
 
+/// The part of an attempt's timeout after which the response's body is no longer read. The rest is a margin, so that a
+/// slow body cannot time the attempt out.
+const BODY_SHARE_OF_TIMEOUT: f64 = 0.8;
+
 /// Probes the app. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Prober {
@@ -50,8 +55,9 @@ struct Container {
     streak: Mutex<Streak>,
     /// Whether the app has shown that it speaks only HTTP/1.
     http1_only: AtomicBool,
-    /// The error of the previous check, or `None` if that check passed.
+    /// The reason why the previous check failed, or `None` if that check passed.
     last_error: Mutex<Option<String>>,
+    /// The current run of failures, from which the backoff is computed.
     unready: Mutex<Option<UnreadyPeriod>>,
 }
 
@@ -129,7 +135,7 @@ impl Prober {
 
     async fn check_container(&self, container: &Container, wheel: &Wheel) -> bool {
         let manner = match container.probe.check {
-            // These checks always fail, so retrying them is useless.
+            // These handlers always fail, so retrying them is useless.
             Check::Exec | Check::Nothing => Manner::Once { limit: EAGER_ATTEMPT_MAX },
             _ => container.probe.manner,
         };
@@ -162,7 +168,8 @@ impl Prober {
         };
         if let Err(error) = result {
             let reason = error.into_text();
-            self.record_failure(container, &reason, &reason);
+            let message = &reason;
+            self.record_failure(container, &reason, message);
             return false;
         }
         self.record_success(container);
@@ -204,7 +211,7 @@ impl Prober {
             follows_redirects: !self.is_embedded,
             http1_only: &container.http1_only,
             timeout,
-            body_deadline: tokio::time::Instant::now() + timeout.mul_f64(0.8),
+            body_deadline: tokio::time::Instant::now() + timeout.mul_f64(BODY_SHARE_OF_TIMEOUT),
         };
         tokio::select! {
             biased;

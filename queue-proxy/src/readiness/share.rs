@@ -1,4 +1,4 @@
-//! Lets concurrent callers share one running probe.
+//! Lets concurrent callers share one running readiness check.
 
 use http_proxy::server::worker::Worker;
 use parking_lot::Mutex;
@@ -52,6 +52,7 @@ impl SharedCheck {
                 passed = check => passed,
                 () = shutdown.draining() => false,
             };
+            // The check is cleared before its result is sent, so that a later caller cannot get a stale result.
             drop(guard);
             let _ = sender.send(Some(passed));
         });

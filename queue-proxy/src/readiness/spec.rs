@@ -27,7 +27,7 @@ pub struct Probe {
     pub manner: Manner,
 }
 
-/// A probe's handler.
+/// A probe's handler, as Kubernetes calls it: the kind of test that the probe makes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Check {
     /// Passes if a connection is accepted.
@@ -111,7 +111,7 @@ impl Readiness {
         }
         let value: Value = serde_json::from_str(json).map_err(|error| format!("is not JSON: {error}"))?;
         let values = split_probes(value, is_list)?;
-        let forms = values.into_iter().map(Form::from_json).collect::<Result<Vec<Form>, _>>()?;
+        let forms = values.into_iter().map(ProbeForm::from_json).collect::<Result<Vec<ProbeForm>, _>>()?;
         let probes = forms.into_iter().map(|form| form.into_probe(app, compat)).collect::<Result<_, _>>()?;
         Ok(Readiness { probes, detect_http2: false })
     }
@@ -135,7 +135,7 @@ fn split_probes(value: Value, is_list: bool) -> Result<Vec<Value>, String> {
 /// A Kubernetes probe in its JSON form, before it is validated. Fields that the sidecar does not use are ignored.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Form {
+struct ProbeForm {
     http_get: Option<HttpGetForm>,
     tcp_socket: Option<TcpForm>,
     grpc: Option<GrpcForm>,
@@ -191,10 +191,10 @@ impl Default for PortForm {
     }
 }
 
-impl Form {
-    fn from_json(value: Value) -> Result<Form, String> {
+impl ProbeForm {
+    fn from_json(value: Value) -> Result<ProbeForm, String> {
         match value {
-            Value::Null => Ok(Form::default()),
+            Value::Null => Ok(ProbeForm::default()),
             Value::Object(_) => {
                 serde_json::from_value(value).map_err(|error| format!("is not a Kubernetes probe: {error}"))
             }
@@ -264,8 +264,8 @@ fn resolve_target(host: &str, port: &PortForm, app: SocketAddr) -> Result<Target
         PortForm::Text(text) if text.is_empty() => app.port(),
         PortForm::Text(text) => text.parse::<NonZeroU16>().map_err(|_| invalid_port(text))?.get(),
     };
-    // In a pod the app shares the sidecar's network, so a probe of loopback means the app. The app may listen on
-    // another address when many sidecars share a machine.
+    // In a pod the app shares the sidecar's network, so a probe of loopback is meant for the app. The app's real
+    // address replaces it, because that address may differ when many sidecars share a machine.
     let host = match host {
         "" | "127.0.0.1" | "localhost" => app.ip().to_string(),
         other => other.trim_start_matches('[').trim_end_matches(']').to_owned(),
