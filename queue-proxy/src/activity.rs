@@ -1,4 +1,5 @@
-//! Tracks what the pod of an embedded sidecar is doing, so that the sidecar's owner can decide which pods to stop.
+//! Tracks what the pod of an embedded sidecar is doing, so that the sidecar's owner (the program that embeds it)
+//! can decide which pods to stop.
 
 use model::moment::Moment;
 use parking_lot::Mutex;
@@ -35,8 +36,8 @@ pub(crate) struct Entry {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Lifespan {
     Finite,
-    /// The request is a GET, which becomes endless if its response is an event stream. With any other method an event
-    /// stream carries a result, and so it ends.
+    /// The request is a GET, which becomes endless if its response is an event stream. An event stream in response
+    /// to any other method delivers that request's result, and so it ends.
     DependsOnResponse,
     /// The request is an upgrade, or asks for an event stream.
     Endless,

@@ -34,20 +34,21 @@ const PROBE_PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause between two probes of the starting app.
 const PROBE_PAUSE_MAX: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often an announcement is tried at each activator.
+/// How many times an announcement is tried at each activator.
 const ATTEMPTS: u32 = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The size limit of an activator's response. A valid response is empty.
 const RESPONSE_BYTES_MAX: usize = 64;
 
-/// Where Knative mounts the token when `queue-sidecar-token-audiences` names our audience.
+/// Where Knative mounts a service account token if its setting `queue-sidecar-token-audiences` lists `zeroscale.dev`.
 const KNATIVE_TOKEN: &str = "/var/run/secrets/tokens/zeroscale.dev";
-/// The port of Knative's `activator-service` on which our activators list themselves.
+/// The port of Knative's `activator-service` on which Zeroscale's activators list themselves.
 const KNATIVE_LIST_PORT: u16 = 8008;
 const LIST_BYTES_MAX: usize = 4096;
 
 /// Where the sidecar finds the activators, and the token that it sends to them.
 pub(crate) struct Activators {
+    /// The DNS name and port at which the discovery starts.
     name: Target,
     discovery: Discovery,
     token_file: Option<PathBuf>,
@@ -61,7 +62,8 @@ enum Discovery {
 }
 
 impl Activators {
-    /// Returns `None` if this sidecar does not announce its readiness.
+    /// Returns the configured activators, or else those in Knative's namespace. Returns `None` if this sidecar does
+    /// not announce its readiness.
     pub(crate) fn from_options(options: &Options, compat: Compat) -> Option<Activators> {
         if let Some(name) = options.announce_to.clone() {
             return Some(Activators { name, discovery: Discovery::Dns, token_file: options.token_file.clone() });
@@ -137,18 +139,20 @@ async fn wait_until_ready(sidecar: &Sidecar, worker: &Worker) {
 async fn announce(
     sidecar: Arc<Sidecar>,
     activator: SocketAddr,
-    token: Option<PathBuf>,
+    token_file: Option<PathBuf>,
     mut ready: watch::Receiver<bool>,
 ) {
     if !*ready.borrow() {
         // An early "not ready" call lets the activator verify the token while the app is still starting.
-        let _ = call(&sidecar, activator, token.as_deref(), false).await;
+        let is_ready = false;
+        let _ = call(&sidecar, activator, token_file.as_deref(), is_ready).await;
     }
     if ready.wait_for(|ready| *ready).await.is_err() {
         return;
     }
+    let is_ready = true;
     for attempt in 1..=ATTEMPTS {
-        let Err(error) = call(&sidecar, activator, token.as_deref(), true).await else { return };
+        let Err(error) = call(&sidecar, activator, token_file.as_deref(), is_ready).await else { return };
         if attempt == ATTEMPTS {
             tracing::warn!(%activator, error, "cannot announce readiness");
         } else {
@@ -158,14 +162,15 @@ async fn announce(
 }
 
 /// Sends one announcement on a new connection.
-async fn call(sidecar: &Sidecar, activator: SocketAddr, token: Option<&Path>, ready: bool) -> Result<(), String> {
-    let service = &sidecar.config.revision;
-    let announcement = Announcement { namespace: service.namespace.to_string(), name: service.name.to_string(), ready };
+async fn call(sidecar: &Sidecar, activator: SocketAddr, token_file: Option<&Path>, ready: bool) -> Result<(), String> {
+    let revision = &sidecar.config.revision;
+    let announcement =
+        Announcement { namespace: revision.namespace.to_string(), name: revision.name.to_string(), ready };
     let call = Call {
         authority: &activator.to_string(),
         path: ANNOUNCE,
         user_agent: USER_AGENT,
-        fields: &token::headers(token)?,
+        fields: &token::headers(token_file)?,
         message: &proto::encode(&announcement),
         timeout: CALL_TIMEOUT,
         answer_max: RESPONSE_BYTES_MAX,

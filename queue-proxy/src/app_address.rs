@@ -20,7 +20,7 @@ pub(crate) struct AppAddress {
     candidates: Box<[SocketAddr]>,
     /// The index of the candidate in use.
     chosen: AtomicUsize,
-    /// Whether a candidate has accepted a connection. It is true from the start if there are no fallbacks.
+    /// Whether a candidate has accepted a connection. Without fallbacks there is nothing to choose, so it starts true.
     found: AtomicBool,
 }
 
@@ -46,9 +46,9 @@ impl AppAddress {
         if self.found.load(Ordering::Relaxed) {
             return true;
         }
-        let Some(index) = self.first_open(self.candidates.len()).await else { return false };
-        // The app may have begun to listen on all addresses between two attempts, so the earlier ones are tried again.
-        let index = self.first_open(index).await.unwrap_or(index);
+        let Some(first_hit) = self.first_open(self.candidates.len()).await else { return false };
+        // The app may have begun to listen on all addresses during the search, so the better ones are tried again.
+        let index = self.first_open(first_hit).await.unwrap_or(first_hit);
         self.chosen.store(index, Ordering::Relaxed);
         self.found.store(true, Ordering::Relaxed);
         true

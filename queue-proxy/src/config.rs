@@ -39,10 +39,10 @@ pub struct Config {
     pub trust: Trust,
     /// The limits on client connections.
     pub serve: Settings,
-    /// Strict mode reproduces Knative's behaviour and ignores offers.
+    /// The mode: the default (`Better`), or `Strict`, which reproduces Knative's behaviour.
     pub compat: Compat,
-    /// True in a pod, where kubelet's probes are recognized by user agent and failures are logged.
-    /// False behind an in-process activator.
+    /// Whether the sidecar runs as its own program, as in a pod, and not behind an activator in the same process. It
+    /// then recognizes the kubelet's probes by their user agent, and warns when the app fails a probe.
     pub in_pod: bool,
     /// Knative's full-duplex mode (`ENABLE_HTTP_FULL_DUPLEX`). As in Knative, a connection is then not reused if its
     /// response ends before the request's body has been read.

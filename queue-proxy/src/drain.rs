@@ -24,16 +24,18 @@ const SIDE_PORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a drain checks whether only event streams are left.
 const STREAMS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for a drain, and then ends the requests that would make it last for ever. Never returns.
+/// Waits for a drain, and then ends the requests that would make the drain last for ever. Never returns.
 pub(crate) async fn end_endless_requests(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
     shutdown.draining().await;
+    // Only an embedded sidecar records its activity.
     if let Some(activity) = &sidecar.options.activity {
         end_tunnels_and_streams(sidecar, activity).await;
     } else if sidecar.config.timeouts.total == NO_LIMIT && sidecar.options.is_injected() {
-        // The requests have no timeout of their own, and the app needs what remains of the pod's grace period.
+        // The requests have no timeout of their own. They are cut off anyway, because the app needs the rest of the
+        // pod's termination grace period for its own shutdown.
         sleep(DEFAULT_REQUEST_TIMEOUT).await;
         tracing::warn!("requests did not finish within the drain's bound");
-        sidecar.closing.stop();
+        sidecar.connections.stop();
         sidecar.tunnels.stop();
     }
     pending().await
@@ -49,9 +51,10 @@ async fn end_tunnels_and_streams(sidecar: &Sidecar, activity: &Activity) {
     while activity.requests() > 0 {
         sleep(STREAMS_POLL_INTERVAL).await;
     }
+    // The tunnels get time for their closing handshakes.
     sleep(tunnel::LAST_WORDS).await;
     if activity.requests() == 0 && activity.endless() > 0 {
-        sidecar.closing.stop();
+        sidecar.connections.stop();
         sidecar.tunnels.stop();
     }
 }
@@ -70,15 +73,16 @@ pub(crate) async fn wait_for_quiet_period(sidecar: &Sidecar, shutdown: &Shutdown
 /// Waits for the requests, the tunnels and the busy lease, each within its own timeout. The main port must have closed.
 pub(crate) async fn finish(sidecar: &Sidecar) {
     finish_connections(sidecar).await;
+    // The drain is released when the busy lease ends.
     sidecar.drain.released().await;
 }
 
-/// Waits for the requests and the tunnels. After their timeout the tunnels are asked to close, and a little later they
-/// are cut off.
+/// Waits for the requests and the tunnels. After `tunnel_timeout` the tunnels are asked to close. Those that have
+/// not finished their closing handshake within [`tunnel::LAST_WORDS`] are cut off.
 async fn finish_connections(sidecar: &Sidecar) {
     // The requests are awaited first, because a request may still become a tunnel.
     let mut finished = pin!(async {
-        sidecar.closing.finished().await;
+        sidecar.connections.finished().await;
         sidecar.tunnels.finished().await;
     });
     tokio::select! {

@@ -1,6 +1,6 @@
 //! The busy lease, by which an app reports background work.
 //!
-//! Without it, an app that responds first and works afterwards looks idle and is scaled down. The
+//! Without a lease, an app that responds first and works afterwards looks idle and is scaled down. The
 //! pod's one lease counts as a request in progress and delays a drain, but takes no slot. Each
 //! renewal replaces its expiry. Strict mode has no leases.
 

@@ -52,8 +52,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// How long late requests may extend an injected sidecar's quiet period. Its clients keep their connections until they
-/// are asked to close them, so without a limit their requests would extend the period for ever.
+/// The longest quiet period of an injected sidecar's drain. Each request restarts that period, and the sidecar's
+/// clients keep their connections until they are asked to close them, so without a limit it would never end.
 const INJECTED_QUIET_MAX: Duration = Duration::from_secs(12);
 /// How long an injected sidecar waits for SIGTERM after the app's preStop hook, before it cancels the drain. On a busy
 /// node the signal can arrive seconds after the hook.
@@ -99,24 +99,24 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
 
 /// Runs a sidecar. Call it on the thread of `links.worker`.
 ///
-/// When `shutdown` drains, the sidecar keeps serving for the quiet period, and returns after its last request has
-/// ended. When `shutdown` stops, it returns at once.
+/// When `shutdown` drains, the sidecar keeps serving until no request has arrived for the quiet period, and returns
+/// after its last request has ended. When `shutdown` stops, it returns at once.
 pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets, links: Links, shutdown: Shutdown) {
     if options.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
     }
     let sidecar = Arc::new(Sidecar::new(config, options, links.observer));
-    let latest = Arc::new(Latest::new(&sidecar.config.pod));
+    let latest_report = Arc::new(Latest::new(&sidecar.config.pod));
 
-    let pushing = spawn_push(&sidecar, &latest);
+    let pushing = spawn_push(&sidecar, &latest_report);
     let announcing = spawn_announcement(&sidecar, &links.worker);
     let moving_to_preferred = tokio::spawn({
         let sidecar = sidecar.clone();
         async move { sidecar.app.move_to_preferred().await }
     });
-    let reporting = critical::spawn("report", report::run(sidecar.clone(), latest.clone(), links.stats));
-    let side_ports = spawn_side_ports(&sidecar, &latest, &mut sockets);
+    let reporting = critical::spawn("report", report::run(sidecar.clone(), latest_report.clone(), links.stats));
+    let side_ports = spawn_side_ports(&sidecar, &latest_report, &mut sockets);
 
     let serving = async {
         let drained = async {
@@ -127,7 +127,7 @@ pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets
             () = drained => {}
             never = drain::end_endless_requests(&sidecar, &shutdown) => match never {},
         }
-        let _ = sidecar.finished.set(());
+        let _ = sidecar.drain_finished.set(());
         drain::close_side_ports(&side_ports).await;
     };
     tokio::select! {
@@ -136,7 +136,7 @@ pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets
     }
 
     sidecar.drain.close();
-    sidecar.closing.stop();
+    sidecar.connections.stop();
     sidecar.tunnels.stop();
     for port in &side_ports {
         port.stop();
@@ -152,12 +152,12 @@ pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets
 }
 
 /// Starts to push stats, if the configuration names a receiver.
-fn spawn_push(sidecar: &Sidecar, latest: &Latest) -> Option<JoinHandle<()>> {
+fn spawn_push(sidecar: &Sidecar, latest_report: &Latest) -> Option<JoinHandle<()>> {
     let push = Push {
         receiver: sidecar.config.stats_push.clone()?,
         revision: sidecar.config.revision.clone(),
         token_file: sidecar.options.token_file.clone(),
-        reports: latest.subscribe(),
+        reports: latest_report.subscribe(),
     };
     Some(critical::spawn("stats push", push.run()))
 }
@@ -170,12 +170,13 @@ fn spawn_announcement(sidecar: &Arc<Sidecar>, worker: &Worker) -> Option<JoinHan
 
 /// Takes the side ports' listeners out of `sockets` and serves them. Returns the ports' shutdown handles, in the order
 /// in which the ports are to close.
-fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest: &Arc<Latest>, sockets: &mut Sockets) -> Vec<Shutdown> {
+fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets: &mut Sockets) -> Vec<Shutdown> {
     let mut shutdowns = Vec::new();
     if let Some(listener) = sockets.lease.take() {
         let shutdown = Shutdown::new();
         let serving = ports::lease::serve(sidecar.clone(), listener, shutdown.clone());
-        // An embedded sidecar ends with its pod while the process goes on, so its task must not be critical.
+        // An embedded sidecar ends with its pod while the process goes on, so its task must not be critical: the end
+        // of a critical task ends the process.
         if sidecar.options.embedded {
             tokio::spawn(serving);
         } else {
@@ -197,7 +198,7 @@ fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest: &Arc<Latest>, sockets: &mut 
     }
     if let Some(listener) = sockets.autometric.take() {
         let shutdown = Shutdown::new();
-        critical::spawn("stat port", autometric::serve(latest.clone(), listener, shutdown.clone()));
+        critical::spawn("stat port", autometric::serve(latest_report.clone(), listener, shutdown.clone()));
         shutdowns.push(shutdown);
     }
     shutdowns
@@ -220,6 +221,7 @@ async fn serve_main(
 
     let mut plain = Port::from(plain);
     if sidecar.options.is_injected() {
+        // Clients connect directly, so an idle connection may still send one last request after the port has closed.
         plain = plain.lingering(LINGER);
     }
     let plain = with_drain_rules(plain, sidecar, &drain_started);
@@ -229,17 +231,17 @@ async fn serve_main(
         let port = with_drain_rules(Port::with_tls(listener, acceptor), sidecar, &drain_started);
         ProxyService::new(sidecar.clone()).serve(port, workers.clone(), settings.clone()).await;
     };
-    let closing = async {
+    let closing_when_quiet = async {
         drain::wait_for_quiet_period(sidecar, shutdown, &drain_started).await;
-        sidecar.closing.drain();
+        sidecar.connections.drain();
     };
-    tokio::join!(serving_plain, serving_tls, closing);
+    tokio::join!(serving_plain, serving_tls, closing_when_quiet);
 }
 
 /// Makes the port respond with `Connection: close` once `drain_started` is cancelled. A strict or embedded sidecar
 /// leaves the port as it is.
 fn with_drain_rules(port: Port, sidecar: &Sidecar, drain_started: &CancellationToken) -> Port {
-    // An embedded sidecar's only client is an activator, which has already stopped using it.
+    // An embedded sidecar's only client is an activator, which has already stopped sending it requests.
     if sidecar.config.compat == Compat::Strict || sidecar.options.embedded {
         return port;
     }

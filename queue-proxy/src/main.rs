@@ -86,7 +86,7 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
     };
     let telemetry = Sending::start(settings.observe, setup);
     let fd_budget = match fds::raise() {
-        Ok((_, budget)) => budget,
+        Ok((_limit, budget)) => budget,
         Err(_) => Budget::unlimited(),
     };
     let shutdown = Shutdown::new();
@@ -122,7 +122,8 @@ fn startup_failed(error: &str) -> ExitCode {
 /// Binds all listeners. The main port is bound last, so all ports are open once it accepts connections.
 fn bind(settings: &Settings, is_standalone: bool) -> Result<Sockets, String> {
     let ports = &settings.ports;
-    // No kubelet or autoscaler calls a standalone sidecar, so it opens their ports only if the user has chosen numbers.
+    // No kubelet or autoscaler calls a standalone sidecar, so the admin and stats ports default to 0 there, and
+    // open only if the user has chosen a number.
     let mut admin = None;
     if !is_standalone || ports.admin != 0 {
         admin = Some(open("admin", "ZEROSCALE_ADMIN_PORT", ports.address(ports.admin))?);

@@ -24,18 +24,19 @@ pub struct Options {
     /// responded (`ZEROSCALE_HOLD_SLOT`).
     pub hold_slot: bool,
     /// The file with the pod's service account token (`ZEROSCALE_TOKEN_FILE`). A sidecar that has one counts as
-    /// injected: it pushes stats to every address of its receiver, and clients reach it without an ingress in between.
+    /// injected into an ordinary workload: it pushes stats to every address that `ZEROSCALE_STATS_ADDR` resolves to,
+    /// and clients reach it without an ingress in between.
     pub token_file: Option<PathBuf>,
     /// A name that resolves to all activators (`ZEROSCALE_ANNOUNCE_ADDR`).
     pub announce_to: Option<Target>,
-    /// Knative's system namespace (`SYSTEM_NAMESPACE`). If the pod has a token for our audience,
-    /// readiness is announced to the activators there.
+    /// Knative's system namespace (`SYSTEM_NAMESPACE`). If Knative has mounted a token for the audience
+    /// `zeroscale.dev`, the sidecar announces its readiness to the activators in that namespace.
     pub knative_namespace: Option<String>,
     /// The timeouts for clients that stall.
     #[doc(hidden)]
     pub client_timeouts: ClientTimeouts,
-    /// Whether requests come through an activator in the same process. That activator is not added to
-    /// `X-Forwarded-For`.
+    /// Whether the sidecar runs inside another program, its owner. Requests then come through an activator in the same
+    /// process, which is not added to `X-Forwarded-For`.
     #[doc(hidden)]
     pub embedded: bool,
     /// The longest wait for the app while no data moves in either direction (`ZEROSCALE_PROGRESS_TIMEOUT`).
@@ -62,19 +63,23 @@ pub struct Options {
 }
 
 impl Options {
+    /// Returns whether Zeroscale has added the sidecar to an ordinary workload's pod.
     pub(crate) fn is_injected(&self) -> bool {
         self.token_file.is_some()
     }
 
+    /// Returns whether Knative has created the sidecar's pod.
     pub(crate) fn is_in_knative(&self) -> bool {
         self.knative_namespace.is_some() && !self.is_injected()
     }
 
     /// Reads the options from the environment, and collects the errors in `env`.
     pub fn read(env: &mut Env) -> Options {
+        // `own` and `own_form` parse one of Zeroscale's own variables. They return `None` if it is unset, empty or
+        // invalid.
         Options {
             app_protocol: env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default(),
-            hold_slot: !env.text("ZEROSCALE_HOLD_SLOT").is_empty() && env.flag("ZEROSCALE_HOLD_SLOT"),
+            hold_slot: read_optional_flag(env, "ZEROSCALE_HOLD_SLOT"),
             token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
             announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::parse_target),
             knative_namespace: Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty()),
@@ -89,6 +94,11 @@ impl Options {
             peer_secret: env.own("ZEROSCALE_PEER_SECRET", str::parse),
         }
     }
+}
+
+/// Reads a boolean for which an empty value means unset. [`Env::flag`] alone would report an empty value as invalid.
+fn read_optional_flag(env: &mut Env, variable: &str) -> bool {
+    !env.text(variable).is_empty() && env.flag(variable)
 }
 
 fn parse_ip_list(text: &str) -> Result<Vec<IpAddr>, String> {

@@ -1,4 +1,4 @@
-//! Pushes stats to `ZEROSCALE_STATS_ADDR`, in addition to being scraped.
+//! Pushes stats to a *receiver*, the autoscaler at `ZEROSCALE_STATS_ADDR`. The stats can still be scraped too.
 //!
 //! One call runs at a time and only the newest report waits, so a slow receiver just misses
 //! reports.
@@ -63,14 +63,14 @@ struct Disconnect {
 }
 
 impl Push {
-    /// Pushes each report, for ever.
+    /// Pushes each report, for ever. An injected sidecar, which is one with a token, pushes to every replica.
     pub(crate) async fn run(self) {
         let is_injected = self.token_file.is_some();
         if is_injected { self.push_to_all_replicas().await } else { self.push_with_retries().await }
     }
 
-    /// Runs one task for each address of the receiver. On Kubernetes every autoscaler replica decides, so each needs
-    /// the stats.
+    /// Runs one task for each address of the receiver. On Kubernetes every autoscaler replica computes its own
+    /// decisions, so each needs the stats.
     async fn push_to_all_replicas(self) {
         // Each task has a `JoinSet` of its own, which aborts the task when the address is removed.
         let mut tasks = BTreeMap::<SocketAddr, JoinSet<()>>::new();
@@ -99,19 +99,19 @@ impl Push {
 
     /// Pushes to the receiver for ever, and reconnects with a backoff after each failure.
     async fn push_with_retries(mut self) {
-        let receiver = self.receiver.authority();
+        let authority = self.receiver.authority();
         let mut earlier_failures: u32 = 0;
         loop {
             let is_reconnect = earlier_failures > 0;
-            let Disconnect { error, accepted_any } = self.push_until_disconnected(&receiver, is_reconnect).await;
+            let Disconnect { error, accepted_any } = self.push_until_disconnected(&authority, is_reconnect).await;
             // A receiver that accepted stats before failing is likely to be back soon.
             if accepted_any {
                 earlier_failures = 0;
             }
             if earlier_failures == 0 {
-                tracing::warn!(receiver, error, "stats cannot be pushed");
+                tracing::warn!(receiver = authority, error, "stats cannot be pushed");
             } else {
-                tracing::debug!(receiver, error, "stats cannot be pushed still");
+                tracing::debug!(receiver = authority, error, "stats cannot be pushed still");
             }
             // Jitter keeps sidecars that lost the same receiver from reconnecting together.
             let jitter = 0.5 + fastrand::f64() / 2.0;
@@ -121,7 +121,7 @@ impl Push {
     }
 
     /// Opens one connection, and pushes each report over it until something fails.
-    async fn push_until_disconnected(&mut self, receiver: &str, is_reconnect: bool) -> Disconnect {
+    async fn push_until_disconnected(&mut self, authority: &str, is_reconnect: bool) -> Disconnect {
         let mut accepted_any = false;
         let mut link = match self.open_link().await {
             Ok(link) => link,
@@ -133,12 +133,12 @@ impl Push {
                 // `changed` cannot fail, because the sender lives as long as the sidecar.
                 _ = self.reports.changed() => {}
             }
-            if let Err(error) = self.push_report(&mut link, receiver).await {
+            if let Err(error) = self.push_report(&mut link, authority).await {
                 return Disconnect { error, accepted_any };
             }
             if !accepted_any {
                 accepted_any = true;
-                tracing::info!(receiver, again = is_reconnect, "stats are pushed");
+                tracing::info!(receiver = authority, again = is_reconnect, "stats are pushed");
             }
         }
     }
@@ -156,11 +156,11 @@ impl Push {
     }
 
     /// Sends the newest report, and waits until the receiver has accepted it.
-    async fn push_report(&mut self, link: &mut Link<TcpStream>, receiver: &str) -> Result<(), String> {
+    async fn push_report(&mut self, link: &mut Link<TcpStream>, authority: &str) -> Result<(), String> {
         let message = self.encode_report();
         let headers = runtime::config::token::headers(self.token_file.as_deref())?;
         let call = Call {
-            authority: receiver,
+            authority,
             path: PUSH,
             user_agent: USER_AGENT,
             fields: &headers,

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval};
 
-/// A report in its wire form.
+/// A report in its wire form: one second's load (the *stat*), and the response counts if the sidecar keeps them.
 #[derive(Clone)]
 pub(crate) struct WireReport {
     pub(crate) stat: WireStat,
@@ -58,15 +58,16 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
     let mut schedule = Schedule::new(&sidecar.config);
     loop {
         schedule.tick().await;
-        let report = sidecar.take_report();
+        let load = sidecar.take_load();
         let stat = Stat {
             pod_name: sidecar.config.pod.clone(),
-            average_concurrency: report.average_concurrency,
-            average_proxied_concurrency: report.average_proxied_concurrency,
-            request_count: report.request_count,
-            proxied_request_count: report.proxied_request_count,
+            average_concurrency: load.average_concurrency,
+            average_proxied_concurrency: load.average_proxied_concurrency,
+            request_count: load.request_count,
+            proxied_request_count: load.proxied_request_count,
         };
-        let mut responses = sidecar.responses.as_ref().map(|counter| counter.take(report.request_count as u32));
+        let mut responses = sidecar.responses.as_ref().map(|counter| counter.take(load.request_count as u32));
+        // A late response is one to a request whose client had already left.
         if let Some(response_time) = sidecar.abandoned.take_quickest_late()
             && let Some(responses) = &mut responses
         {
@@ -75,7 +76,9 @@ pub(crate) async fn run(sidecar: Arc<Sidecar>, latest: Arc<Latest>, sink: Option
         latest.set(&stat, responses);
         if let Some(sink) = &sink {
             let stats = vec![(sidecar.config.revision.clone(), stat)];
-            sink.send_report(Report { batch: StatBatch { at: clock::now(), stats, poke: false }, responses });
+            // A poke would make the autoscaler evaluate at once.
+            let batch = StatBatch { at: clock::now(), stats, poke: false };
+            sink.send_report(Report { batch, responses });
         }
     }
 }

@@ -20,11 +20,13 @@ impl Default for ResponseCounter {
 }
 
 impl ResponseCounter {
-    /// Counts a response whose head has arrived. The caller leaves out server errors.
+    /// Counts the response, whose head came at `now`, to a request that was sent at `sent`. The caller leaves out
+    /// server errors.
     #[inline]
-    pub(crate) fn count_response(&self, arrived: Moment, now: Moment) {
+    pub(crate) fn count_response(&self, sent: Moment, now: Moment) {
         self.responded.fetch_add(1, Ordering::Relaxed);
-        let nanos = now.unix_nanos().abs_diff(arrived.unix_nanos());
+        let nanos = now.unix_nanos().abs_diff(sent.unix_nanos());
+        // Most responses set no new minimum, and a load is cheaper than a write.
         if nanos < self.quickest_nanos.load(Ordering::Relaxed) {
             self.quickest_nanos.fetch_min(nanos, Ordering::Relaxed);
         }
@@ -35,6 +37,7 @@ impl ResponseCounter {
     }
 
     /// Returns the counts since the last call, and resets them. `arrived` is the number of requests in that time.
+    /// The quickest response time is reported as 0 if there was no response.
     pub(crate) fn take(&self, arrived: u32) -> Responses {
         let quickest_micros = match self.quickest_nanos.swap(u64::MAX, Ordering::Relaxed) {
             u64::MAX => 0,

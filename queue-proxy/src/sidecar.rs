@@ -43,18 +43,19 @@ pub(crate) struct Sidecar {
     pub(crate) responses: Option<ResponseCounter>,
     /// The requests on which the app still works although their clients have left.
     pub(crate) abandoned: Abandoned,
+    /// The drain's phase and quiet period. It also keeps the busy lease's expiry, because a lease holds a drain back.
     pub(crate) drain: Drain,
     pub(crate) app: AppAddress,
     prober: Prober,
     pub(crate) app_version: AppVersion,
     /// Metrics, traces and the request log.
     pub(crate) observer: Observer,
-    /// The shutdown handle of the main port's connections.
-    pub(crate) closing: Shutdown,
+    /// The shutdown handle of the main port and its connections. It drains when a drain's quiet period has ended.
+    pub(crate) connections: Shutdown,
     /// The shutdown handle of upgraded connections. Draining asks them to close, and stopping cuts them off.
     pub(crate) tunnels: Shutdown,
     /// Set when the last request and tunnel of a drain have ended.
-    pub(crate) finished: SetOnce<()>,
+    pub(crate) drain_finished: SetOnce<()>,
     /// The requests in flight over time, from which the reports are made.
     timeline: Mutex<Timeline>,
     /// Set once an invalid lease has been logged.
@@ -84,9 +85,9 @@ impl Sidecar {
             prober,
             app_version: AppVersion::default(),
             observer,
-            closing: Shutdown::new(),
+            connections: Shutdown::new(),
             tunnels: Shutdown::new(),
-            finished: SetOnce::new(),
+            drain_finished: SetOnce::new(),
             timeline,
             invalid_lease_logged: OnceLock::new(),
         }
@@ -94,7 +95,7 @@ impl Sidecar {
 
     /// Returns whether the app listens and passes its probes.
     pub(crate) async fn probe(&self, worker: &Worker) -> bool {
-        self.app.find().await && self.prober.probe(worker, &self.closing).await
+        self.app.find().await && self.prober.probe(worker, &self.connections).await
     }
 
     /// Counts a request until the guard is dropped. `is_proxied` says that an activator counts the request too.
@@ -126,21 +127,21 @@ impl Sidecar {
         self.drain.held().map_or(Duration::ZERO, |until| until.since(clock::now()))
     }
 
-    /// Returns the number of free slots, as handbacks report it. Without a concurrency limit it is `u32::MAX`.
+    /// Returns the number of free slots, to report to activators. Without a concurrency limit it is `u32::MAX`.
     pub(crate) fn free_slots(&self) -> u64 {
         let Some(limiter) = &self.limiter else { return u64::from(u32::MAX) };
         limiter.read(|admission| admission.free().unwrap_or(u64::from(u32::MAX)))
     }
 
     /// Returns the load since the previous report, and starts the next period.
-    pub(crate) fn take_report(&self) -> Report {
+    pub(crate) fn take_load(&self) -> Report {
         let mut timeline = self.timeline.lock();
         let mut report = match self.config.compat {
             Compat::Better => timeline.report_measured(clock::now()),
             Compat::Strict => timeline.report(clock::now()),
         };
         if self.options.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
-            // The autoscaler subtracts the proxied load, so the busy load must come on top of it.
+            // The autoscaler subtracts the proxied load, which activators report too, so the busy load comes on top.
             report.average_concurrency = report.average_concurrency.max(report.average_proxied_concurrency + BUSY_LOAD);
             report.request_count = report.request_count.max(report.proxied_request_count + BUSY_LOAD);
         }
@@ -148,12 +149,14 @@ impl Sidecar {
     }
 }
 
-/// Builds the limiter and lets the observer read its depth. Returns `None` if there is no concurrency limit.
+/// Builds the limiter and lets the observer read how many requests run or wait. Returns `None` if there is no
+/// concurrency limit.
 fn new_limiter(config: &Config, observer: &Observer) -> Option<Limiter> {
     let limit = config.container_concurrency;
     if limit == 0 {
         return None;
     }
+    // Each request takes a place, whether it runs or waits. That total is the only bound on the queue.
     let places_max = (limit as usize).saturating_add(config.queue_depth);
     let limiter = Limiter::new(Bounds { waiting_max: usize::MAX, places_max }, Rule::FirstFree, None);
     // A limiter shares out the slots of several pods. Here the app is its only pod.
@@ -168,7 +171,9 @@ pub(crate) struct InFlightGuard {
     sidecar: Arc<Sidecar>,
     /// The request's entry in the sidecar's activity, if the sidecar records that.
     entry: Option<Entry>,
+    /// Whether the request is proxied, which means that an activator counts it too, or direct.
     kind: Kind,
+    /// Whether [`InFlightGuard::leave`] has run, so that the drop must not end the request a second time.
     has_left_timeline: bool,
 }
 

@@ -46,10 +46,12 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut env = Env::new(std::env::vars_os());
     let arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     let unknown = flags::apply(arguments, &mut env);
+    // Every controller sets the pod's IP address.
     let is_standalone = env.is_standalone("SERVING_POD_IP");
     if is_standalone {
         env.set_defaults(&STANDALONE_DEFAULTS);
-        // Unknown arguments are errors only here, because in a pod they may be meant for Knative's sidecar.
+        // Unknown arguments are errors only for a standalone sidecar, because in a pod they may be meant for
+        // Knative's sidecar.
         for argument in unknown {
             env.fault(format!("{argument}: unknown flag; see --help"));
         }

@@ -38,10 +38,10 @@ async fn respond(sidecar: Arc<Sidecar>, request: Request<Incoming>) -> Response<
     }
     tracing::info!(method = %request.method(), %peer, "Attached drain handler from user-container");
     sidecar.drain.hook().await;
-    // Knative expects an app to finish its requests after SIGTERM. An arbitrary workload may not do that, so its hook
-    // returns only after the last request has ended.
+    // Knative expects an app to finish its requests after SIGTERM. The app of an injected sidecar may not do so, and
+    // its hook therefore waits for the last request.
     if sidecar.options.is_injected() && sidecar.drain.phase() == Phase::Closing {
-        sidecar.finished.wait().await;
+        sidecar.drain_finished.wait().await;
     }
     Response::new(Body::empty())
 }

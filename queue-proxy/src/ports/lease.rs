@@ -70,19 +70,19 @@ fn respond(sidecar: &Sidecar, head: &Parts) -> Response<Body> {
 
 /// Parses the lease's duration from the query.
 fn parse_duration(query: &str) -> Result<Duration, String> {
-    let mut duration = None;
+    let mut duration_text = None;
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
         if name != FOR {
             return Err(format!("{name}: there is no such parameter; there is `{FOR}`"));
         }
-        if duration.is_some() {
+        if duration_text.is_some() {
             return Err(format!("{FOR}: stands twice"));
         }
-        duration = Some(value);
+        duration_text = Some(value);
     }
-    let duration = duration.ok_or_else(|| format!("{FOR}: is missing, as in {LEASE_PATH}?{FOR}=10m"))?;
-    lease::parse_duration(duration).map_err(|error| format!("{FOR}: {error}"))
+    let duration_text = duration_text.ok_or_else(|| format!("{FOR}: is missing, as in {LEASE_PATH}?{FOR}=10m"))?;
+    lease::parse_duration(duration_text).map_err(|error| format!("{FOR}: {error}"))
 }
 
 fn text_response(status: StatusCode, text: impl Into<String>) -> Response<Body> {

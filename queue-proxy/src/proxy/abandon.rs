@@ -15,8 +15,8 @@ pub(super) struct AbandonGuard<'c, 'a, T: AsMut<Awaited>> {
 }
 
 impl<T: AsMut<Awaited>> AbandonGuard<'_, '_, T> {
-    /// Disarms the guard if the call ended in time. `result` is that of [`RequestContext::within_deadlines`], so an
-    /// error is a timeout, after which the request counts as abandoned too.
+    /// Disarms the guard if the call ended in time. `result` comes from [`RequestContext::within_deadlines`], so an
+    /// error is a timeout. The guard is then dropped while armed, and treats the request as abandoned.
     #[inline]
     pub(super) fn disarm_unless_timed_out<R>(self, result: &Result<R, Rejection>) {
         if result.is_ok() {

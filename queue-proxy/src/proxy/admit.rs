@@ -20,7 +20,7 @@ pub(super) fn is_event_stream(media_type: &[u8]) -> bool {
     media_type.starts_with(b"text/event-stream")
 }
 
-/// Accepts the request, and counts it unless `is_uncounted`. An offer also takes its slot here.
+/// Accepts the request, and counts it unless `is_uncounted`. An activator's offer also takes its slot here.
 ///
 /// `is_proxied` says that an activator counts the request too. `lifespan` is a function because only an embedded
 /// sidecar needs its result.
@@ -32,6 +32,7 @@ pub(super) fn admit(
     lifespan: impl FnOnce() -> Lifespan,
 ) -> Result<(), Rejection> {
     let sidecar = ctx.sidecar;
+    // During a drain, each request restarts the quiet period.
     sidecar.drain.seen_request();
     if ctx.downstream.fds_scarce {
         return Err(Rejection::Refused(Refusal::new(ReasonCode::FdLimit).closing()));
@@ -46,6 +47,7 @@ pub(super) fn admit(
     if !is_uncounted {
         ctx.slot.in_flight = Some(sidecar.count_request(is_proxied, lifespan, ctx.moment));
     }
+    // Despite its name, `proxied` has nothing to do with `is_proxied`. It starts the trace's proxy span.
     ctx.telemetry.proxied();
     Ok(())
 }

@@ -36,13 +36,13 @@ async fn send_until_exit(
     delivery: &mut Delivery,
 ) -> SendResult {
     // The pool fills this cell when the request gets a connection.
-    let connected = delivery.connected.get_or_insert_default().clone();
+    let connection = delivery.connected.get_or_insert_default().clone();
     let earlier_attempts = delivery.attempts;
     let mut sending = pin!(version::send(sidecar, pool, request, delivery));
     match exited.run_until_cancelled(&mut sending).await {
         Some(result) => result,
-        // The app may have seen the request, and its response may still be on the way.
-        None if connected.get().is_some() => sending.await,
+        // The app may have read the request before it exited, and its response may still be on the way.
+        None if connection.get().is_some() => sending.await,
         None => Err(version::not_sent("the app has exited".into(), earlier_attempts)),
     }
 }

@@ -1,4 +1,4 @@
-//! The state that a request carries through the phases, on either path.
+//! The state that a request carries through the phases, on the general and the fast path.
 
 use super::reject::Rejection;
 use crate::sidecar::{InFlightGuard, Sidecar};
@@ -28,11 +28,12 @@ pub(super) struct RequestContext<'a> {
     /// The request's timeouts. They start on arrival, so time in the queue counts.
     pub(super) deadlines: Deadlines,
     pub(super) telemetry: RequestTelemetry,
-    /// The nonce, if the request is an activator's offer. An offer must be served at once or handed back.
+    /// The nonce that identifies an activator's offer, or `None` for any other request. An offer must be served at
+    /// once, or handed back with its nonce.
     pub(super) offer: Option<Box<HeaderValue>>,
     /// The latest clock reading, taken on arrival and again on leaving the queue.
     pub(super) now: Instant,
-    /// `now` on the clock that stats use.
+    /// The same time as `now`, on the clock that stats use.
     pub(super) moment: Moment,
 }
 
@@ -46,14 +47,15 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    /// Counts the request as direct, because its client has left the activator that counted it.
+    /// Counts the request as direct, because its client has disconnected and so no activator counts it any longer.
     pub(super) fn count_as_direct(&mut self) {
         if let Some(in_flight) = &mut self.in_flight {
             in_flight.count_as_direct();
         }
     }
 
-    /// Calls [`InFlightGuard::track_event_stream`] if the request is counted.
+    /// Returns the signal that ends the response, if the response is an event stream that must end at shutdown. See
+    /// [`InFlightGuard::track_event_stream`].
     #[inline]
     pub(super) fn track_event_stream(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
         self.in_flight.as_mut()?.track_event_stream(is_event_stream)
@@ -78,18 +80,20 @@ impl RequestContext<'_> {
     }
 
     /// Records that the head of the app's response has arrived. `grpc_status` returns the gRPC status in that head,
-    /// which is there if a call has failed at once.
+    /// which only a gRPC call that failed at once has.
     #[inline]
     pub(super) fn note_response(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
         self.telemetry.answered_at(status, at);
-        if self.slot.in_flight.is_none() {
+        let is_counted = self.slot.in_flight.is_some();
+        if !is_counted {
             return;
         }
-        self.sidecar.abandoned.note_response(self.moment, at);
+        let sent = self.moment;
+        self.sidecar.abandoned.note_response(sent, at);
         if let Some(responses) = &self.sidecar.responses
             && !is_server_error(status, grpc_status())
         {
-            responses.count_response(self.moment, at);
+            responses.count_response(sent, at);
         }
     }
 

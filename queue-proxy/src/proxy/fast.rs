@@ -29,7 +29,8 @@ pub(super) fn proxy(
 ) -> impl Future<Output = Option<Answered<Body>>> {
     async move {
         let mut ctx = receive::receive_fast(sidecar, downstream, &mut request);
-        // A response on the fast path returns from inside this block. Every other outcome becomes the block's value.
+        // A response that can stay in its wire format is returned from inside this block. The block's value is a
+        // parsed response or a rejection, which the general path's code finishes.
         let outcome = 'fast: {
             let is_uncounted = false;
             if let Err(rejection) = admit::admit(&mut ctx, request.is_proxied(), is_uncounted, || lifespan(&request)) {

@@ -2,6 +2,9 @@
 //!
 //! `proxy` below is the general path, which handles any request. `fast.rs` drives
 //! the same phases for common HTTP/1.1 requests without building header maps.
+//!
+//! A *slot* is the app's capacity for one concurrent request. An *offer* is a request that an activator wants served at
+//! once. If the sidecar cannot do that, it *hands the offer back*, and the activator tries another pod.
 
 mod abandon;
 mod admit;
@@ -37,6 +40,7 @@ use receive::Arrival;
 use respond::Expected;
 use std::sync::Arc;
 
+/// Takes one request through the phases: receive, admit, queue, upstream, and then respond or reject.
 async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request<Incoming>) -> Response<Body> {
     if receive::bypasses_activator(sidecar, request.headers()) {
         return Refusal::new(ReasonCode::InternalPort).closing().response();
@@ -70,7 +74,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
             }
             respond::respond(ctx, expected, response)
         }
-        // If the request's body has timed out, that has caused the failure, so the client is told of the timeout.
+        // A timeout of the request's body is the real cause of whichever error followed.
         Err(_) if upload.is_some_and(|upload| upload.has_timed_out()) => {
             ctx.note_client_stayed();
             ctx.telemetry.answers(Refusal::new(ReasonCode::BodyTimeout).closing().response(), End::Whole)

@@ -13,6 +13,8 @@ use http_proxy::server::probe;
 use http_proxy::server::refusal::Refusal;
 use std::time::Duration;
 
+/// The body of a passed probe. Probers expect this name of Knative's sidecar.
+const READY_BODY: &[u8] = b"queue";
 /// The longest that a probe may wait for a free slot.
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -33,14 +35,15 @@ pub(super) async fn respond(
             None => readiness(sidecar, downstream).await,
         },
         Probe::Ingress { hash } => probe::ingress(hash.as_ref()),
+        // This probe is meant for an activator, and has reached a sidecar instead.
         Probe::Activator => unexpected("activator"),
         Probe::Unexpected { value } => unexpected(value),
     }
 }
 
-/// Returns how long the probe asks to wait for a free slot. An activator asks for that after it found this pod full.
+/// Returns how long the probe asks to wait for a free slot. An activator sends such a probe to a full pod.
 fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &HeaderMap) -> Option<Duration> {
-    if !sidecar.settings.offers {
+    if !sidecar.settings.accept_offers {
         return None;
     }
     let millis = probe_headers.get(headers::AWAIT_SLOT)?.to_str().ok()?.parse().ok()?;
@@ -48,16 +51,16 @@ fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &HeaderMap) -> Option<D
 }
 
 /// Responds with the number of free slots as soon as there is one, or when the timeout or a drain ends the wait. The
-/// app is not probed, because the next offer tests it.
+/// app is not probed, because the activator's next request shows whether the app works.
 async fn wait_for_free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration) -> Response<Body> {
     if let Some(limiter) = &sidecar.limiter {
         tokio::select! {
             _ = limiter.some_free() => {}
             () = downstream.worker.wheel().sleep(timeout) => {}
-            () = sidecar.closing.draining() => {}
+            () = sidecar.connections.draining() => {}
         }
     }
-    let mut response = Response::new(Body::full(Bytes::from_static(b"queue")));
+    let mut response = Response::new(Body::full(Bytes::from_static(READY_BODY)));
     response.headers_mut().insert(headers::PROXY, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
     response.headers_mut().insert(headers::FREE, HeaderValue::from(sidecar.free_slots()));
     response
@@ -68,17 +71,17 @@ async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body>
     let mut response = Response::new(Body::empty());
     let probing = sidecar.probe(&downstream.worker);
     // Pooled connections may keep the app from accepting the probe's connection, so the pool closes them if the probe
-    // stalls. A passed probe does not prove that the app has accepted a connection, hence the `false`.
+    // stalls. The closure tells the pool that even a passed probe does not prove that the app accepted a connection.
     let is_ready = Box::pin(downstream.worker.pool().unblocking(sidecar.app.get(), probing, |_| false)).await;
     if is_ready {
-        *response.body_mut() = Body::full(Bytes::from_static(b"queue"));
+        *response.body_mut() = Body::full(Bytes::from_static(READY_BODY));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         response.headers_mut().insert(CONTENT_TYPE, plain);
     } else {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
-    if sidecar.settings.offers {
-        // This header tells the activator that it may make offers.
+    if sidecar.settings.accept_offers {
+        // This header tells the activator that it may make offers: requests that a full sidecar hands back.
         let version = HeaderValue::from_static(env!("CARGO_PKG_VERSION"));
         response.headers_mut().insert(headers::PROXY, version);
     }

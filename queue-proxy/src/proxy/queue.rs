@@ -10,9 +10,10 @@ use tokio::time::Instant;
 
 /// Waits for a slot if the request needs one, and stores its permit in `ctx`.
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
-    // An offer has its permit already, and an uncounted probe needs none.
-    let needs_permit = ctx.slot.permit.is_none() && ctx.slot.in_flight.is_some();
-    if !needs_permit {
+    // An activator's offer took its permit on admission. A request that is not counted is not limited either.
+    let has_permit = ctx.slot.permit.is_some();
+    let is_counted = ctx.slot.in_flight.is_some();
+    if has_permit || !is_counted {
         return Ok(());
     }
     let Some(limiter) = ctx.sidecar.limiter.as_ref() else { return Ok(()) };
@@ -32,11 +33,13 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
         Acquisition::Refuse(reason) => return Err(Rejection::Refused(reason.into())),
         Acquisition::Wait(waiting) => waiting,
     };
-    let permit = ctx.within_deadlines(waiting).await?.map_err(|reason| Rejection::Refused(reason.into()))?;
+    let granted = ctx.within_deadlines(waiting).await?;
+    let permit = granted.map_err(|reason| Rejection::Refused(reason.into()))?;
     let arrived = ctx.moment;
     ctx.now = Instant::now();
     ctx.moment = clock::at(ctx.now);
     if reorders {
+        // The queue chooses its order by whether the clients that had to wait stay for their responses.
         ctx.waiting_client = Some(WaitingClient::new(&permit, arrived, ctx.moment));
     }
     ctx.slot.permit = Some(permit);

@@ -50,7 +50,7 @@ pub(super) struct InboundRequest {
 }
 
 /// Returns whether a request has reached an embedded sidecar without passing its activator. The sidecar's port is open
-/// to the whole machine, and such a request has passed no guard.
+/// to the whole machine, and such a request has evaded the activator's access checks.
 #[inline]
 pub(super) fn bypasses_activator(sidecar: &Sidecar, request_headers: &HeaderMap) -> bool {
     sidecar.options.embedded && lacks_peer_secret(sidecar, request_headers)
@@ -73,9 +73,10 @@ pub(super) fn receive<'a>(
     let (mut parts, body) = request.into_parts();
 
     let trust = trust_for(sidecar, &parts.headers);
-    let is_startup_probe = is_link_local_probe(sidecar, downstream, &parts.headers);
+    let is_link_local_probe = is_link_local_probe(sidecar, downstream, &parts.headers);
     let flags = headers::receive(&mut parts.headers, downstream.ip(), trust);
-    if flags.have(HeaderFlags::HOP) && !sidecar.settings.forward_h2c_upgrade {
+    let may_ask_for_upgrade = flags.have(HeaderFlags::HOP);
+    if may_ask_for_upgrade && !sidecar.settings.forward_h2c_upgrade {
         decline_http2(&mut parts.headers);
     }
     let upgrade = requested_upgrade(&parts.headers, flags, &body);
@@ -93,12 +94,13 @@ pub(super) fn receive<'a>(
     };
     let telemetry = sidecar.observer.begin_at(&facts, flags, moment);
     let mut head = Head::at_sidecar(&parts, flags, trusts_user_agent);
-    if is_startup_probe {
+    if is_link_local_probe {
+        // This kubelet is not a trusted peer, so the header that marks its probe has been removed.
         head.probe = Some(Probe::Readiness);
     }
     let is_uncounted = is_uncounted(sidecar, &head, &parts, flags);
     let offer = match head.offer.take() {
-        Some(nonce) if sidecar.settings.offers => Some(Box::new(nonce)),
+        Some(nonce) if sidecar.settings.accept_offers => Some(Box::new(nonce)),
         _ => None,
     };
     if offer.is_some() {
@@ -148,7 +150,8 @@ fn requested_upgrade(
     Some(Box::new(RequestedUpgrade { client, protocols }))
 }
 
-/// Returns whether the request is for the app, but is no real load: an exempt probe, a warm-up or a metrics scrape.
+/// Returns whether the request is for the app, but is no real load: a kubelet's probe in strict mode, a warm-up
+/// request (which is marked as a kubelet's probe), or a metrics scrape.
 #[inline]
 fn is_uncounted(sidecar: &Sidecar, head: &Head, parts: &request::Parts, flags: HeaderFlags) -> bool {
     let is_exempt_probe = head.kubelet_probe && (sidecar.settings.exempt_kubelet_probes || is_warm_up(head, parts));
@@ -209,10 +212,11 @@ pub(super) fn receive_fast<'a>(
 
 fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: HeaderFlags, body: &Body) {
     let config = &ctx.sidecar.config;
-    // The extensions that belong to the client's connection must not travel with the request.
+    // `alone` removes the extensions that belong to the client's connection, which must not travel with the request.
     AsItCame::alone(parts);
     target::to_app(parts, config.app);
     headers::to_app_without_peer(&mut parts.headers, flags, config.compat, ctx.sidecar.settings.repeated_host);
+    // An embedded sidecar's peer is the activator in the same process, which is no hop for `X-Forwarded-For`.
     if !ctx.sidecar.options.embedded {
         headers::add_peer(&mut parts.headers, flags, ctx.downstream.ip());
     }
@@ -222,7 +226,7 @@ fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: 
         parts.headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
     }
     if ctx.offer.is_some() {
-        // The activator added `Expect`, and the sidecar's own `100 Continue` tells it that the offer is accepted.
+        // This `Expect` is for the sidecar, whose own `100 Continue` tells the activator that its offer is accepted.
         parts.headers.remove(EXPECT);
     }
 }

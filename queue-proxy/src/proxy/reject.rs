@@ -26,7 +26,8 @@ impl From<ReasonCode> for Rejection {
     }
 }
 
-/// Returns the response to a rejected request. An offer that never reached the app is handed back to its activator.
+/// Returns the response to a rejected request. If an activator has offered the request and the app never got it, the
+/// response hands the request back, so that the activator can try another pod.
 pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
     ctx.note_client_stayed();
     let sidecar = ctx.sidecar;
@@ -48,7 +49,7 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
 }
 
 /// Returns the response that tells the activator that its offer never reached the app. The activator may then retry the
-/// request, whatever its method.
+/// request, whatever its method. The handback header has the form `NONCE CAUSE free=SLOTS`.
 fn handback(sidecar: &Sidecar, nonce: &HeaderValue, reason: ReasonCode, cause: &str) -> Response<Body> {
     let mut response = Refusal::new(reason).response();
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
@@ -70,6 +71,7 @@ fn upstream_failure(sidecar: &Sidecar, error: SendError) -> Refusal {
     let reason = error.reason_code();
     let error = error.to_string();
     if reason == ReasonCode::Malformed {
+        // The client is at fault, and not the app.
         tracing::debug!(%pod, %reason, error, "reading the request body failed");
     } else {
         tracing::error!(%pod, %reason, error, "a request failed at the app");

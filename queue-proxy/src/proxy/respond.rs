@@ -46,17 +46,19 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     let now = Instant::now();
     let (mut parts, mut body) = response.into_parts();
     let flags = HeaderFlags::of(&parts.headers);
-    if flags.have(HeaderFlags::ANSWER) && sidecar.settings.leases {
+    let has_internal_headers = flags.have(HeaderFlags::ANSWER);
+    if has_internal_headers && sidecar.settings.read_lease_header {
         lease::take_from_response(sidecar, &mut parts.headers);
     }
     ctx.note_response(parts.status.as_u16(), || grpc_status_in_head(parts.version, &parts.headers), clock::at(now));
-    let end_of_stream = ctx.slot.track_event_stream(|| is_event_stream(&parts.headers));
+    let stop_signal = ctx.slot.track_event_stream(|| is_event_stream(&parts.headers));
 
     let is_switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if is_switching && let Err(refusal) = check_upgrade(&expected, &parts.headers) {
         return reject(ctx, Rejection::Refused(refusal));
     }
     let is_from_app = true;
+    // The headers are rewritten for the client, using the flags that are already known.
     headers::marked_to_client(&mut parts.headers, flags, is_from_app, is_switching);
     // The client's HTTP version does not depend on the app's.
     parts.version = Version::HTTP_11;
@@ -79,11 +81,12 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
         // This marker makes the server buffer the start of the response.
         parts.extensions.insert(Withheld);
     }
-    let grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
+    let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
     ctx.deadlines.answered_at(now);
-    let mut body = Body::carried(body, Origin::App { grpc }, ctx.deadlines, Box::new(ctx.slot));
-    if let Some(end_of_stream) = end_of_stream {
-        body.end_when(end_of_stream);
+    // From here on, the body enforces the deadlines and holds the slot.
+    let mut body = Body::carried(body, Origin::App { grpc: is_grpc }, ctx.deadlines, Box::new(ctx.slot));
+    if let Some(stop_signal) = stop_signal {
+        body.end_when(stop_signal);
     }
     let response = ctx.telemetry.passes_on(Response::from_parts(parts, body));
     let Some(waiting_client) = ctx.waiting_client else { return response };
@@ -97,18 +100,20 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
 pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -> Box<Relay> {
     let status = response.status().as_u16();
     let now = response.came_at();
+    // gRPC never takes the fast path, so there is no gRPC status.
     ctx.note_response(status, || None, clock::at(now));
-    let end_of_stream = ctx.slot.track_event_stream(|| response.is_event_stream());
+    let stop_signal = ctx.slot.track_event_stream(|| response.is_event_stream());
     let RequestContext { waiting_client, slot, mut deadlines, telemetry, .. } = ctx;
     deadlines.answered_at(now);
-    // The meter is told when the response ends, and then releases the slot. A waiting client is told too.
+    // When the response ends, the meter records the request's telemetry and releases the slot.
     let meter = telemetry.meter(status, |at| slot.release(at));
     let mut relay: Box<Relay> = match waiting_client {
         None => Box::new(Relay::new(response, home, deadlines, meter)),
+        // A pair of meters notifies both, so the queue also learns whether the client has stayed.
         Some(client) => Box::new(Relay::new(response, home, deadlines, (client, Some(Box::new(meter))))),
     };
-    if let Some(end_of_stream) = end_of_stream {
-        relay.end_when(end_of_stream);
+    if let Some(stop_signal) = stop_signal {
+        relay.end_when(stop_signal);
     }
     relay
 }

@@ -35,7 +35,7 @@ impl ProxyService {
         workers: Workers,
         settings: Settings,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(serve::serve_port(port, workers, settings, self.sidecar.closing.clone(), self))
+        Box::pin(serve::serve_port(port, workers, settings, self.sidecar.connections.clone(), self))
     }
 }
 
@@ -47,9 +47,9 @@ impl HttpService for ProxyService {
     ) -> impl Future<Output = Response<Body>> + Send + 'static + use<> {
         let sidecar = self.sidecar.clone();
         async move {
-            let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(request.headers());
+            let wants_grpc_errors = sidecar.settings.grpc_errors && grpc_status::is_call(request.headers());
             let response = proxy(&sidecar, &downstream, request).await;
-            if is_grpc { refusal::as_grpc(response) } else { response }
+            if wants_grpc_errors { refusal::as_grpc(response) } else { response }
         }
     }
 
@@ -69,9 +69,12 @@ impl HttpService for ProxyService {
         }
         let mut rules = Rules::of(downstream.ip(), &config.trust).with_repeated_host(settings.repeated_host);
         if options.embedded {
+            // The activator in the same process is left out of `X-Forwarded-For`.
             rules = rules.without_peer();
         }
         if let Some(secret) = &options.peer_secret {
+            // An embedded sidecar leaves a request without the secret to the general path, which refuses it. Any other
+            // sidecar serves such a request, but ignores its internal headers.
             rules = if options.embedded { rules.only_with_secret(secret) } else { rules.with_secret(secret) };
         }
         Some(rules)

@@ -1,5 +1,5 @@
-//! The switches in which the request path differs between the default mode and strict mode. They are resolved once, at
-//! startup.
+//! The switches in which the request path differs between the default mode and strict mode, which reproduces Knative.
+//! They are resolved once, at startup.
 
 use crate::options::Options;
 use http_proxy::message::forwarded::RepeatedHost;
@@ -10,14 +10,14 @@ use std::time::Duration;
 pub(crate) struct ProxySettings {
     /// Use the fast path for the requests that allow it.
     pub(super) fast_path: bool,
-    /// Take offers from activators, and advertise that in probe responses.
-    pub(super) offers: bool,
+    /// Accept offers (requests that a full sidecar hands back to the activator), and say so in probe responses.
+    pub(super) accept_offers: bool,
     /// Share the queue fairly among clients, and serve the newest request first while clients are giving up.
     pub(super) reorder_queue: bool,
     /// Keep an abandoned request's slot while the app works on the request.
     pub(super) hold_abandoned: bool,
     /// Read the busy lease from response headers.
-    pub(super) leases: bool,
+    pub(super) read_lease_header: bool,
     /// Report our own errors to gRPC clients as a gRPC status.
     pub(super) grpc_errors: bool,
     /// Send a close frame when we end a WebSocket.
@@ -51,10 +51,10 @@ impl ProxySettings {
         let strict = compat == Compat::Strict;
         ProxySettings {
             fast_path: !strict && !options.hold_slot && observer.supports_fast_path(),
-            offers: !strict,
+            accept_offers: !strict,
             reorder_queue: !strict,
             hold_abandoned: !strict,
-            leases: !strict,
+            read_lease_header: !strict,
             grpc_errors: !strict,
             websocket_close_frame: !strict,
             probe_version_after_close: !strict,

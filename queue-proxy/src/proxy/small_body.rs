@@ -17,8 +17,12 @@ pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> 
     if request.upload.is_none() || ctx.sidecar.limiter.is_none() || !ctx.sidecar.settings.await_small_bodies {
         return false;
     }
-    // The activator has already waited for an offer's body, and a request is refused at once if descriptors are scarce.
-    if ctx.offer.is_some() || ctx.downstream.fds_scarce {
+    // An activator has already waited for the body of a request that it offers.
+    if ctx.offer.is_some() {
+        return false;
+    }
+    // Admission refuses the request anyway while file descriptors are scarce.
+    if ctx.downstream.fds_scarce {
         return false;
     }
     // With `Expect`, the app decides whether the body is sent.
@@ -29,9 +33,11 @@ pub(super) fn is_awaited(ctx: &RequestContext<'_>, request: &InboundRequest) -> 
     request.body.size_hint().upper().is_some_and(|bytes| bytes <= PREFIX_BYTES_MAX as u64)
 }
 
-/// Reads the body into a buffer. If there is no memory for the buffer, the request goes on unbuffered.
+/// Reads the body into a buffer, and replaces `request.body` with a body that replays the buffer. If there is no memory
+/// for the buffer, the request goes on unbuffered.
 pub(super) async fn wait(ctx: &mut RequestContext<'_>, request: &mut InboundRequest) -> Result<(), Rejection> {
     let body = std::mem::replace(&mut request.body, Body::empty());
+    // Only an empty body gets no buffer.
     let Some(body) = ReplayBody::for_retry(body, PREFIX_BYTES_MAX) else { return Ok(()) };
     let filled = ctx.within_deadlines(poll_fn(|cx| body.poll_fill(cx))).await?;
     filled.map_err(|_| ReasonCode::Malformed)?;

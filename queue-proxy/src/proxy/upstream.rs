@@ -29,6 +29,7 @@ pub(super) fn send(ctx: &mut RequestContext<'_>, request: InboundRequest) -> imp
     let InboundRequest { arrived, head, is_uncounted: _, flags, mut parts, body, upload, interim } = request;
     ctx.telemetry.at_app(&mut parts.headers, ctx.moment);
     let mut delivery = new_delivery(ctx, &parts, head.idempotent, &body, interim);
+    // The flags date from before the head was rewritten, which removes `Expect` from an activator's offer.
     if flags.have(HeaderFlags::EXPECT) && parts.headers.contains_key(EXPECT) {
         // The body is held back until the app sends `100 Continue`, or until the timeout.
         let timeout = ctx.downstream.worker.wheel().sleep(ctx.sidecar.settings.continue_timeout);
@@ -99,7 +100,7 @@ fn new_delivery(
 
 /// Sends the request from a task of its own, so that the app does not notice if the client disconnects.
 ///
-/// The task keeps the slot until the app responds or a deadline passes, and then hands the slot back with the outcome.
+/// The task keeps the slot until the app responds or a deadline passes, and then returns the slot with the outcome.
 async fn send_detached(
     ctx: &mut RequestContext<'_>,
     request: Request<Body>,
@@ -111,12 +112,12 @@ async fn send_detached(
     let pool = worker.pool().clone();
     let mut slot = std::mem::take(&mut ctx.slot);
     let (mut outcome_sender, outcome_receiver) = oneshot::channel();
-    worker.spawn(ctx.sidecar.closing.track(async move {
+    worker.spawn(ctx.sidecar.connections.track(async move {
         let mut sending = pin!(async {
             tokio::select! {
                 sent = app_exit::send(&sidecar, &pool, request, &mut delivery) => sent.map_err(Rejection::Upstream),
                 reason = deadlines.expired() => Err(reason.into()),
-                () = sidecar.closing.stopping() => Err(ReasonCode::Draining.into()),
+                () = sidecar.connections.stopping() => Err(ReasonCode::Draining.into()),
             }
         });
         let outcome = tokio::select! {
@@ -132,6 +133,7 @@ async fn send_detached(
         };
         let _ = outcome_sender.send((outcome, slot));
     }));
+    // The task ends without an outcome only if it is dropped at shutdown.
     let (outcome, slot) = outcome_receiver.await.map_err(|_| ReasonCode::Draining)?;
     ctx.slot = slot;
     outcome

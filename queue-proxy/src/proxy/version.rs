@@ -1,7 +1,7 @@
 //! Sends a request in an HTTP version that the app speaks.
 //!
-//! Unless the app's protocol is configured, the sidecar learns it, and a request keeps its client's version while there
-//! is no evidence against that. Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
+//! Unless the app's protocol is configured, the sidecar learns it. A request keeps its client's version unless the app
+//! is known not to speak that version. Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
 //!
 //! - Before the first HTTP/2 request, the sidecar probes whether the app speaks HTTP/2.
 //! - While HTTP/1 is unproven, a request in HTTP/1 is a guess. Its body is buffered, so that the request can be sent
@@ -47,6 +47,7 @@ struct Evidence {
     http1: Option<bool>,
     /// Whether the app speaks HTTP/2, or `None` while that is unproven.
     http2: Option<bool>,
+    /// The number of inconclusive probes, counted only up to [`PROBE_BACKOFF_DOUBLINGS_MAX`].
     inconclusive_probes: u32,
     /// The earliest time for another probe after an inconclusive one.
     next_probe: Option<Instant>,
@@ -88,7 +89,8 @@ pub(crate) async fn send(
         pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
     };
     let result = match result {
-        // An HTTP/2 app has replaced an app that spoke HTTP/1.
+        // An HTTP/2 app has replaced an app that spoke HTTP/1. Only a request without a body gets this error, so its
+        // head is enough to send it again.
         Err(SendError::OtherVersion { mut head }) if may_switch_to_http2 => {
             *evidence.lock() = Evidence::http2_only();
             target::in_version(&mut head, Version::HTTP_2);
@@ -98,6 +100,7 @@ pub(crate) async fn send(
     };
 
     let is_unreachable = matches!(result, Err(SendError::NotSent { .. }));
+    // `try_http1` has already recorded what a guess showed, and an upgrade uses HTTP/1 whatever the evidence says.
     let contradicts_evidence = !is_guess && !is_upgrade && is_wrong_version(&result);
     if is_unreachable || contradicts_evidence {
         // The app is gone or has been replaced, and its successor may speak another version.
@@ -120,7 +123,10 @@ fn should_use_http2(configured: AppProtocol, known: &Evidence, is_upgrade: bool,
         AppProtocol::Http1 => Some(false),
         AppProtocol::H2c => Some(true),
         AppProtocol::Auto if came_by_http2 => known.http2,
-        AppProtocol::Auto => Some(known.http1 == Some(false)),
+        AppProtocol::Auto => {
+            let is_http2_only = known.http1 == Some(false);
+            Some(is_http2_only)
+        }
     }
 }
 
@@ -196,6 +202,7 @@ async fn try_http1(
     } else if is_wrong_version(&result) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
         *evidence.lock() = Evidence::http2_only();
         if body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
+            // The app has not processed the request, but the body is no longer wholly in the buffer.
             return Err(SendError::unprocessed());
         }
         target::in_version(&mut parts, Version::HTTP_2);
