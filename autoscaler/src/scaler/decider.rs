@@ -1,8 +1,8 @@
 //! The scaling state of one revision.
 //!
 //! A [`Decider`] takes [`Input`]s. Most of them only update its state: [`load`] adds stats and scrapes to the windows.
-//! A tick or a poke also causes an [`evaluation`], which yields the order. [`restart`] carries the state over from an
-//! earlier autoscaler.
+//! A tick also causes an [`evaluation`], which yields the order. So does a *poke*: a stat that cannot wait for the next
+//! tick, because it shows load at zero or a burst. [`restart`] carries the state over from an earlier autoscaler.
 
 mod evaluation;
 mod load;
@@ -54,7 +54,7 @@ pub(crate) enum Input<'a> {
     Reading(&'a Reading),
     /// What the revision's dependants now need of it.
     Need(&'a Need),
-    /// A tick.
+    /// A request to evaluate now, usually because of a tick.
     Due,
 }
 
@@ -79,10 +79,11 @@ impl Effect {
 pub(crate) struct Evaluated {
     pub(crate) evaluation: Evaluation,
     pub(crate) signals: Option<Arc<SignalsReport>>,
-    /// Whether the minimum that raised the decision came from a learned capacity, and not from a schedule.
+    /// Whether a learned capacity has raised the decision.
     pub(crate) by_capacity: bool,
-    /// The pods that are ordered now; `None` before the first order.
-    pub(crate) ordered: Option<u32>,
+    /// The value of [`Decider::wanted`] after the evaluation.
+    pub(crate) wanted: Option<u32>,
+    /// The order for the platform; `None` while `wanted` is, or if a reconciler has taken the decision.
     pub(crate) order: Option<Order>,
     /// The dependant's need that raised the order, if any.
     pub(crate) kept: Option<KeptReport>,
@@ -105,7 +106,7 @@ pub(crate) struct Target {
 // come first, which keeps them in few cache lines.
 #[repr(C, align(64))]
 pub(crate) struct Decider {
-    /// A number that is unique among all deciders, including removed ones.
+    /// A number that is unique among all deciders, including removed ones. The table of deciders assigns it.
     pub(crate) serial: u64,
     /// The second of the last successful scrape.
     pub(super) last_scrape: Option<Moment>,
@@ -119,6 +120,7 @@ pub(crate) struct Decider {
     pub(crate) reporters: Reporters,
     /// The stable and the panic windows.
     pub(crate) collection: Collection,
+    /// The state that sizes the revision for waiting requests, with the learned request duration and start time.
     pub(crate) backlog: Backlog,
     pub(crate) view: Arc<ServiceView>,
     pub(crate) id: RevisionId,
@@ -138,7 +140,8 @@ pub(crate) struct Decider {
     pub(super) would_doze: bool,
     /// What the dependants need of the revision.
     pub(crate) needs: NeedState,
-    /// The last known pod count after the scale bounds and the dependants' needs, for metrics.
+    /// The last known pod count after the scale bounds and the dependants' needs, for metrics. Unlike
+    /// [`Decider::wanted`], it can be 0 while the last pod is retained.
     pub(crate) requested: Option<i32>,
     pub(crate) path: Path,
     pub(crate) history: History,
@@ -202,7 +205,8 @@ impl Decider {
             view,
             id,
         };
-        // A revision with an initial scale keeps one pod for a stable window anyway, so that pod needs no hold.
+        // Pods that already exist are held until their stats arrive. A revision with an initial scale keeps one pod
+        // for a stable window anyway, so a single pod needs no hold.
         let pods = ready + starting(&decider.view);
         let needs_hold = pods > 1 || decider.view.spec.scale.initial_scale == 0;
         if needs_hold && !is_dozing {
@@ -239,11 +243,12 @@ impl Decider {
         Effect::Updated
     }
 
-    /// Applies a stat like [`Decider::apply`], but finds its reporter faster. `stat` and `reporter` belong to a row
-    /// that a gRPC stream keeps between batches, and are updated for the next lookup.
+    /// Applies a stat that is not urgent like [`Decider::apply`], but finds its reporter faster. A gRPC stream keeps
+    /// `stat` and the index `reporter` between batches, as a *row*. Both are updated to speed up the next lookup.
     pub(crate) fn apply_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) -> Effect {
         self.record_row(at, stat, reporter, now);
-        if self.is_poked_by(stat.average_concurrency, false) {
+        let urgent = false;
+        if self.is_poked_by(stat.average_concurrency, urgent) {
             return Effect::Decided(self.evaluate(now).into());
         }
         Effect::Updated
@@ -293,6 +298,7 @@ impl Decider {
     }
 
     fn set_signals(&mut self, spec: Option<&Arc<SignalSpec>>, now: Moment) {
+        // Strict mode has no signals.
         let spec = if self.compat == Compat::Better { spec } else { None };
         match (&mut self.signals, spec) {
             (Some(signals), Some(spec)) => signals.configure(spec.clone(), now),
@@ -310,7 +316,8 @@ impl Decider {
 
     /// Returns the pod count of the last order, including the pods that dependants need.
     pub(crate) fn wanted(&self) -> Option<u32> {
-        self.ordered.max(self.needs.kept)
+        let for_dependants = self.needs.kept;
+        self.ordered.max(for_dependants)
     }
 
     /// Returns the state that determines what the revision needs of its dependencies.

@@ -1,15 +1,22 @@
 //! Load that an activator reported ahead of its next regular report.
 //!
-//! The windows count such load at once, and the regular report of the next second leaves it out. Twenty requests that
-//! keep waiting are therefore stored as `20 0 20` over three seconds. `why` moves the early load to the second that it
-//! belongs to, and shows `0 20 20`, which has the same sum.
+//! The windows count such load at once, and the regular report of the next second leaves it out. For display, `why`
+//! moves the early load to that next second, which keeps the sum. If twenty requests arrive in second 1 and keep
+//! waiting, the samples are:
+//!
+//! | Second | 1 | 2 | 3 |
+//! | --- | --- | --- | --- |
+//! | In the windows | 20 | 0 | 20 |
+//! | Shown by `why` | 0 | 20 | 20 |
 
 use model::moment::Moment;
 use model::revision::Metric;
 use model::stat::Stat;
 
 /// How long early reports are kept: the span of the sparkline in `why`.
-const SECONDS_MAX: usize = 60;
+const AGE_MAX_SECONDS: u64 = 60;
+/// The most reports that are kept: one for each age from 0 to [`AGE_MAX_SECONDS`].
+const REPORTS_MAX: usize = AGE_MAX_SECONDS as usize + 1;
 
 /// The recent early reports, summed by second.
 #[derive(Clone, Debug, Default)]
@@ -33,13 +40,13 @@ impl EarlyReports {
         };
         if let Some(report) = self.reports.iter_mut().find(|report| report.second == second) {
             report.load += load;
-        } else if self.reports.len() <= SECONDS_MAX {
+        } else if self.reports.len() < REPORTS_MAX {
             self.reports.push(EarlyReport { second, load });
         }
     }
 
     pub(crate) fn expire(&mut self, now: Moment) {
-        self.reports.retain(|report| report.second.abs_diff(now.unix_seconds()) <= SECONDS_MAX as u64);
+        self.reports.retain(|report| report.second.abs_diff(now.unix_seconds()) <= AGE_MAX_SECONDS);
         self.reports.shrink_to_fit();
     }
 
@@ -50,13 +57,16 @@ impl EarlyReports {
     /// Moves each early load to the following second, if that second has a sample yet. `samples` has one entry per
     /// second, and ends with the second of `now`.
     pub(crate) fn correct(&self, mut samples: Vec<Option<f64>>, now: Moment) -> Vec<Option<f64>> {
+        let index_of_now = samples.len() as i64 - 1;
         for report in &self.reports {
             let age = now.unix_seconds() - report.second;
-            let Ok(following) = usize::try_from(samples.len() as i64 - age) else { continue };
-            let Some(Some(following_sample)) = samples.get_mut(following) else { continue };
-            *following_sample += report.load;
-            if let Some(Some(early_sample)) = samples[..following].last_mut() {
-                *early_sample -= report.load;
+            let index_of_report = index_of_now - age;
+            let Ok(next_index) = usize::try_from(index_of_report + 1) else { continue };
+            let Some(Some(next_sample)) = samples.get_mut(next_index) else { continue };
+            *next_sample += report.load;
+            // The report's own second may lie just before the first sample.
+            if let Some(Some(report_sample)) = samples[..next_index].last_mut() {
+                *report_sample -= report.load;
             }
         }
         samples

@@ -1,7 +1,11 @@
 //! One evaluation of a revision.
 //!
-//! [`policy::scaling::evaluate`] calculates the pod count for the revision's own demand. The decider then adds the pods
-//! that dependants need, decides whether the last pod dozes, records the decision in its history and builds the order.
+//! The pod count passes through three stages:
+//!
+//! 1. [`policy::scaling::evaluate`] makes a *decision* from the load, and applies the scale bounds and the rules for
+//!    scaling to zero. The result is the *verdict*.
+//! 2. The verdict updates [`Decider::ordered`], the pods for the revision's *own demand*.
+//! 3. A dependant's need may raise that count. The result is [`Decider::wanted`], which the order carries.
 
 use super::load::SCRAPE_VALID_FOR;
 use super::{Decider, Evaluated, path_name, ready, starting};
@@ -23,6 +27,32 @@ use runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// What the scaling policy has calculated for the revision's own demand.
+struct Calculation {
+    evaluation: Evaluation,
+    /// The signals' demand, if the revision has signals.
+    demand: Option<Demand>,
+    /// Whether the minimum pod count that the policy was given came from a learned capacity, and not from a schedule.
+    is_floor_from_capacity: bool,
+}
+
+impl Calculation {
+    /// Whether a learned capacity has raised the decision. The policy records a minimum that has acted as
+    /// [`LimitKind::Override`], whatever its source.
+    fn is_raised_by_capacity(&self) -> bool {
+        let Ok(decision) = &self.evaluation.decision else { return false };
+        self.is_floor_from_capacity && decision.why.steps.contains(LimitKind::Override)
+    }
+
+    fn signals_report(&self) -> Option<Arc<SignalsReport>> {
+        let mut report = SignalsReport::of(self.demand.as_ref()?);
+        if self.is_floor_from_capacity {
+            report.attribute_floor_to_capacity();
+        }
+        Some(Arc::new(report))
+    }
+}
+
 impl Decider {
     /// Evaluates the revision. An unchanged order is repeated on purpose, in case the previous one was lost.
     pub(super) fn evaluate(&mut self, now: Moment) -> Evaluated {
@@ -32,65 +62,57 @@ impl Decider {
         }
         self.early.expire(now);
 
-        // The policy takes a single minimum pod count, so diagnostics must be told where it came from.
-        let scheduled_floor = self.scheduled_floor(now);
-        let capacity_floor = self.capacity_floor(now);
-        let (evaluation, demand) = self.calculate(scheduled_floor.max(capacity_floor), now);
+        let calculation = self.calculate(now);
+        let by_capacity = calculation.is_raised_by_capacity();
+        let signals = calculation.signals_report();
+        let Calculation { evaluation, demand, .. } = calculation;
         let Evaluation { decision, verdict } = &evaluation;
-        let is_capacity_floor = capacity_floor > scheduled_floor;
-        let by_capacity =
-            is_capacity_floor && decision.as_ref().is_ok_and(|made| made.why.steps.contains(LimitKind::Override));
-        let signals = demand.as_ref().map(|demand| report_signals(demand, is_capacity_floor));
 
-        let kept = self.apply_verdict(verdict, demand.as_ref());
-        self.update_doze(verdict, now);
-        let doze = self.would_doze && self.needs.need.allows_doze() && kept.is_none();
-        let ordered = self.wanted();
+        let kept_for_dependant = self.apply_verdict(verdict, demand.as_ref());
+        self.retain_pod_if_dozing(verdict, now);
+        let dozes = self.would_doze && self.needs.need.allows_doze() && kept_for_dependant.is_none();
+        let wanted = self.wanted();
 
         let new = NewDecision {
             at: now,
             decision,
             verdict,
-            ordered,
+            ordered: wanted,
             signals: signals.as_ref(),
-            kept: kept.as_ref(),
+            kept: kept_for_dependant.as_ref(),
             by_capacity,
         };
-        // A pod that would doze but does not is being kept awake by a dependant.
-        let reason = if doze {
-            DOZE.name
-        } else if kept.is_some() || self.would_doze {
-            needs::RULE
-        } else {
-            short_reason(&new, demand.as_ref())
-        };
+        let reason = self.reason(&new, demand.as_ref(), dozes);
         let history_bytes_before = self.history.bytes();
         let has_changed = self.history.add(&new);
         if has_changed {
-            tracing::info!(revision = %self.id, wanted = ordered, path = path_name(self.path), reason, "decided");
+            tracing::info!(revision = %self.id, wanted, path = path_name(self.path), reason, "decided");
         }
-        self.note_use(ordered > Some(0) && !doze, signals.as_deref(), reason, now);
+        let is_awake = wanted.is_some_and(|pods| pods > 0) && !dozes;
+        self.note_wake_and_use(is_awake, signals.as_deref(), reason, now);
 
-        let order = ordered.map(|wanted| self.order(wanted, reason, doze, now));
-        if let Some(evaluations) = &self.evaluations {
-            evaluations.send_replace(());
+        let order = wanted.map(|wanted| self.order(wanted, reason, dozes, now));
+        if let Some(keda_streams) = &self.evaluations {
+            keda_streams.send_replace(());
         }
         Evaluated {
             evaluation,
             signals,
             by_capacity,
-            ordered,
+            wanted,
             order,
-            kept,
+            kept: kept_for_dependant,
             concerns_dependencies: state_before.is_some_and(|before| before != self.state_as_dependant()),
             history_bytes_before,
             history_bytes_after: self.history.bytes(),
         }
     }
 
-    /// Loads the memory that [`Decider::evaluate`] reads into the CPU cache. The result has no meaning.
+    /// Loads the memory that [`Decider::evaluate`] reads into the CPU cache, by reading a value from each allocation.
+    /// The result combines those values only so that the compiler keeps the reads.
     pub(crate) fn prefetch_evaluation(&self, now: Moment) -> u64 {
-        self.prefetch(now, Some(0)) ^ u64::from(self.view.over_limit) ^ self.history.prefetch()
+        let first_reporter = Some(0);
+        self.prefetch(now, first_reporter) ^ u64::from(self.view.over_limit) ^ self.history.prefetch()
     }
 
     /// Returns the highest minimum pod count among the schedules that are active.
@@ -98,7 +120,8 @@ impl Decider {
         self.schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(now))).max()
     }
 
-    /// Returns the minimum pod count that follows from a learned capacity.
+    /// Returns the minimum pod count that follows from a learned capacity. Forgets the capacity if the revision's
+    /// settings no longer call for it.
     fn capacity_floor(&mut self, now: Moment) -> Option<i32> {
         if self.capacity.is_some() && !self.watches_capacity() {
             self.capacity = None;
@@ -106,14 +129,19 @@ impl Decider {
         self.capacity.as_mut()?.floor(&self.view.spec, ready(&self.view), now)
     }
 
-    /// Runs the scaling policy. Also returns the signals' demand, if the revision has signals.
-    fn calculate(&mut self, floor: Option<i32>, now: Moment) -> (Evaluation, Option<Demand>) {
+    /// Runs the scaling policy, which advances the windows, panic mode and the state of scaling to zero.
+    fn calculate(&mut self, now: Moment) -> Calculation {
+        // The policy takes a single minimum pod count, so the higher one applies. `None` is lower than any count.
+        let scheduled_floor = self.scheduled_floor(now);
+        let capacity_floor = self.capacity_floor(now);
+        let is_floor_from_capacity = capacity_floor > scheduled_floor;
+
         let view = &self.view;
         let inputs = ScaleInputs {
             ready: ready(view),
             starting: starting(view),
             pods: !view.pods.is_empty(),
-            floor,
+            floor: scheduled_floor.max(capacity_floor),
             in_path_for: (view.path == Path::Activator).then(|| now.since(view.path_since)),
         };
         let state = ScalerState {
@@ -124,11 +152,12 @@ impl Decider {
             zero: &mut self.zero,
         };
         let Some(signals) = &mut self.signals else {
-            return (evaluate::evaluate(&view.spec, &inputs, state, self.compat, now), None);
+            let evaluation = evaluate::evaluate(&view.spec, &inputs, state, self.compat, now);
+            return Calculation { evaluation, demand: None, is_floor_from_capacity };
         };
         let (evaluation, demand) =
             evaluate_with_signals(&view.spec, &inputs, state, signals, self.ordered, &self.needs, now);
-        (evaluation, Some(demand))
+        Calculation { evaluation, demand: Some(demand), is_floor_from_capacity }
     }
 
     /// Stores the verdict's pod count and path, and adds the pods that dependants need. Returns the need that raised
@@ -137,30 +166,47 @@ impl Decider {
         if let Some(pods) = verdict.order {
             self.ordered = Some(pods);
         }
-        self.needs.keep(&self.view, &mut self.ordered, demand.map(|demand| demand.pods));
-        let kept = KeptReport::of(&self.needs, self.ordered);
-        let requested = kept.as_ref().map_or(verdict.want, |kept| kept.to);
-        if requested >= 0 {
-            self.requested = Some(requested);
+        // `keep` sets the dependants' pod count. If the revision is needed before it has an order or a pod, `keep` also
+        // sets its own demand to zero.
+        let pods_for_signals = demand.map(|demand| demand.pods);
+        self.needs.keep(&self.view, &mut self.ordered, pods_for_signals);
+        let kept_for_dependant = KeptReport::of(&self.needs, self.ordered);
+
+        let pods_for_metrics = kept_for_dependant.as_ref().map_or(verdict.want, |kept| kept.to);
+        let is_known = pods_for_metrics >= 0;
+        if is_known {
+            self.requested = Some(pods_for_metrics);
         }
         self.path = verdict.path;
         self.decisions += 1;
-        kept
+        kept_for_dependant
     }
 
-    /// Decides whether the revision's own demand lets its last pod doze.
-    fn update_doze(&mut self, verdict: &ZeroVerdict, now: Moment) {
+    /// Sets [`Decider::would_doze`], and counts a pod that would doze as the revision's own demand.
+    fn retain_pod_if_dozing(&mut self, verdict: &ZeroVerdict, now: Moment) {
         // A pod that was idle before its first stats arrived has never been ordered, but may doze all the same.
         let has_unordered_pod = self.ordered.is_none() && ready(&self.view) > 0;
-        let retained = if has_unordered_pod { Some(1) } else { self.ordered };
-        self.would_doze = doze::is_due(&self.view.spec, &self.zero, verdict, retained, now);
+        let own_pods = if has_unordered_pod { Some(1) } else { self.ordered };
+        self.would_doze = doze::is_due(&self.view.spec, &self.zero, verdict, own_pods, now);
         if self.would_doze {
-            self.ordered = retained;
+            self.ordered = own_pods;
         }
     }
 
+    /// Returns the reason for an order in a few words, for the log and the platform.
+    fn reason(&self, new: &NewDecision<'_>, demand: Option<&Demand>, dozes: bool) -> &'static str {
+        if dozes {
+            return DOZE.name;
+        }
+        // A pod that would doze but does not is being kept awake by a dependant.
+        if new.kept.is_some() || self.would_doze {
+            return needs::RULE;
+        }
+        own_demand_reason(new, demand)
+    }
+
     /// Records for diagnostics what has woken the revision, and whether a dependant or a trigger is using it.
-    fn note_use(&mut self, is_awake: bool, signals: Option<&SignalsReport>, rule: &'static str, now: Moment) {
+    fn note_wake_and_use(&mut self, is_awake: bool, signals: Option<&SignalsReport>, rule: &'static str, now: Moment) {
         let need = &self.needs.need;
         let has_requests = !self.is_worker() && self.was_used_within(SCRAPE_VALID_FOR, now);
         self.wakes.note_decision(&self.id, is_awake, &Causes { has_requests, need, signals, rule }, now);
@@ -174,15 +220,16 @@ impl Decider {
         self.last_used.is_some_and(|at| now.since(at) < span)
     }
 
-    fn order(&self, wanted: u32, reason: &'static str, doze: bool, now: Moment) -> Order {
+    fn order(&self, wanted: u32, reason: &'static str, dozes: bool, now: Moment) -> Order {
+        let own_pods = self.ordered.unwrap_or(wanted);
         Order {
             revision: self.id.clone(),
             wanted,
-            for_needs: wanted - self.ordered.unwrap_or(wanted),
+            for_needs: wanted - own_pods,
             path: self.path,
             reason,
             go_first: self.pods_to_remove_first(wanted, now),
-            doze,
+            doze: dozes,
             is_used: self.was_used_within(self.view.spec.windows.stable, now),
             profile: self.backlog.profile(),
         }
@@ -199,16 +246,8 @@ impl Decider {
     }
 }
 
-fn report_signals(demand: &Demand, is_capacity_floor: bool) -> Arc<SignalsReport> {
-    let mut report = SignalsReport::of(demand);
-    if is_capacity_floor {
-        report.attribute_floor_to_capacity();
-    }
-    Arc::new(report)
-}
-
-/// Returns the reason for a decision in a few words, for the log and the order. The limit that acted last names it.
-fn short_reason(new: &NewDecision<'_>, demand: Option<&Demand>) -> &'static str {
+/// Returns the reason for the revision's own demand: the limit that acted last, or else the kind of decision.
+fn own_demand_reason(new: &NewDecision<'_>, demand: Option<&Demand>) -> &'static str {
     let decision = match new.decision {
         Ok(decision) => decision,
         Err(undecided) => return undecided.as_str(),

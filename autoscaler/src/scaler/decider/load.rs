@@ -18,15 +18,17 @@ pub(super) const SCRAPE_VALID_FOR: Duration = Duration::from_secs(3);
 impl Decider {
     /// Adds a pushed stat to the windows.
     pub(super) fn record_stat(&mut self, at: Moment, stat: &Stat, urgent: bool, now: Moment) {
-        let sender = self.find_reporter(&stat.pod_name, None, now);
+        let index_hint = None;
+        let sender = self.note_push(&stat.pod_name, index_hint, now);
         self.record_from(sender, at, stat, urgent);
     }
 
     /// Adds a pushed stat to the windows, and makes the next lookup of its reporter cheap: `reporter` gets the
     /// reporter's index, and `stat` gets the interned name, which compares by pointer.
     pub(super) fn record_row(&mut self, at: Moment, stat: &mut Stat, reporter: &mut Option<u32>, now: Moment) {
-        let sender = self.find_reporter(&stat.pod_name, *reporter, now);
-        self.record_from(sender, at, stat, false);
+        let sender = self.note_push(&stat.pod_name, *reporter, now);
+        let urgent = false;
+        self.record_from(sender, at, stat, urgent);
         *reporter = sender.place();
         if let Some(name) = self.reporters.name(&sender)
             && !Arc::ptr_eq(name, &stat.pod_name)
@@ -40,7 +42,9 @@ impl Decider {
         self.collection.touch(at) ^ self.reporters.touch(reporter)
     }
 
-    fn find_reporter(&mut self, name: &PodName, index_hint: Option<u32>, now: Moment) -> Heard {
+    /// Records that the pod or activator `name` has pushed a stat, and returns its entry among the reporters. A new
+    /// sender counts as a pod if the view lists it.
+    fn note_push(&mut self, name: &PodName, index_hint: Option<u32>, now: Moment) -> Heard {
         self.reporters.hear(name, index_hint, now, || {
             let pod = self.view.pods.iter().find(|pod| pod.name == *name)?;
             Some(pod.name.clone())
@@ -49,7 +53,8 @@ impl Decider {
 
     fn record_from(&mut self, sender: Heard, at: Moment, stat: &Stat, urgent: bool) {
         // A pod's first push may cover a second that a scrape has already counted.
-        if sender.begins && self.last_scrape == Some(at.truncated_to_second()) {
+        let is_first_push = sender.begins;
+        if is_first_push && self.last_scrape == Some(at.truncated_to_second()) {
             return;
         }
         let recorded = match self.compat {
@@ -61,7 +66,8 @@ impl Decider {
                 self.early.add(at, stat, self.view.spec.scale.metric);
                 self.backlog.burst_reported = Some(at.unix_seconds());
             } else if self.compat == Compat::Better && self.reporters.is_pod(&sender) {
-                self.backlog.pod_reported(stat, &self.view.spec, 1);
+                let pods_covered = 1;
+                self.backlog.pod_reported(stat, &self.view.spec, pods_covered);
             }
         }
         self.note_stat(recorded, at, stat);
@@ -87,9 +93,9 @@ impl Decider {
     pub(crate) fn is_outgrown_by(&self, stat: &Stat) -> bool {
         let scale = &self.view.spec.scale;
         let carried = if ready(&self.view) == 0 { 0.0 } else { f64::from(self.status.desired) * scale.target };
-        self.compat == Compat::Better
-            && scale.metric == Metric::Concurrency
-            && stat.average_concurrency > carried.max(0.0)
+        // An unknown desired count is -1, and carries no load.
+        let exceeds_carried = stat.average_concurrency > carried.max(0.0);
+        self.compat == Compat::Better && scale.metric == Metric::Concurrency && exceeds_carried
     }
 
     /// Returns the ready pods that must be scraped, if there are any.
@@ -130,10 +136,12 @@ impl Decider {
         }
     }
 
-    /// Adds an estimate to the windows for each reporter whose stat is late, unless a recent scrape covers it.
+    /// Adds an estimate to the windows for each reporter whose stat is late, unless a recent scrape covers the
+    /// reporter.
     pub(super) fn fill_in_late_stats(&mut self, now: Moment) {
         let has_recent_scrape = self.last_scrape.is_some_and(|scraped| now.since(scraped) < SCRAPE_VALID_FOR);
         self.reporters.fill(now, &mut self.collection, |reporter| {
+            // A scrape covers only pods, and no activator.
             has_recent_scrape && self.view.pods.iter().any(|pod| *pod.name == *reporter)
         });
     }

@@ -32,6 +32,7 @@ impl Decider {
         self.zero = ZeroState::restore(saved.activity, saved.path, self.compat);
         self.path = saved.path;
         if usable == Use::Activity {
+            // The load and the last decision are too old.
             return;
         }
         saved.load.put_into(&mut self.collection, saved.at, now);
@@ -53,10 +54,11 @@ impl Decider {
         self.zero = ZeroState::restore(takeover.activity, takeover.path, self.compat);
         self.path = takeover.path;
         self.ordered = Some(takeover.replicas);
-        // The pods are held by entering panic mode, which never scales down. Knative does the same for two or more
-        // ready pods.
-        let held = takeover.held();
-        let memory = SavedMemory { panic_since: (held > 0).then_some(now), max_panic_pods: held, ..Default::default() };
+        // The existing pods are kept by entering panic mode, which never scales down. Knative does the same for two or
+        // more ready pods.
+        let held_pods = takeover.held();
+        let panic_since = if held_pods > 0 { Some(now) } else { None };
+        let memory = SavedMemory { panic_since, max_panic_pods: held_pods, ..Default::default() };
         self.memory = Memory::restore(self.view.spec.scale.scale_down_delay, &memory, self.compat);
         if self.compat == Compat::Better {
             self.status = takeover.decision(ready(&self.view));

@@ -1,4 +1,11 @@
 //! The recorded form of a decision (inputs, limits and order), and the comparison of two decisions.
+//!
+//! The fields are named as in the stored format. The pod count passes through them in this order:
+//!
+//! 1. `wish_stable` and `wish_panic` are the pods that each window's load needs.
+//! 2. `desired` is the count after the decision's `limits`.
+//! 3. `want` is the count after the scale `bounds`.
+//! 4. `ordered` is the count that the platform is told. It includes retained pods and those that dependants need.
 
 use super::number::Number;
 use crate::scaler::decider::Evaluated;
@@ -17,7 +24,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decided {
-    /// The decision on request load; `None` if none was possible.
+    /// The whole decision on request load, from its inputs to `desired`; `None` if no decision was possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wish: Option<LoadDecision>,
     /// Why no decision was possible.
@@ -51,7 +58,7 @@ pub struct Decided {
     pub(crate) doze: bool,
 }
 
-/// A decision without its load figures, for detecting repeats.
+/// A [`Decided`] without its load figures, for detecting repeats.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     ordered: Option<u32>,
@@ -103,15 +110,17 @@ pub struct Difference {
 
 impl Decided {
     pub(crate) fn of(evaluated: &Evaluated) -> Decided {
-        let Evaluated { evaluation: Evaluation { decision, verdict }, signals, ordered, order, kept, .. } = evaluated;
+        let Evaluated { evaluation: Evaluation { decision, verdict }, signals, wanted, order, kept, .. } = evaluated;
+        // A learned capacity acts only among the decision's limits, never among the bounds.
+        let bounds_by_capacity = false;
         Decided {
             wish: decision.as_ref().ok().map(|decision| LoadDecision::of(decision, evaluated.by_capacity)),
             undecided: decision.as_ref().err().map(|why| why.as_str().to_owned()),
             signals: signals.clone(),
-            bounds: limits(&verdict.steps, false),
+            bounds: limits(&verdict.steps, bounds_by_capacity),
             want: verdict.want,
             needs: kept.clone(),
-            ordered: *ordered,
+            ordered: *wanted,
             direct: verdict.path == Path::Direct,
             activators: verdict.activators,
             changed: verdict.changed,
@@ -133,47 +142,49 @@ impl Decided {
             want: self.want,
             direct: self.direct,
             doze: self.doze,
-            in_panic: self.wish.as_ref().is_some_and(|wish| wish.in_panic),
+            in_panic: self.wish.as_ref().is_some_and(|load| load.in_panic),
             undecided: self.undecided.clone(),
             signal_states: sources.map(|source| source.state.clone()).collect(),
             needs: self.needs.as_ref().map(KeptReport::phrase),
         }
     }
 
-    /// Compares this recorded decision with the replayed one, `now`. Returns the first field that differs, in the order
-    /// of evaluation.
-    pub fn difference(&self, now: &Decided) -> Option<Difference> {
-        if self == now {
+    /// Compares this recorded decision with the replayed one. Returns the first field that differs, in the order of
+    /// evaluation.
+    pub fn difference(&self, replayed: &Decided) -> Option<Difference> {
+        if self == replayed {
             return None;
         }
-        let mut pairs = self.fields(now).into_iter().zip(now.fields(self));
+        let recorded_fields = self.fields(replayed);
+        let replayed_fields = replayed.fields(self);
+        let mut pairs = recorded_fields.into_iter().zip(replayed_fields);
         let (recorded, replayed) = pairs.find(|(recorded, replayed)| recorded.value != replayed.value)?;
         Some(Difference { what: recorded.name, recorded: recorded.value, now: replayed.value })
     }
 
-    /// Lists the fields in the order of evaluation, for a comparison with `other`. Without a decision on load, that
-    /// decision's numbers are NaN and its counts are -1.
+    /// Lists the fields in the order of evaluation. The signals take several lines to describe, so their field shows
+    /// only the first line that `other` lacks. Without a decision on load, its numbers are NaN and its counts are -1.
     fn fields(&self, other: &Decided) -> Vec<Field> {
-        let wish = self.wish.as_ref();
+        let load = self.wish.as_ref();
         let signals = self.signals.as_deref();
         vec![
             Field::text("undecided", self.undecided.as_deref().unwrap_or("no")),
-            Field::number("stable", wish.map(|wish| wish.stable)),
-            Field::number("panic", wish.map(|wish| wish.panic)),
-            Field::count("ready", wish.map(|wish| wish.ready)),
-            Field::count("starting", wish.map(|wish| wish.starting)),
-            Field::number("target", wish.map(|wish| wish.target)),
-            Field::number("wish_stable", wish.map(|wish| wish.wish_stable)),
-            Field::number("wish_panic", wish.map(|wish| wish.wish_panic)),
-            Field::number("ratio", wish.map(|wish| wish.ratio)),
-            Field::debug("in_panic", wish.is_some_and(|wish| wish.in_panic)),
-            Field::debug("by_panic_window", wish.is_some_and(|wish| wish.by_panic_window)),
-            Field::limits("limits", wish.map_or(&[], |wish| &wish.limits)),
-            Field::count("max_panic_pods", wish.map(|wish| wish.max_panic_pods)),
+            Field::number("stable", load.map(|load| load.stable)),
+            Field::number("panic", load.map(|load| load.panic)),
+            Field::count("ready", load.map(|load| load.ready)),
+            Field::count("starting", load.map(|load| load.starting)),
+            Field::number("target", load.map(|load| load.target)),
+            Field::number("wish_stable", load.map(|load| load.wish_stable)),
+            Field::number("wish_panic", load.map(|load| load.wish_panic)),
+            Field::number("ratio", load.map(|load| load.ratio)),
+            Field::debug("in_panic", load.is_some_and(|load| load.in_panic)),
+            Field::debug("by_panic_window", load.is_some_and(|load| load.by_panic_window)),
+            Field::limits("limits", load.map_or(&[], |load| &load.limits)),
+            Field::count("max_panic_pods", load.map(|load| load.max_panic_pods)),
             Field::text("signals", self.first_signal_line_not_in(other).unwrap_or_default()),
             Field::limits("signal_limits", &self.signal_limits()),
-            Field::count("desired", wish.map(|wish| wish.desired)),
-            Field::debug("excess_burst_capacity", wish.map(|wish| wish.excess_burst_capacity)),
+            Field::count("desired", load.map(|load| load.desired)),
+            Field::debug("excess_burst_capacity", load.map(|load| load.excess_burst_capacity)),
             Field::limits("bounds", &self.bounds),
             Field::debug("want", self.want),
             Field::text("needs", self.needs.as_ref().map_or("no".to_owned(), KeptReport::phrase)),
