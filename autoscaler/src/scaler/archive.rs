@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// The two files, and what the last save wrote to each.
+/// The two files, and what the previous save wrote to each.
 #[derive(Debug)]
 pub struct Archive {
     history: Journal,
@@ -31,14 +31,14 @@ impl Archive {
     }
 
     /// Loads both files into `autoscaler`, which must not have had a snapshot yet. An invalid file is logged and
-    /// ignored. Returns the number of histories, if their file could be read.
+    /// ignored. Returns the number of histories, if the history file could be read.
     pub fn restore(&self, autoscaler: &Autoscaler) -> Option<usize> {
         load(self.profiles.path(), "profiles", |file| autoscaler.read_profiles(file));
         load(self.history.path(), "history", |file| autoscaler.read_history(BufReader::new(file), clock::now()))
     }
 
-    /// Writes what has changed, and blocks meanwhile. The last save rewrites both files, so that the history also
-    /// shows how long each revision's newest decision has lasted.
+    /// Writes what has changed, and blocks meanwhile. `is_last` marks the save at shutdown, which rewrites both files,
+    /// so that the history also shows how long each revision's newest decision has lasted.
     ///
     /// # Errors
     /// If a file cannot be written. The next save then rewrites that file.
@@ -67,8 +67,8 @@ fn load<T>(path: &Path, kind: &str, read: impl FnOnce(File) -> io::Result<T>) ->
 }
 
 impl Autoscaler {
-    /// Writes all histories or only their changes, and updates `written` to match. A record that has only lasted
-    /// longer does not count as a change.
+    /// Writes all histories or only their changes, and updates `written` to match. A repeated decision only
+    /// extends the newest record, which does not count as a change.
     pub(crate) fn write_histories(&self, extent: Extent, written: &mut Written, to: &mut dyn Write) -> io::Result<()> {
         if extent == Extent::Whole {
             written.clear();
@@ -81,6 +81,7 @@ impl Autoscaler {
         drop(deciders);
 
         for (id, _) in removed {
+            // A line without records removes the revision's history.
             file::write_line(to, &id, &[])?;
         }
         for batch in ids.chunks(COPY_BATCH) {

@@ -44,7 +44,7 @@ impl Journal {
     }
 
     /// Appends the changes if `extent` and the file allow that, and otherwise rewrites the file. `write` produces the
-    /// content for the extent that it is given, and may be called once for each extent.
+    /// content for the extent that it is given. If the changes turn out too large, it is called again for the whole.
     pub(crate) fn save(
         &mut self,
         extent: Extent,
@@ -65,8 +65,9 @@ impl Journal {
             }
         }
         replace(&self.path, &with_suffix(&self.path, ".new"), |to| write(Extent::Whole, to))?;
-        let file = fs::metadata(&self.path)?;
-        self.written = Some(Written { inode: file.ino(), bytes: file.len(), bytes_max: 2 * file.len() + SLACK_BYTES });
+        let metadata = fs::metadata(&self.path)?;
+        let bytes = metadata.len();
+        self.written = Some(Written { inode: metadata.ino(), bytes, bytes_max: 2 * bytes + SLACK_BYTES });
         Ok(())
     }
 
@@ -107,6 +108,7 @@ fn write_and_rename(
     write(&mut writer)?;
     writer.into_inner()?.sync_all()?;
     fs::rename(temporary, path)?;
+    // The rename is durable only once the folder is synced.
     File::open(folder_of(path))?.sync_all()
 }
 

@@ -42,7 +42,7 @@ const DELAY_MAX: usize = 1800;
 const VERSION: u32 = 1;
 const PROFILES_SUFFIX: &str = ".profiles";
 
-/// One JSON value of the file.
+/// One JSON value of the file: either all revisions, or only those that have changed.
 #[derive(Serialize, Deserialize)]
 struct Whole {
     version: u32,
@@ -59,7 +59,8 @@ struct Revision {
     /// The concurrency and the arrivals of each second, oldest first.
     seconds: Vec<(f64, f64)>,
     /// The seconds between the newest sample and the save.
-    silent: u32,
+    #[serde(rename = "silent")]
+    silent_seconds: u32,
     panic_since: Option<i64>,
     max_panic_pods: i32,
     after_panic: Option<i32>,
@@ -84,7 +85,7 @@ impl Revision {
         Revision {
             at: at.unix_nanos(),
             seconds: load.seconds.clone(),
-            silent: load.silent,
+            silent_seconds: load.silent,
             panic_since: memory.panic_since.map(Moment::unix_nanos),
             max_panic_pods: memory.max_panic_pods,
             after_panic: memory.after_panic,
@@ -113,7 +114,7 @@ impl Revision {
         let moment = Moment::from_unix_nanos;
         Some(Saved {
             at: moment(self.at),
-            load: SavedLoad { seconds: self.seconds, silent: self.silent },
+            load: SavedLoad { seconds: self.seconds, silent: self.silent_seconds },
             memory: SavedMemory {
                 panic_since: self.panic_since.map(moment),
                 max_panic_pods: self.max_panic_pods,
@@ -134,7 +135,8 @@ impl Revision {
 /// # Errors
 /// If the result exceeds the file's size limit.
 pub fn text(saved: &BTreeMap<RevisionId, Saved>) -> io::Result<String> {
-    text_of(saved.iter().collect(), Vec::new())
+    let removed = Vec::new();
+    text_of(saved.iter().collect(), removed)
 }
 
 fn text_of(saved: Vec<(&RevisionId, &Saved)>, removed: Vec<String>) -> io::Result<String> {
@@ -198,7 +200,7 @@ pub fn read(path: &Path) -> io::Result<BTreeMap<RevisionId, Saved>> {
 /// The state file, and the files of the history and the profiles beside it.
 struct Files {
     state: Journal,
-    /// The state at the last save.
+    /// The state at the previous save.
     written: BTreeMap<RevisionId, Saved>,
     archive: Archive,
 }
@@ -209,6 +211,7 @@ impl Files {
         Files { state: Journal::new(path.to_owned()), written: BTreeMap::new(), archive }
     }
 
+    /// Writes the changes to all three files. `is_last` marks the save at shutdown, which rewrites them.
     fn save(&mut self, autoscaler: &Autoscaler, is_last: bool) -> io::Result<()> {
         let folder = journal::folder_of(self.state.path());
         if !folder.is_dir() {
@@ -249,9 +252,9 @@ async fn save_on_blocking_thread(files: Arc<Mutex<Files>>, autoscaler: Autoscale
 /// Publishes a save's error for the status. Logs only the first failure of a series, and the recovery.
 fn report_save(autoscaler: &Autoscaler, path: &Path, error: Option<io::Error>) {
     let message = error.as_ref().map(|error| format!("cannot save {} (--state): {error}", path.display()));
-    let mut trouble = autoscaler.state_error.lock();
-    let was_failing = trouble.is_some();
-    *trouble = message;
+    let mut state_error = autoscaler.state_error.lock();
+    let was_failing = state_error.is_some();
+    *state_error = message;
     if let Some(error) = error {
         if !was_failing {
             tracing::error!(file = %path.display(), %error, "the state cannot be written; retrying");

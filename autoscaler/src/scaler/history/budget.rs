@@ -37,10 +37,10 @@ impl Budget {
         self.used = total_bytes(&histories);
         if self.used > self.max {
             let sizes = histories.iter().map(|history| history.bytes()).collect();
-            let level = level(sizes, self.max - headroom);
+            let size_limit = size_limit(sizes, self.max - headroom);
             for history in &mut histories {
-                if history.bytes() > level {
-                    history.shrink_to(level);
+                if history.bytes() > size_limit {
+                    history.shrink_to(size_limit);
                 }
             }
             self.used = total_bytes(&histories);
@@ -55,9 +55,9 @@ fn total_bytes(histories: &[&mut History]) -> usize {
 
 /// Returns the size to which the largest histories must be cut, so that the total is within `max`.
 ///
-/// It goes through the histories from the smallest. Each keeps its size as long as that is within an equal share of the
-/// bytes that are left.
-fn level(mut sizes: Vec<usize>, max: usize) -> usize {
+/// The histories are visited from the smallest. Each keeps its size if it fits in an equal share of the bytes that are
+/// left. The first share that is too small is the limit.
+fn size_limit(mut sizes: Vec<usize>, max: usize) -> usize {
     sizes.sort_unstable();
     let mut bytes_left = max;
     let mut histories_left = sizes.len();
@@ -77,11 +77,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_level_caps_only_the_largest_histories() {
-        assert_eq!(level(vec![10, 1, 10], 21), usize::MAX);
-        assert_eq!(level(vec![10, 1, 10], 11), 5);
-        assert_eq!(level(vec![100, 3, 5], 20), 12);
-        assert_eq!(level(vec![4, 4], 0), 0);
-        assert_eq!(level(Vec::new(), 0), usize::MAX);
+    fn the_size_limit_caps_only_the_largest_histories() {
+        assert_eq!(size_limit(vec![10, 1, 10], 21), usize::MAX);
+        assert_eq!(size_limit(vec![10, 1, 10], 11), 5);
+        assert_eq!(size_limit(vec![100, 3, 5], 20), 12);
+        assert_eq!(size_limit(vec![4, 4], 0), 0);
+        assert_eq!(size_limit(Vec::new(), 0), usize::MAX);
     }
 }

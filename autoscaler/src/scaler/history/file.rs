@@ -42,8 +42,8 @@ struct Line {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     needs: BTreeMap<usize, KeptReport>,
     /// The indexes of the records that a learned capacity has raised.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    capacity: BTreeSet<usize>,
+    #[serde(rename = "capacity", default, skip_serializing_if = "BTreeSet::is_empty")]
+    by_capacity: BTreeSet<usize>,
 }
 
 /// A [`Record`] as an array, which keeps the file small. [`Row::record`] names the elements. Times are Unix
@@ -172,19 +172,21 @@ impl Line {
             self.needs.insert(index, kept.clone());
         }
         if record.is_by_capacity() {
-            self.capacity.insert(index);
+            self.by_capacity.insert(index);
         }
     }
 
     /// Replaces the records of `history` from the line's first record on.
     fn apply_to(self, history: &mut History, now: Moment) {
-        let Line { records, mut signals, mut needs, capacity, .. } = self;
-        history.truncate(records.first().map_or(Moment::MIN, Row::at));
+        let Line { records, mut signals, mut needs, by_capacity, .. } = self;
+        // A line without records replaces the whole history.
+        let replaced_from = records.first().map_or(Moment::MIN, Row::at);
+        history.truncate(replaced_from);
         let mut previous_end = history.newest_first().next().map_or(Moment::MIN, |record| record.last);
         for (index, row) in records.into_iter().enumerate() {
             let signals = signals.remove(&index);
             let kept = needs.remove(&index);
-            let Some(record) = row.record(signals, kept, capacity.contains(&index)) else { continue };
+            let Some(record) = row.record(signals, kept, by_capacity.contains(&index)) else { continue };
             let is_in_order = record.at >= previous_end;
             let is_in_future = record.last > now + FUTURE_MAX;
             let has_expired = now.since(record.last) > AGE_MAX;
@@ -223,7 +225,7 @@ pub(crate) fn write_line(to: &mut dyn Write, revision: &RevisionId, records: &[R
     to.write_all(b"\n")
 }
 
-/// Reads the records that have not expired. While they use more than `bytes_max`, further revisions are skipped.
+/// Reads the records that have not expired. While the histories exceed `bytes_max`, new revisions are skipped.
 pub(crate) fn read(mut from: impl BufRead, now: Moment, bytes_max: usize) -> io::Result<BTreeMap<RevisionId, History>> {
     let mut buffer = Vec::new();
     read_line(&mut from, &mut buffer)?;

@@ -30,10 +30,10 @@ pub(crate) struct Record {
     pub(crate) last: Moment,
     /// The number of merged decisions.
     pub(crate) times: u32,
-    /// Pods ordered; `None` before the first order.
+    /// The pod count of the order, including the pods that dependants need; `None` before the first order.
     pub(crate) ordered: Option<u32>,
     pub(crate) path: Path,
-    /// The pod count after the scale bounds, or -1 if it is unknown.
+    /// The pod count after the scale bounds, or -1 if it is unknown. It can be 0 while `ordered` retains the last pod.
     pub(crate) want: i32,
     /// The numbers of the last merged decision.
     pub(crate) summary: Result<Summary, Undecided>,
@@ -66,8 +66,8 @@ impl Reasons {
     }
 }
 
-/// Returns the name of a limit. [`LimitKind`] is released and cannot get a variant for a learned capacity, which
-/// therefore appears as [`LimitKind::Override`] with `by_capacity` set.
+/// Returns the name of a limit. [`LimitKind`] is part of the released API and cannot get a variant for a learned
+/// capacity. That limit therefore appears as [`LimitKind::Override`] with `by_capacity` set.
 pub(crate) fn limit_name(limit: LimitKind, by_capacity: bool) -> &'static str {
     if limit == LimitKind::Override && by_capacity { capacity::RULE } else { limit.as_str() }
 }
@@ -291,7 +291,7 @@ pub(crate) struct History {
     /// Oldest first.
     records: VecDeque<Record>,
     /// The sum of the records' heap bytes.
-    heap: usize,
+    heap_bytes: usize,
 }
 
 impl History {
@@ -300,9 +300,9 @@ impl History {
         if let Some(last) = self.records.back_mut()
             && last.can_merge(new)
         {
-            self.heap -= last.heap_bytes();
+            self.heap_bytes -= last.heap_bytes();
             last.merge(new);
-            self.heap += last.heap_bytes();
+            self.heap_bytes += last.heap_bytes();
             return false;
         }
         while self.records.front().is_some_and(|oldest| new.at.since(oldest.last) > AGE_MAX) {
@@ -314,7 +314,7 @@ impl History {
 
     /// Appends a record, which must be newer than all others. The oldest records make room for it if necessary.
     pub(crate) fn push(&mut self, record: Record) {
-        self.heap += record.heap_bytes();
+        self.heap_bytes += record.heap_bytes();
         if self.is_at_capacity() {
             // The capacity grows by a quarter, because doubling would waste up to half of a busy revision's budget.
             let quarter = (self.records.len() / 4).max(1);
@@ -334,24 +334,25 @@ impl History {
     /// Drops the records that began at `time` or later.
     fn truncate(&mut self, time: Moment) {
         while let Some(newest) = self.records.pop_back_if(|newest| newest.at >= time) {
-            self.heap -= newest.heap_bytes();
+            self.heap_bytes -= newest.heap_bytes();
         }
     }
 
-    /// Returns the records that a file needs, given that its newest record began at `written`. If there are later
-    /// records, the file needs them and that record again, because that record may have lasted longer.
-    pub(crate) fn changed_since(&self, written: Option<Moment>) -> Vec<Record> {
-        if self.records.back().map(|newest| newest.at) == written {
+    /// Returns the records to append to a file whose newest record began at `newest_written`: none if the history has
+    /// no later record. Otherwise the result starts with the written record, which may have been extended since.
+    pub(crate) fn changed_since(&self, newest_written: Option<Moment>) -> Vec<Record> {
+        let newest_in_memory = self.records.back().map(|newest| newest.at);
+        if newest_in_memory == newest_written {
             return Vec::new();
         }
         // The file stores milliseconds, so a new line replaces every record that began in the same millisecond.
-        let first_millis = written.map_or(i64::MIN, Moment::unix_millis);
+        let first_millis = newest_written.map_or(i64::MIN, Moment::unix_millis);
         self.records.iter().filter(|record| record.at.unix_millis() >= first_millis).cloned().collect()
     }
 
     fn drop_oldest(&mut self) {
         if let Some(oldest) = self.records.pop_front() {
-            self.heap -= oldest.heap_bytes();
+            self.heap_bytes -= oldest.heap_bytes();
         }
     }
 
@@ -364,7 +365,7 @@ impl History {
     }
 
     fn bytes_without_spare_capacity(&self) -> usize {
-        self.records.len() * size_of::<Record>() + self.heap
+        self.records.len() * size_of::<Record>() + self.heap_bytes
     }
 
     /// Loads the newest record into the CPU cache. The result has no meaning.
@@ -374,7 +375,7 @@ impl History {
 
     /// Returns the bytes of heap memory in use.
     pub(crate) fn bytes(&self) -> usize {
-        self.records.capacity() * size_of::<Record>() + self.heap
+        self.records.capacity() * size_of::<Record>() + self.heap_bytes
     }
 
     pub(crate) fn newest_first(&self) -> impl DoubleEndedIterator<Item = &Record> {
@@ -386,8 +387,8 @@ impl History {
         self.records.front().map(|oldest| oldest.at)
     }
 
-    /// Returns three consecutive records, of which the middle one was in effect at `time`. Returns `None` if the
-    /// history starts later.
+    /// Returns the record that was in effect at `time`, between its predecessor and its successor. Returns `None` if
+    /// the history starts later.
     pub(crate) fn at(&self, time: Moment) -> Option<(Option<&Record>, &Record, Option<&Record>)> {
         // Milliseconds are compared, so that a time printed by `why` finds its own record.
         let after = self.records.partition_point(|record| record.at.unix_millis() <= time.unix_millis());

@@ -147,7 +147,7 @@ fn a_history_stays_within_its_size_limit() {
             assert!(history.bytes() <= BYTES_MAX, "{seed} {at}: {}", history.bytes());
             most = most.max(history.records.len());
             let counted: usize = history.records.iter().map(Record::heap_bytes).sum();
-            assert_eq!(history.heap, counted);
+            assert_eq!(history.heap_bytes, counted);
         }
         assert!(most > 250, "{most}");
         let times = history.newest_first().zip(history.newest_first().skip(1));

@@ -14,7 +14,8 @@ pub(super) struct Queue {
     /// The [`Estimate`]: the seconds and the requests of `past`, the same two of `new`, and `in_flight`.
     estimate: [Number; 5],
     /// The [`UnderBacklog`]: the seconds and the requests of `work`, and `duration`, or 0 if there is no duration.
-    during: Option<[Number; 3]>,
+    #[serde(rename = "during")]
+    under_backlog: Option<[Number; 3]>,
     /// The [`Check`]: `expected`, and the seconds and the requests of `work`. Recordings of release 0.2.0 lack this
     /// field and the next three.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,7 +59,7 @@ impl Overload {
 impl Queue {
     pub(super) fn of(backlog: &Backlog) -> Queue {
         let Backlog {
-            estimate: Estimate { past, new, in_flight, longest, backlog: during },
+            estimate: Estimate { past, new, in_flight, longest, backlog: under_backlog },
             pods_report,
             start,
             starting_since,
@@ -74,9 +75,9 @@ impl Queue {
         } = backlog;
         Queue {
             estimate: [past.seconds, past.requests, new.seconds, new.requests, *in_flight].map(Number),
-            during: during.map(during_numbers),
-            check: during.map(|during| check_numbers(during.check)),
-            contradicted_for: during.and_then(|during| during.contradicted_for).map(Number),
+            under_backlog: under_backlog.map(under_backlog_numbers),
+            check: under_backlog.map(|estimate| check_numbers(estimate.check)),
+            contradicted_for: under_backlog.and_then(|estimate| estimate.contradicted_for).map(Number),
             earlier_peak: earlier_peak.map(Number),
             longest: longest.map(Number),
             pods_report: *pods_report,
@@ -100,6 +101,7 @@ impl Queue {
         for second in seconds.into_iter().flatten() {
             checked_second("backlog", second)?;
         }
+        // A new backlog supplies the lengths of the sliding windows, which are not recorded.
         let empty = Backlog::new(windows);
         Ok(Backlog {
             estimate: self.estimate(),
@@ -130,7 +132,7 @@ impl Queue {
     }
 
     fn under_backlog(&self) -> Option<UnderBacklog> {
-        let [seconds, requests, duration] = self.during?;
+        let [seconds, requests, duration] = self.under_backlog?;
         let duration = if duration.get() > 0.0 { Some(duration.get()) } else { None };
         let check = match self.check {
             Some([expected, seconds, requests]) => Check { expected: expected.get(), work: work(seconds, requests) },
@@ -141,8 +143,8 @@ impl Queue {
     }
 }
 
-fn during_numbers(during: UnderBacklog) -> [Number; 3] {
-    [during.work.seconds, during.work.requests, during.duration.unwrap_or(0.0)].map(Number)
+fn under_backlog_numbers(estimate: UnderBacklog) -> [Number; 3] {
+    [estimate.work.seconds, estimate.work.requests, estimate.duration.unwrap_or(0.0)].map(Number)
 }
 
 fn check_numbers(check: Check) -> [Number; 3] {

@@ -37,7 +37,7 @@ pub(super) struct RecordedCapacity {
     /// The `rate` and the `max_pods` of [`Learned`].
     learned: Option<(Number, u32)>,
     needed: Vec<(i64, i32)>,
-    /// The third field of [`Learned`]. Recordings of release 0.4.0 lack this field and the next two.
+    /// The `overloaded` of [`Learned`]. Recordings of release 0.4.0 lack this field and the next two.
     #[serde(default)]
     overloaded: u32,
     #[serde(default)]
@@ -77,6 +77,7 @@ impl RecordedCapacity {
         }
         let (record_rate, record_pods) = self.record;
         let overloaded = self.overloaded;
+        // A new capacity supplies the length of the sliding window, which is not recorded.
         let empty = Capacity::new(spec, Moment::default());
         Ok(Capacity {
             seconds: seconds.into(),

@@ -40,12 +40,11 @@ pub(crate) struct Checkpoint {
     weighted: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reporters: Vec<Reporter>,
-    /// The recently removed pods.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    gone: Vec<RemovedPod>,
+    #[serde(rename = "gone", default, skip_serializing_if = "Vec::is_empty")]
+    removed_pods: Vec<RemovedPod>,
     /// The time of the last successful scrape.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    asked_for: Option<i64>,
+    #[serde(rename = "asked_for", default, skip_serializing_if = "Option::is_none")]
+    last_scrape: Option<i64>,
     backlog: Option<Queue>,
     /// Only older recordings have this field, in place of `backlog`.
     #[serde(default, skip_serializing)]
@@ -60,6 +59,7 @@ pub(crate) struct Checkpoint {
     active: (String, String),
     active_since: i64,
     initialized: bool,
+    /// The pods that are ordered for the revision's own demand.
     ordered: Option<u32>,
     /// Whether requests take the direct path.
     direct: bool,
@@ -95,8 +95,10 @@ struct Reporter {
     name: Arc<str>,
     at: i64,
     concurrency: Number,
-    requests: Number,
-    inside: Number,
+    #[serde(rename = "requests")]
+    rps: Number,
+    #[serde(rename = "inside")]
+    in_flight: Number,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pushed: Option<i64>,
     /// The concurrency and the arrivals that were announced since the last report.
@@ -162,8 +164,8 @@ impl Decider {
             windows: windows.map(Buckets::of),
             weighted: aggregation == Aggregation::WeightedExponential,
             reporters: list.into_iter().map(Reporter::of).collect(),
-            gone: gone.into_iter().map(record_removed_pod).collect(),
-            asked_for: last_scrape.map(Moment::unix_nanos),
+            removed_pods: gone.into_iter().map(record_removed_pod).collect(),
+            last_scrape: last_scrape.map(Moment::unix_nanos),
             backlog: Some(Queue::of(backlog)),
             overload: None,
             slots: None,
@@ -191,13 +193,13 @@ impl Decider {
         let collection = saved_collection(checkpoint.windows, checkpoint.weighted)?;
         let silence = decider::silence(&self.view, self.silence);
         self.collection = Collection::restore(&spec.windows, silence, self.compat, &collection);
-        self.reporters = Reporters::restore(saved_reporters(checkpoint.reporters, checkpoint.gone)?);
-        self.last_scrape = checkpoint.asked_for.map(Moment::from_unix_nanos);
+        self.reporters = Reporters::restore(saved_reporters(checkpoint.reporters, checkpoint.removed_pods)?);
+        self.last_scrape = checkpoint.last_scrape.map(Moment::from_unix_nanos);
         if let Some(overload) = checkpoint.overload {
             self.backlog.estimate.past = overload.past_work();
         }
-        if let Some(queue) = checkpoint.backlog {
-            self.backlog = queue.backlog(&spec.windows)?;
+        if let Some(recorded) = checkpoint.backlog {
+            self.backlog = recorded.backlog(&spec.windows)?;
         }
 
         self.memory = checkpoint.memory.memory(self.compat)?;
@@ -271,8 +273,8 @@ impl Reporter {
             name,
             at: at.unix_nanos(),
             concurrency: Number(concurrency),
-            requests: Number(rps),
-            inside: Number(inside),
+            rps: Number(rps),
+            in_flight: Number(inside),
             pushed: pushed.map(Moment::unix_nanos),
             announced: (Number(announced_concurrency), Number(announced_arrivals)),
             filled: filled.map(|(until, concurrency, rps)| (until, Number(concurrency), Number(rps))),
@@ -293,8 +295,8 @@ impl Reporter {
             name: self.name,
             at,
             concurrency: self.concurrency.get(),
-            rps: self.requests.get(),
-            inside: self.inside.get(),
+            rps: self.rps.get(),
+            inside: self.in_flight.get(),
             pushed: self.pushed.map(Moment::from_unix_nanos),
             announced: (announced_concurrency.get(), announced_arrivals.get()),
             filled: self.filled.map(|(until, concurrency, rps)| (until, concurrency.get(), rps.get())),

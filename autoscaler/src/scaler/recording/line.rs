@@ -22,8 +22,8 @@ use std::time::Duration;
 /// The version of the format.
 pub(crate) const FORMAT: u32 = 1;
 
-/// One line of a recording. In all lines, `now` is the time of the event, `n` is the number of the revision, and times
-/// are Unix nanoseconds.
+/// One line of a recording. In all lines, `now` is the time of the event, `n` is the number that a
+/// [`RevisionLine`] has given the revision, and times are Unix nanoseconds.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Line {
@@ -53,7 +53,7 @@ pub(crate) struct Head {
     /// What an empty window means for a scraped revision.
     pub(crate) silence: RecordedSilence,
     pub(crate) tick_nanos: u64,
-    /// The recorded services or revisions; empty means all.
+    /// The names of the recorded services or revisions; empty means all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) services: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

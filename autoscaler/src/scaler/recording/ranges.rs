@@ -13,8 +13,8 @@ pub(super) fn checked_second(field: &str, second: i64) -> Result<i64, String> {
     Ok(second)
 }
 
-/// Returns the candidates for a sliding maximum, unless there are too many or one has an invalid time. Each candidate
-/// is a bucket index and a pod count.
+/// Returns `candidates`, unless there are too many or one has an invalid time. The candidates are the entries of a
+/// sliding window that may yet become its maximum. Each is a bucket index and a pod count.
 pub(super) fn checked_candidates(field: &str, candidates: Vec<(i64, i32)>) -> Result<Vec<(i64, i32)>, String> {
     if candidates.len() > BUCKETS_MAX {
         return Err(format!("`{field}`: too many candidates ({})", candidates.len()));

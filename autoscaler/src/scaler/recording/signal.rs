@@ -109,7 +109,7 @@ struct RecordedTrigger {
 }
 
 /// Parses the name of a variant. The error message names `field`.
-fn named<T>(field: &str, name: &str, parse: fn(&str) -> Option<T>) -> Result<T, String> {
+fn parse_variant<T>(field: &str, name: &str, parse: fn(&str) -> Option<T>) -> Result<T, String> {
     parse(name).ok_or_else(|| format!("`{field}`: unknown value `{}`", name.escape_debug()))
 }
 
@@ -130,7 +130,7 @@ impl RecordedSpec {
 
     pub(crate) fn spec(self) -> Result<SignalSpec, String> {
         Ok(SignalSpec {
-            requests: named("requests", &self.requests, Requests::parse)?,
+            requests: parse_variant("requests", &self.requests, Requests::parse)?,
             resources: self.resources.into_iter().map(resource_from_row).collect::<Result<_, _>>()?,
             usage_max_age: Duration::from_nanos(self.usage_max_age),
             triggers: self.triggers.into_iter().map(trigger_from_row).collect(),
@@ -154,7 +154,7 @@ fn resource_from_row((resource, container, target): ResourceRow) -> Result<Resou
         Target::Utilization(percent) => ResourceTarget::Utilization(percent),
         Target::AverageValue(value) => ResourceTarget::AverageValue(value),
     };
-    Ok(ResourceSpec { resource: named("resources", &resource, Resource::parse)?, container, target })
+    Ok(ResourceSpec { resource: parse_variant("resources", &resource, Resource::parse)?, container, target })
 }
 
 fn trigger_row(trigger: &TriggerSpec) -> TriggerRow {
@@ -170,7 +170,11 @@ fn fallback_row(fallback: Fallback) -> FallbackRow {
 }
 
 fn fallback_from_row((failure_threshold, replicas, behavior): FallbackRow) -> Result<Fallback, String> {
-    Ok(Fallback { failure_threshold, replicas, behavior: named("fallback", &behavior, FallbackBehavior::parse)? })
+    Ok(Fallback {
+        failure_threshold,
+        replicas,
+        behavior: parse_variant("fallback", &behavior, FallbackBehavior::parse)?,
+    })
 }
 
 impl RecordedRules {
@@ -186,7 +190,7 @@ impl RecordedRules {
     fn rules(self) -> Result<Rules, String> {
         Ok(Rules {
             stabilization_window: self.window.map(Duration::from_nanos),
-            select: named("select", &self.select, Select::parse)?,
+            select: parse_variant("select", &self.select, Select::parse)?,
             policies: self.policies.into_iter().map(policy_from_row).collect::<Result<_, _>>()?,
             tolerance: self.tolerance.map(Number::get),
         })
@@ -198,7 +202,11 @@ fn policy_row(policy: &Policy) -> PolicyRow {
 }
 
 fn policy_from_row((kind, value, period): PolicyRow) -> Result<Policy, String> {
-    Ok(Policy { kind: named("policies", &kind, PolicyKind::parse)?, value, period: Duration::from_nanos(period) })
+    Ok(Policy {
+        kind: parse_variant("policies", &kind, PolicyKind::parse)?,
+        value,
+        period: Duration::from_nanos(period),
+    })
 }
 
 impl RecordedReading {

@@ -13,7 +13,8 @@ pub const UNREAD_MAX: usize = 8 << 20;
 
 /// The state that both halves share.
 #[derive(Default)]
-struct Unread {
+struct Shared {
+    /// The lines that the reader has not taken yet.
     lines: Vec<u8>,
     /// Whether the writer or the reader was dropped.
     ended: bool,
@@ -22,29 +23,29 @@ struct Unread {
 
 /// The writing half.
 pub(super) struct Lines {
-    unread: Arc<Mutex<Unread>>,
+    shared: Arc<Mutex<Shared>>,
 }
 
 /// The reading half, which yields whole JSON lines until the autoscaler stops. Dropping it ends the recording.
 pub struct Recording {
-    unread: Arc<Mutex<Unread>>,
+    shared: Arc<Mutex<Shared>>,
 }
 
 pub(super) fn pair() -> (Lines, Recording) {
-    let unread = Arc::new(Mutex::new(Unread::default()));
-    (Lines { unread: unread.clone() }, Recording { unread })
+    let shared = Arc::new(Mutex::new(Shared::default()));
+    (Lines { shared: shared.clone() }, Recording { shared })
 }
 
 impl Lines {
     /// Appends a line and its newline. Returns false, and appends nothing, if the buffer is full.
     pub(super) fn put(&self, line: &[u8]) -> bool {
-        let mut unread = self.unread.lock();
-        if unread.lines.len() + line.len() + 1 > UNREAD_MAX {
+        let mut shared = self.shared.lock();
+        if shared.lines.len() + line.len() + 1 > UNREAD_MAX {
             return false;
         }
-        unread.lines.extend_from_slice(line);
-        unread.lines.push(b'\n');
-        if let Some(reader) = unread.reader.take() {
+        shared.lines.extend_from_slice(line);
+        shared.lines.push(b'\n');
+        if let Some(reader) = shared.reader.take() {
             reader.wake();
         }
         true
@@ -52,15 +53,15 @@ impl Lines {
 
     /// Whether the reader was dropped.
     pub(super) fn is_closed(&self) -> bool {
-        self.unread.lock().ended
+        self.shared.lock().ended
     }
 }
 
 impl Drop for Lines {
     fn drop(&mut self) {
-        let mut unread = self.unread.lock();
-        unread.ended = true;
-        if let Some(reader) = unread.reader.take() {
+        let mut shared = self.shared.lock();
+        shared.ended = true;
+        if let Some(reader) = shared.reader.take() {
             reader.wake();
         }
     }
@@ -69,15 +70,15 @@ impl Drop for Lines {
 impl Recording {
     /// Takes the lines buffered since the last call.
     pub fn read(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.unread.lock().lines)
+        std::mem::take(&mut self.shared.lock().lines)
     }
 }
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        let mut unread = self.unread.lock();
-        unread.ended = true;
-        unread.lines = Vec::new();
+        let mut shared = self.shared.lock();
+        shared.ended = true;
+        shared.lines = Vec::new();
     }
 }
 
@@ -86,15 +87,15 @@ impl Body for Recording {
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let mut unread = self.unread.lock();
-        if !unread.lines.is_empty() {
-            let lines = std::mem::take(&mut unread.lines);
+        let mut shared = self.shared.lock();
+        if !shared.lines.is_empty() {
+            let lines = std::mem::take(&mut shared.lines);
             return Poll::Ready(Some(Ok(Frame::data(lines.into()))));
         }
-        if unread.ended {
+        if shared.ended {
             return Poll::Ready(None);
         }
-        unread.reader = Some(context.waker().clone());
+        shared.reader = Some(context.waker().clone());
         Poll::Pending
     }
 }

@@ -35,19 +35,20 @@ struct Recorder {
     /// The size after which a new file starts.
     file_bytes: u64,
     /// The bytes written to the current file; `None` until its head is written.
-    written: Option<u64>,
-    /// The number of each revision that the current file has introduced.
+    bytes_written: Option<u64>,
+    /// The revisions that the current file has introduced, each with the number by which later lines refer to it.
     numbers: HashMap<RevisionId, u32>,
     next_number: u32,
     /// The number of inputs dropped since the last gap line.
     lost: u64,
 }
 
-/// Whether a decider has just been created. If so it has no state yet, and needs no checkpoint.
+/// The state from which a replay starts a revision.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum IsNew {
-    Yes,
-    No,
+enum StartFrom {
+    /// The decider has just been created, and has no state to record.
+    Blank,
+    Checkpoint,
 }
 
 impl Tap {
@@ -66,7 +67,7 @@ impl Tap {
             lines,
             head: Head::of(config, ask.services, now),
             file_bytes: ask.file_bytes,
-            written: None,
+            bytes_written: None,
             numbers: HashMap::new(),
             next_number: 0,
             lost: 0,
@@ -106,12 +107,13 @@ impl Tap {
         }
         // A checkpoint and a recorded input both refer to the decider's state before the input.
         for recorder in &mut matching {
-            recorder.introduce(decider, IsNew::No, now);
+            recorder.introduce(decider, StartFrom::Checkpoint, now);
         }
-        let got = RecordedInput::of(input, decider);
+        let recorded_input = RecordedInput::of(input, decider);
         let effect = decider.apply(input, now);
         let decided = effect.decided().map(Decided::of);
-        let mut line = Line::Input(InputLine { n: 0, now: now.unix_nanos(), got, decided }.into());
+        // Each recorder replaces `n` with its own number for the revision.
+        let mut line = Line::Input(InputLine { n: 0, now: now.unix_nanos(), got: recorded_input, decided }.into());
         for recorder in matching {
             recorder.write_input(&decider.id, &mut line);
         }
@@ -125,7 +127,7 @@ impl Tap {
         }
         for recorder in &mut self.recorders.lock().all {
             if recorder.wants(decider) {
-                recorder.introduce(decider, IsNew::Yes, now);
+                recorder.introduce(decider, StartFrom::Blank, now);
             }
         }
     }
@@ -165,7 +167,7 @@ impl Recorder {
         if !self.lines.put(&text) {
             return false;
         }
-        if let Some(written) = &mut self.written {
+        if let Some(written) = &mut self.bytes_written {
             *written += text.len() as u64 + 1;
         }
         true
@@ -174,19 +176,19 @@ impl Recorder {
     /// Writes the lines that must precede any other: the head of a new file, and a gap line if inputs were dropped.
     /// Returns false if the buffer is full.
     fn write_preamble(&mut self, now: Moment) -> bool {
-        if self.written.is_some_and(|written| written >= self.file_bytes) {
+        if self.bytes_written.is_some_and(|written| written >= self.file_bytes) {
             // Each file must be readable on its own, so the next one introduces all revisions again.
             self.numbers.clear();
-            self.written = None;
+            self.bytes_written = None;
             self.next_number = 0;
             self.head.part += 1;
         }
-        if self.written.is_none() {
+        if self.bytes_written.is_none() {
             self.head.at = now.unix_nanos();
             if !self.put(&Line::Head(self.head.clone())) {
                 return false;
             }
-            self.written = Some(0);
+            self.bytes_written = Some(0);
         }
         if self.lost > 0 {
             if !self.put(&Line::Gap(Gap { now: now.unix_nanos(), lost: self.lost })) {
@@ -198,7 +200,7 @@ impl Recorder {
     }
 
     /// Writes the line that introduces a revision, unless the current file has one.
-    fn introduce(&mut self, decider: &Decider, is_new: IsNew, now: Moment) {
+    fn introduce(&mut self, decider: &Decider, start_from: StartFrom, now: Moment) {
         let has_room = self.write_preamble(now);
         if !has_room || self.numbers.contains_key(&decider.id) {
             return;
@@ -208,9 +210,9 @@ impl Recorder {
             now: now.unix_nanos(),
             id: decider.id.to_string(),
             view: View::whole(&decider.view),
-            state: match is_new {
-                IsNew::Yes => None,
-                IsNew::No => Some(decider.checkpoint()),
+            state: match start_from {
+                StartFrom::Blank => None,
+                StartFrom::Checkpoint => Some(decider.checkpoint()),
             },
         };
         if self.put(&Line::Revision(line.into())) {
@@ -223,6 +225,7 @@ impl Recorder {
     /// introduced again.
     fn write_input(&mut self, id: &RevisionId, line: &mut Line) {
         let Some(&n) = self.numbers.get(id) else {
+            // The buffer had no room for the line that introduces the revision.
             self.lost += 1;
             return;
         };

@@ -49,7 +49,7 @@ struct Spec {
     initial_scale: i32,
     activation_scale: i32,
     reachable: bool,
-    /// Lengths of the stable and of the panic window.
+    /// The `stable` and the `panic` of [`WindowSpec`]. `stable_window` above belongs to [`ScaleSpec`].
     windows: (Nanos, Nanos),
     /// Whether the windows' averages are weighted exponentially.
     weighted: bool,
@@ -84,7 +84,8 @@ enum Measure {
 #[serde(deny_unknown_fields)]
 struct RecordedPod {
     name: Arc<str>,
-    phase: Phase,
+    #[serde(rename = "phase")]
+    state: Phase,
     since: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     start_took: Option<Nanos>,
@@ -143,7 +144,7 @@ impl View {
         view
     }
 
-    /// Builds a view without a predecessor. Fails if `spec` or `path` is missing.
+    /// Builds the view that [`View::whole`] has recorded. Fails if `spec` or `path` is missing.
     pub(crate) fn view(self) -> Result<ServiceView, String> {
         let pods = self.pods_after(&[]);
         let spec = self.spec.ok_or("`spec` is missing in `view`")?;
@@ -286,7 +287,7 @@ impl RecordedPod {
     fn of(pod: &Pod) -> RecordedPod {
         RecordedPod {
             name: pod.name.clone(),
-            phase: match pod.state {
+            state: match pod.state {
                 PodState::Starting => Phase::Starting,
                 PodState::Ready => Phase::Ready,
                 PodState::Terminating => Phase::Terminating,
@@ -298,7 +299,7 @@ impl RecordedPod {
     }
 
     fn pod(&self) -> Pod {
-        let state = match self.phase {
+        let state = match self.state {
             Phase::Starting => PodState::Starting,
             Phase::Ready => PodState::Ready,
             Phase::Terminating => PodState::Terminating,
@@ -327,7 +328,7 @@ mod tests {
     use super::*;
 
     fn pod(name: &str, phase: PodState) -> Pod {
-        RecordedPod { name: name.into(), phase: Phase::Ready, since: 5, start_took: None, dozing_since: Some(6) }
+        RecordedPod { name: name.into(), state: Phase::Ready, since: 5, start_took: None, dozing_since: Some(6) }
             .pod()
             .with(phase)
     }
