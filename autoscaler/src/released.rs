@@ -36,6 +36,7 @@ pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, 
     task::run(autoscaler, task::Links { world, orders, stats }, shutdown).await;
 }
 
+/// Converts a snapshot of the released API to the current type.
 fn import(converter: &Mutex<Converter>, snapshot: &Snapshot) -> model::service::Snapshot {
     converter.lock().import(snapshot, &Frontends::new())
 }

@@ -7,10 +7,11 @@ use policy::load::collect::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The offset of a tick within its second, by which the pushed stats have arrived.
+/// The offset of a tick within its second, chosen so that the pushed stats have arrived by then.
 const AFTER_REPORTS: Duration = Duration::from_millis(100);
-/// The offset of a tick within its second when pods are scraped, by which their responses have arrived. An earlier
-/// decision would see the current second as idle, and that second would dominate a panic window of one or two seconds.
+/// The offset of a tick within its second when pods are scraped, chosen so that their responses have arrived by then.
+/// An earlier decision would see the current second as idle, and that second would dominate a panic window of one or
+/// two seconds.
 pub const AFTER_ANSWERS: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]

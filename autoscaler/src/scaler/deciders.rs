@@ -2,6 +2,9 @@
 //!
 //! A round evaluates every decider once. Each decider has a stable index, so a round can pause and resume while
 //! revisions are added and removed.
+//!
+//! A revision's *need* is what its dependants ask of it. The needs are recomputed lazily: a change only marks them as
+//! stale, and [`Deciders::recompute_stale_needs`] does the work.
 
 use crate::scaler::decider::{Decider, Effect};
 use crate::scaler::history::History;
@@ -36,7 +39,7 @@ pub(crate) struct Deciders {
     last_serial: u64,
     /// The needs between the deciders, by their indexes; `None` while there are none.
     graph: Option<Graph>,
-    /// Whether what the dependants need of a revision may have changed since its decider was last told.
+    /// Whether what the dependants need of a revision may have changed since the needs were last computed.
     are_needs_stale: bool,
 }
 
@@ -90,7 +93,7 @@ impl Deciders {
         self.at_mut(*self.indexes.get(id)?)
     }
 
-    /// Returns the revision's decider, without hashing if `cached` is still valid. Otherwise it renews `cached`.
+    /// Returns the revision's decider, without hashing if `cached` is still valid. Otherwise `cached` is renewed.
     pub(crate) fn get_cached(&mut self, id: &RevisionId, cached: &mut CachedIndex) -> Option<&mut Decider> {
         let is_valid = self.at(cached.index).is_some_and(|decider| decider.serial == cached.serial);
         if !is_valid {
@@ -215,6 +218,7 @@ impl Deciders {
 
     /// Predicts when the next round will begin, given that rounds begin at intervals of `every`.
     pub(crate) fn beat(&self, every: Duration, now: Moment) -> Beat {
+        // The interval is a divisor below, and must not be zero.
         let every = every.max(Duration::from_millis(1));
         let mut next = self.round.started_at.unwrap_or(now) + every;
         if next <= now {
@@ -248,6 +252,7 @@ impl Deciders {
 
     /// Loads the next `count` deciders that are due into the CPU cache.
     pub(crate) fn prefetch_due(&self, count: usize, read: impl Fn(&Decider) -> u64) {
+        // `prefetch` ignores the serial numbers.
         let indexes = self.due.iter().take(count).map(|&index| CachedIndex { index, serial: 0 });
         self.prefetch(indexes, |_, decider| read(decider));
     }
@@ -281,13 +286,14 @@ impl Deciders {
         self.are_needs_stale |= self.graph.is_some();
     }
 
-    /// Marks the needs as stale, because a view's `held_by` has changed. That matters even without a graph.
+    /// Marks the needs as stale, because a view's `held_by` has changed. That field names a dependant without a
+    /// decider, so it matters even without a graph.
     pub(crate) fn expire_holds(&mut self) {
         self.are_needs_stale = true;
     }
 
-    /// Recomputes the needs if they are stale. Returns each revision whose decider has another need, with the new one.
-    pub(crate) fn changed_needs(&mut self) -> Vec<(RevisionId, Need)> {
+    /// Recomputes the needs if they are stale. Returns the revisions whose need has changed, each with its new need.
+    pub(crate) fn recompute_stale_needs(&mut self) -> Vec<(RevisionId, Need)> {
         if !self.are_needs_stale {
             return Vec::new();
         }

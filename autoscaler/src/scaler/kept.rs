@@ -15,7 +15,7 @@ pub(crate) struct KeptReport {
     pub(crate) state: String,
     /// The pods that the revision's own demand has ordered.
     pub(crate) from: i32,
-    /// The pods that are ordered for the dependant.
+    /// The pods that are ordered once the need is included.
     pub(crate) to: i32,
 }
 

@@ -3,6 +3,9 @@
 //! [`task::run`] feeds snapshots, stats and ticks to the [`Autoscaler`], which has one decider per revision, and sends
 //! the resulting orders to the platform. The arithmetic is in `policy`; this module adds the clock and the channels.
 //!
+//! Each tick begins a *round*, which makes every revision *due* for an evaluation. A *poke* is a stat that causes an
+//! evaluation at once, because it shows load at zero or a burst.
+//!
 //! This file has the rounds of evaluations. The autoscaler's other inputs each have a module: `revisions` for
 //! snapshots, `reports` for stats and scrapes, `signals` for readings, and `needs` for what dependants need.
 
@@ -76,7 +79,7 @@ pub struct Autoscaler {
     saved: Arc<Mutex<BTreeMap<RevisionId, Saved>>>,
     /// The error message of the last save of the state file, if that save failed.
     pub(crate) state_error: Arc<Mutex<Option<String>>>,
-    /// Code that needs both locks takes `deciders` first.
+    /// What has been learned about each service. Code that also locks `deciders` must lock `deciders` first.
     pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
     /// Copies the deciders' inputs to the recordings.
     pub(crate) tap: Arc<Tap>,
@@ -211,10 +214,10 @@ impl Autoscaler {
         let began = Instant::now();
         let mut deciders = self.deciders.lock();
         deciders.note_evaluation(now);
-        let mut evaluated = 0;
-        while evaluated < limit {
-            if evaluated % PREFETCH_BATCH == 0 {
-                let count = PREFETCH_BATCH.min(limit - evaluated);
+        let mut evaluated_count = 0;
+        while evaluated_count < limit {
+            if evaluated_count % PREFETCH_BATCH == 0 {
+                let count = PREFETCH_BATCH.min(limit - evaluated_count);
                 deciders.prefetch_due(count, |decider| decider.prefetch_evaluation(now));
             }
             // Finding the changed needs walks the whole graph, so it waits until no other revision is due.
@@ -222,7 +225,7 @@ impl Autoscaler {
                 self.schedule_dependencies(&mut deciders, now);
             }
             let Some(decider) = deciders.next_due() else { break };
-            evaluated += 1;
+            evaluated_count += 1;
             let effect = self.apply_input(decider, &Input::Due, now);
             if let Some(order) = deciders.settle(effect) {
                 send(order);
@@ -233,14 +236,14 @@ impl Autoscaler {
         drop(deciders);
 
         let mut pace = self.pace.lock();
-        pace.add_slice(evaluated, began.elapsed());
+        pace.add_slice(evaluated_count, began.elapsed());
         if is_round_over {
             pace.end_round();
         }
     }
 
-    /// Applies an input that may cause a decision. If there is a reconciler, it gets the decision, and there is no
-    /// order.
+    /// Applies and records an input that may cause a decision. Under Knative the reconciler gets the decision, and the
+    /// effect has no order.
     fn apply_input(&self, decider: &mut Decider, input: &Input<'_>, now: Moment) -> Effect {
         let mut effect = self.tap.apply(decider, input, now);
         if let Some(reconciler) = &self.reconciler

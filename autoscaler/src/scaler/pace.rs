@@ -3,10 +3,10 @@
 use metrics::{Gauge, gauge};
 use std::time::{Duration, Instant};
 
-/// The time that one round of decisions for all revisions took.
-const TICK: &str = "zeroscale_autoscaler_tick_seconds";
+/// The metric for the duration of the last round.
+const ROUND_SECONDS: &str = "zeroscale_autoscaler_tick_seconds";
 
-/// The last round of decisions over all revisions.
+/// The timing of one round of decisions over all revisions. Each tick begins a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tick {
     /// The number of the round, counted from 1.
@@ -57,7 +57,7 @@ impl Pace {
         if let Some(RunningRound { began, mut tick }) = self.running.take() {
             tick.took = began.elapsed();
             self.last = tick;
-            self.gauge.get_or_insert_with(|| gauge!(TICK)).set(tick.took.as_secs_f64());
+            self.gauge.get_or_insert_with(|| gauge!(ROUND_SECONDS)).set(tick.took.as_secs_f64());
         }
     }
 }

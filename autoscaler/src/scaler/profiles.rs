@@ -37,11 +37,13 @@ impl Profiles {
                 learned.push((decider, profile));
             }
         }
+        // This bounds the map without tracking which services are absent: the first keys go, whatever their service.
         while self.by_service.len() > ABSENT_MAX + learned.len() {
             self.by_service.pop_first();
         }
         for (decider, profile) in learned {
             let known = self.by_service.entry(key(decider)).or_default();
+            // What the decider has not learned yet keeps its known value.
             *known = profile.or(*known);
         }
     }

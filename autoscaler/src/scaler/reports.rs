@@ -1,4 +1,6 @@
 //! Passes the load that pods and activators report to the deciders.
+//!
+//! A *poke* is a stat that causes an evaluation at once, because it shows load at zero or a burst.
 
 use super::decider::{Input, Target};
 use super::{Autoscaler, PREFETCH_BATCH};
@@ -16,6 +18,7 @@ impl Autoscaler {
     /// Records a report's stats, and a sidecar's count of responses if the report has one. Returns the orders that
     /// pokes among the stats caused.
     pub(crate) fn record_report(&self, report: &Report, now: Moment) -> Vec<Order> {
+        // Only a sidecar counts responses, and its report has the stat of a single revision.
         if let Some(responses) = report.responses
             && let [(revision, _)] = &report.batch.stats[..]
         {
@@ -59,12 +62,13 @@ impl Autoscaler {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for batch in rows.chunks_mut(PREFETCH_BATCH) {
-            let indexes = batch.iter().map(|row| row.found);
-            deciders.prefetch(indexes, |position, decider| decider.prefetch(at, batch[position].reporter));
+            let decider_indexes = batch.iter().map(|row| row.found);
+            deciders.prefetch(decider_indexes, |position, decider| decider.prefetch(at, batch[position].reporter));
             for row in batch {
                 let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else { continue };
-                // `apply_row` bypasses the recordings and the reconciler.
-                let effect = if self.tap.is_on() || self.reconciler.is_some() {
+                // The faster `apply_row` would bypass the recordings and the reconciler.
+                let is_observed = self.tap.is_on() || self.reconciler.is_some();
+                let effect = if is_observed {
                     self.apply_input(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
                 } else {
                     decider.apply_row(at, &mut row.stat, &mut row.reporter, now)

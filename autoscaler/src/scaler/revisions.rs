@@ -41,17 +41,18 @@ impl Autoscaler {
             stays
         });
 
+        // A view's `needs` lists the revision's dependencies, and its `held_by` names a dependant outside the snapshot.
         let mut needs_changed = false;
-        let mut holds_changed = false;
+        let mut held_by_changed = false;
         for (id, view) in owned {
             let Some(decider) = deciders.get_mut(id) else {
-                holds_changed |= view.held_by.is_some();
+                held_by_changed |= view.held_by.is_some();
                 self.add_decider(&mut deciders, &profiles, id, view, now);
                 continue;
             };
             if !Arc::ptr_eq(view, &decider.view) {
                 needs_changed |= view.needs != decider.view.needs;
-                holds_changed |= view.held_by != decider.view.held_by;
+                held_by_changed |= view.held_by != decider.view.held_by;
                 self.tap.apply(decider, &Input::View(view), now);
             }
         }
@@ -59,9 +60,10 @@ impl Autoscaler {
         if needs_changed || !has_same_revisions {
             deciders.rebuild_graph();
         }
-        if holds_changed {
+        if held_by_changed {
             deciders.expire_holds();
         }
+        // Any new view may have changed a dependant's state.
         deciders.expire_needs();
         self.schedule_dependencies(&mut deciders, now);
         deciders.trim_histories();
@@ -77,7 +79,8 @@ impl Autoscaler {
         now: Moment,
     ) {
         let mut decider = Decider::new(id.clone(), view.clone(), &self.config, now);
-        if let Some(conflict) = capacity::conflict(&view.spec, false, self.config.compat) {
+        let is_worker = false;
+        if let Some(conflict) = capacity::conflict(&view.spec, is_worker, self.config.compat) {
             tracing::warn!(revision = %id, "learn-capacity has no effect: {conflict}");
         }
         decider.signals = deciders.unclaimed_signals.remove(id);
@@ -119,7 +122,8 @@ impl Autoscaler {
         // The new decider counts as idle for so long that no retention period, doze or grace period keeps a pod.
         let spec = &old.view.spec;
         let idle_for = spec.bounds.retention.saturating_add(spec.doze).max(spec.bounds.grace);
-        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - idle_for, true);
+        let is_initialized = true;
+        let activity = Activity::restore(Active::No(Idle::NoTraffic), now - idle_for, is_initialized);
         new.take_over(&Takeover { activity, path: Path::Activator, replicas: 0 }, now);
 
         new.serial = old.serial;

@@ -12,13 +12,14 @@ use std::sync::Arc;
 const SCHEDULES_MAX: usize = 10_000;
 const BYTES_MAX: usize = 4 << 20;
 const HOUR_MILLIS: i64 = 3_600_000;
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// A minimum pod count that applies during recurring periods.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     pub revision: RevisionId,
-    from: Crontab,
-    to: Crontab,
+    start: Crontab,
+    end: Crontab,
     pods: i32,
     /// The schedule as it was written, for recordings.
     entry: Arc<Entry>,
@@ -66,9 +67,9 @@ impl Schedule {
             pods,
         };
         let pods = i32::try_from(pods).map_err(|_| format!("{pods} pods are too many"))?;
-        let from = parse_cron("from", from, zone)?;
-        let to = parse_cron("to", to, zone)?;
-        Ok(Schedule { revision, from, to, pods, entry: entry.into(), cached: None })
+        let start = parse_cron("from", from, zone)?;
+        let end = parse_cron("to", to, zone)?;
+        Ok(Schedule { revision, start, end, pods, entry: entry.into(), cached: None })
     }
 
     /// Returns the minimum pod count, if the schedule is active at `now`.
@@ -83,7 +84,7 @@ impl Schedule {
     /// Returns the period from `since` to the schedule's next start or end. The schedule is active if the end comes
     /// first.
     fn period_from(&self, since: i64) -> Period {
-        match (next_match(&self.from, since), next_match(&self.to, since)) {
+        match (next_match(&self.start, since), next_match(&self.end, since)) {
             (Some(start), Some(end)) => Period { is_active: end < start, since, until: start.min(end) },
             // An expression has no next match, so the schedule is checked again in an hour.
             _ => Period { is_active: false, since, until: since.saturating_add(HOUR_MILLIS) },
@@ -119,8 +120,8 @@ fn parse(text: &str) -> Result<Vec<Schedule>, String> {
     if text.len() > BYTES_MAX {
         return Err(format!("the file is longer than {BYTES_MAX} bytes"));
     }
-    let File { schedules } =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
+    let json = text.trim_start_matches(BYTE_ORDER_MARK);
+    let File { schedules } = serde_json::from_str(json).map_err(|error| error.to_string())?;
     if schedules.len() > SCHEDULES_MAX {
         return Err(format!("there are more than {SCHEDULES_MAX} schedules"));
     }

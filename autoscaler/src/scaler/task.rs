@@ -9,8 +9,8 @@ use runtime::telemetry::stats::StatSource;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// The most revisions that are evaluated before stats and pokes get a turn.
-const SLICE: usize = 256;
+/// The most revisions that are evaluated in one slice, during which stats must wait.
+const SLICE_MAX: usize = 256;
 
 /// An autoscaler's input and output channels.
 pub struct Links<O = Order> {
@@ -32,7 +32,9 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
     let Links { mut world, orders, mut stats } = links;
     let mut owners = autoscaler.owners.clone();
     let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
-    let slice = SLICE.min(orders.max_capacity());
+    // A slice reserves room for all its orders in advance, so it must fit in the channel.
+    let slice = SLICE_MAX.min(orders.max_capacity());
+    // The first turn of the loop applies the snapshot that is already there.
     world.mark_changed();
     loop {
         tokio::select! {

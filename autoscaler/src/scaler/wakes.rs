@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The longest time between a request's description and its stat.
 const NAMING_WINDOW: Duration = Duration::from_secs(2);
-/// The cause for a request without a description. An autoscaler in a cluster never gets one.
+/// The cause for a request without a description. An autoscaler in a cluster never gets descriptions.
 const SOME_REQUEST: &str = "a request";
 
 pub(crate) struct Wakes {
@@ -24,7 +24,7 @@ pub(crate) struct Wakes {
     slept: Duration,
     /// When the current sleep began; `None` while there are pods.
     asleep_since: Option<Moment>,
-    /// Whether pods are ordered and do not doze.
+    /// Whether pods are ordered and do not doze. It follows the orders, whereas `asleep_since` follows the actual pods.
     is_awake: bool,
     /// The number of wake-ups so far.
     pub(crate) count: u64,
@@ -67,15 +67,20 @@ impl Wakes {
     /// Begins or ends a sleep, according to whether the revision now has pods.
     pub(crate) fn follow_pods(&mut self, has_pods: bool, now: Moment) {
         if has_pods {
-            self.slept += self.asleep_since.take().map_or(Duration::ZERO, |since| now.since(since));
+            self.slept += self.current_sleep(now);
+            self.asleep_since = None;
         } else {
             self.asleep_since.get_or_insert(now);
         }
     }
 
+    fn current_sleep(&self, now: Moment) -> Duration {
+        self.asleep_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+
     /// Returns the share of its time that the revision has had no pod, from 0 to 1.
     pub(crate) fn share_asleep(&self, now: Moment) -> f64 {
-        let slept = self.slept + self.asleep_since.map_or(Duration::ZERO, |since| now.since(since));
+        let slept = self.slept + self.current_sleep(now);
         let tracked = now.since(self.known_since);
         if tracked.is_zero() {
             return if self.asleep_since.is_some() { 1.0 } else { 0.0 };
@@ -112,6 +117,7 @@ impl Wakes {
         }
     }
 
+    /// Stores a wake-up, and logs it unless the cause is a request without a description.
     fn set_last(&mut self, id: &RevisionId, wake: Wake) {
         if wake.cause != SOME_REQUEST {
             tracing::info!(revision = %id, "woken by {}", wake.cause);
@@ -126,7 +132,8 @@ impl Wakes {
 }
 
 impl Causes<'_> {
-    /// Describes the likeliest cause of a wake-up.
+    /// Describes the likeliest cause of a wake-up. An active dependant ranks first, and any other dependant only after
+    /// requests and triggers.
     fn describe(&self) -> String {
         if let Need::By { service, state: State::Active } = self.need {
             return format!("{service}, which needs it");

@@ -1,4 +1,4 @@
-//! Tells each decider what its dependants need of it, and has it evaluated when that changes.
+//! Tells each decider what its dependants need of it, and has the decider evaluated when that need changes.
 
 #[cfg(test)]
 mod tests;
@@ -34,7 +34,7 @@ impl Autoscaler {
 
     /// Gives each decider its new need, if that has changed. Returns the revisions of those deciders.
     fn update_needs(&self, deciders: &mut Deciders, now: Moment) -> Vec<RevisionId> {
-        let changed = deciders.changed_needs();
+        let changed = deciders.recompute_stale_needs();
         for (id, need) in &changed {
             if let Some(decider) = deciders.get_mut(id) {
                 self.tap.apply(decider, &Input::Need(need), now);

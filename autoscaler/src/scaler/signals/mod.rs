@@ -28,6 +28,7 @@ impl Autoscaler {
             }
             return;
         }
+        // The revision has no decider, so its signals are kept aside until it gets one.
         let Some(spec) = spec else {
             deciders.unclaimed_signals.remove(revision);
             return;
