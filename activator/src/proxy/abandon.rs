@@ -16,6 +16,7 @@ use tokio::time::Instant;
 /// Guards a call to a pod. A client that leaves drops its request's future, and with it this guard, which then abandons
 /// the request.
 pub(super) struct AbandonGuard<'c, T: AsMut<Awaited>> {
+    /// The pool's state of the call, which owns the upstream connection.
     pub(super) call: &'c mut T,
     pub(super) deadlines: &'c mut Deadlines,
     pub(super) permit: &'c mut Permit,
@@ -37,20 +38,20 @@ impl<T: AsMut<Awaited>> Drop for AbandonGuard<'_, T> {
     #[cold]
     fn drop(&mut self) {
         let AbandonGuard { call, deadlines, permit, revision, pod, session, granted } = self;
-        if !holds_slots(session, revision, pod) {
+        if !keeps_abandoned_slots(session, revision, pod) {
             return;
         }
-        let (deadline, _) = deadlines.earliest();
+        let (deadline, _reason) = deadlines.earliest();
         let sent = clock::at(**granted);
-        let abandoned = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
-        call.as_mut().abandon(&session.downstream.worker, abandoned, || permit.take());
+        let abandoned_call = Call { pod: &pod.abandoned, has_limit: revision.has_limit(), sent, deadline };
+        call.as_mut().abandon(&session.downstream.worker, abandoned_call, || permit.take());
     }
 }
 
 /// Records how long the pod took to begin a response. These times decide how long an abandoned request keeps its slot.
 #[inline]
 pub(super) fn note_response(ctx: &RequestContext, pod: &Pod) {
-    if holds_slots(&ctx.session, &ctx.revision, pod) {
+    if keeps_abandoned_slots(&ctx.session, &ctx.revision, pod) {
         pod.abandoned.note_response(clock::at(ctx.granted), clock::now());
     }
 }
@@ -58,6 +59,6 @@ pub(super) fn note_response(ctx: &RequestContext, pod: &Pod) {
 /// Returns whether the activator keeps the slots of this pod's abandoned requests. A plain upstream has no concurrency
 /// limit to protect.
 #[inline]
-fn holds_slots(session: &Session, revision: &Revision, pod: &Pod) -> bool {
+fn keeps_abandoned_slots(session: &Session, revision: &Revision, pod: &Pod) -> bool {
     !pod.condition.has_sidecar() && !revision.is_plain() && session.activator.shared.behavior.hold_abandoned
 }

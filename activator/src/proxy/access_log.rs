@@ -26,7 +26,7 @@ pub(super) struct AccessLog {
     pub(super) pod: Option<Arc<Pod>>,
     pub(super) status: u16,
     /// The length of the response body so far.
-    bytes: u64,
+    body_bytes: u64,
     /// How and when the response ended.
     ended: Option<(Ended, Instant)>,
     /// Whether the client stopped reading the response.
@@ -41,7 +41,7 @@ impl AccessLog {
             arrived,
             pod: None,
             status: CLIENT_GONE,
-            bytes: 0,
+            body_bytes: 0,
             ended: None,
             stalled: false,
         });
@@ -95,7 +95,7 @@ impl AccessLog {
         }
     }
 
-    /// Writes a fraction with three digits, such as `.007` for 7.
+    /// Writes the last three digits of `count` as a fraction, such as `.007` for 7 or 2007.
     fn push_thousandths(&mut self, count: u32) {
         // Adding 1000 and skipping the first digit pads the number with zeros.
         self.push([".", &itoa::Buffer::new().format(1000 + count % 1000)[1..]]);
@@ -136,7 +136,7 @@ impl AccessLog {
 
 impl Meter for AccessLog {
     fn passed(&mut self, bytes: usize) {
-        self.bytes += bytes as u64;
+        self.body_bytes += bytes as u64;
     }
 
     fn stalled(&mut self) {
@@ -150,7 +150,8 @@ impl Meter for AccessLog {
 
 impl Drop for AccessLog {
     fn drop(&mut self) {
-        let (how, at) = self.ended.unwrap_or_else(|| (Ended::Left, Instant::now()));
+        // A log that is dropped before its response has ended belongs to a client that has left.
+        let (how, ended_at) = self.ended.unwrap_or_else(|| (Ended::Left, Instant::now()));
         if let Some(pod) = self.pod.take() {
             self.push([",\"upstream\":\"", &pod.host, "\""]);
         }
@@ -158,9 +159,9 @@ impl Drop for AccessLog {
             self.field("aborted", reason.name().as_bytes());
         }
         let mut number = itoa::Buffer::new();
-        let duration = at - self.arrived;
+        let duration = ended_at - self.arrived;
         self.push([",\"status\":", number.format(self.status)]);
-        self.push([",\"bytes\":", number.format(self.bytes)]);
+        self.push([",\"bytes\":", number.format(self.body_bytes)]);
         self.push([",\"duration_ms\":", number.format(duration.as_millis() as u64)]);
         self.push_thousandths(duration.subsec_micros());
         if !self.line.is_ascii() {

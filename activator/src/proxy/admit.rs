@@ -36,10 +36,12 @@ pub(super) fn admit(
     let mut admission = request_slot(session, revision, head)
         .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
     admission.memory = Some(memory);
-    if !matches!(admission.slot, Slot::Requested(Acquisition::Go(_))) {
+    let has_slot = matches!(admission.slot, Slot::Requested(Acquisition::Go(_)));
+    if !has_slot {
+        // A later refusal may name the cause of a failed start, which only the owner may see.
         client::note_origin(session, head);
     }
-    // Affinity yields to the limit: a request never waits for its preferred pod.
+    // The concurrency limit comes before session affinity: a request never waits for its preferred pod.
     if let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
         && let Some(rules) = &*revision.rules.load()
         && let Some(key) = rules.affinity.as_ref().and_then(|affinity| affinity_key(affinity, session, head))
@@ -70,6 +72,13 @@ fn cookie<'h>(name: &str, head: &'h impl RequestHead) -> Option<&'h [u8]> {
     cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
 }
 
+/// Counts a request that has passed [`admit`] before, when it enters a queue in which it is not counted yet.
+#[inline]
+pub(super) fn count_requeued(session: &Session, revision: &Arc<Revision>) -> Counted {
+    // The request's head is not at hand here, so a wake-up is logged without a description of the request.
+    count(session, revision, || None)
+}
+
 /// Asks the revision's limiter for a slot, and counts the request if the activator reports it as load.
 fn request_slot(
     session: &mut Session,
@@ -96,6 +105,7 @@ fn request_slot(
     }
     let Counted { in_flight, wake } = count(session, revision, || Some(client::sample(session, head).text()));
     session.telemetry.queued();
+    // A limiter that reorders its queue needs to know each request's client.
     let acquisition = if shared.behavior.reorder_queue {
         revision.limiter.ask_for(arrived, || client::address(session, head))
     } else {
@@ -106,14 +116,16 @@ fn request_slot(
 
 /// Counts the request as load.
 ///
-/// The first request after idleness is reported without waiting for the next tick, and so is a burst that the pods
-/// cannot take. `describe` is called for a request that wakes the revision, to name it in the log.
-pub(super) fn count(session: &Session, revision: &Arc<Revision>, describe: impl FnOnce() -> Option<String>) -> Counted {
+/// Load is normally reported once per second. The first request after idleness is reported at once, which is called a
+/// *poke*, and so is a burst that the pods cannot take. `describe` is called for a request that wakes the revision, to
+/// name that request in the log.
+fn count(session: &Session, revision: &Arc<Revision>, describe: impl FnOnce() -> Option<String>) -> Counted {
     let activator = &session.activator;
     let shared = &session.activator.shared;
     let Entered { in_flight, needs_poke, starts_wake, wake, starts_burst } = revision.enter();
     if needs_poke {
         shared.tracked.add(revision);
+        // Only a poke that no wake-up depends on may wait to be sent with others.
         if wake.is_none() && shared.behavior.batch_pokes {
             report::poke_soon(activator, revision);
         } else {
@@ -130,8 +142,8 @@ pub(super) fn count(session: &Session, revision: &Arc<Revision>, describe: impl 
             wake.mark_signalled();
         }
     }
-    // The first request after idleness may wake a dozing pod. Only the autoscaler knows whether it does, so a listener
-    // is told of every such request.
+    // The first request after idleness may wake a dozing pod. Only the autoscaler knows whether a pod dozes, so
+    // `on_first_request` is called for every such request.
     let may_end_doze = needs_poke && shared.config.on_first_request.is_some();
     if (starts_wake || may_end_doze)
         && let Some(request) = describe()
@@ -144,11 +156,11 @@ pub(super) fn count(session: &Session, revision: &Arc<Revision>, describe: impl 
     Counted { in_flight, wake }
 }
 
-/// Passes the description of a waking request to the configured listener, or else logs it.
+/// Passes the description of a waking request to the `on_first_request` callback, or else logs it.
 #[cold]
 fn report_waking_request(session: &Session, revision: &Revision, request: String) {
     match &session.activator.shared.config.on_first_request {
-        Some(listener) => listener(&revision.id, request),
+        Some(callback) => callback(&revision.id, request),
         None => tracing::info!(revision = %revision.id, "woken by {request}"),
     }
 }

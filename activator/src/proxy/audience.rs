@@ -16,6 +16,8 @@ use routes::rule::Audience;
 use std::sync::atomic::Ordering;
 
 /// Returns the rule that serves this client, which is `found` if the client is in that rule's audience.
+///
+/// A remote client that has matched a rule for this machine is routed again, among the public rules alone.
 #[inline]
 pub(super) fn narrow<'t>(
     session: &Session,
@@ -23,7 +25,7 @@ pub(super) fn narrow<'t>(
     head: &impl RequestHead,
     found: Found<'t>,
 ) -> Result<Found<'t>, Box<Refusal>> {
-    let (rule, _) = found;
+    let (rule, _prefix) = found;
     match rule.spec().audience {
         Audience::ThisMachine if !client::is_on_this_machine(session, head) => {
             port.find_public(head).inspect_err(|_| log_refusal(session, head, rule))
@@ -40,9 +42,10 @@ pub(super) fn narrow<'t>(
 fn may_be_sibling(session: &Session, head: &impl RequestHead, port: u16, skips_guards: bool) -> bool {
     // A page of another origin gains nothing from this port, unless the port skips the service's guards.
     //
-    // A sibling that passes on its visitor's headers looks like such a page, but it also sends the forwarding headers
+    // A sibling that passes on its visitor's headers looks like such a page, but also sends the forwarding headers
     // that the ingress has added. A page cannot send those without a preflight, and the preflight is refused.
     let is_foreign_page = skips_guards && !session.forwarded && browser::is_cross_origin(head, port);
+    // With DNS rebinding, a foreign page reaches this port under the page's own host name.
     session.downstream.ip().is_loopback() && !is_foreign_page && !browser::is_rebound(head, port)
 }
 

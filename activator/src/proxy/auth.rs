@@ -41,16 +41,17 @@ const OMITTED_HEADERS: [HeaderName; 8] =
     [CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
 /// Authenticates the client. The request is refused if there is no memory for it to wait.
-pub(super) async fn verify(session: &mut Session, found: &Unverified, request: &mut InboundRequest) -> Check {
-    let Some(guards) = &found.rule.guards else { return Ok(()) };
+pub(super) async fn verify(session: &mut Session, unverified: &Unverified, request: &mut InboundRequest) -> Check {
+    let Some(guards) = &unverified.rule.guards else { return Ok(()) };
     let Some(authority) = &guards.authority else { return Ok(()) };
     let bytes = memory::auth_bytes(request, guards.spec.external_auth.is_some());
+    // No body is passed, because the body is not buffered until the client is authenticated.
     let mut held = HeldMemory::new(&authority.memory, bytes, None, request.interim.clone());
     tokio::select! {
         biased;
-        _ = poll_fn(|cx| held.poll_failed(cx)) => {}
+        _hold_error = poll_fn(|cx| held.poll_failed(cx)) => {}
         // The future is boxed when it is first polled, so that a refused request never takes the memory of a call.
-        result = async { Box::pin(authenticate(session, found, guards, authority, &mut request.parts)).await } => {
+        result = async { Box::pin(authenticate(session, unverified, guards, authority, &mut request.parts)).await } => {
             return result;
         }
     }
@@ -60,7 +61,7 @@ pub(super) async fn verify(session: &mut Session, found: &Unverified, request: &
 /// Checks the password and then asks the auth server, as far as the rule has these guards.
 async fn authenticate(
     session: &mut Session,
-    found: &Unverified,
+    unverified: &Unverified,
     guards: &LiveGuards,
     authority: &Authority,
     head: &mut Parts,
@@ -72,7 +73,7 @@ async fn authenticate(
         if !guards.verified.contains(&credentials) {
             let hasher = &session.activator.shared.hasher;
             let client = client_key(client::address(session, head));
-            match hasher.verify(&found.rule.route.name, client, credentials, users, &guards.verified).await {
+            match hasher.verify(&unverified.rule.route.name, client, credentials, users, &guards.verified).await {
                 Some(true) => {}
                 Some(false) => return Err(guard::challenge(session, guards, auth, head)),
                 None => return Err(unavailable(session, "too many passwords are waiting to be checked")),
@@ -80,9 +81,10 @@ async fn authenticate(
         }
     }
     let approval = match &guards.spec.external_auth {
-        Some(auth) => Some((auth, ask_auth_server(session, found, authority, auth, head).await?)),
+        Some(auth) => Some((auth, ask_auth_server(session, unverified, authority, auth, head).await?)),
         None => None,
     };
+    // The password is removed only now, so that the auth server has received it too.
     if guards.spec.basic_auth.is_some() {
         guard::remove_credentials(head);
     }
@@ -106,7 +108,7 @@ fn copy_response_headers(auth: &ExternalAuth, response: &HeaderMap, head: &mut P
 /// Calls the auth server, and returns its response headers if it lets the request pass.
 async fn ask_auth_server(
     session: &mut Session,
-    found: &Unverified,
+    unverified: &Unverified,
     authority: &Authority,
     auth: &ExternalAuth,
     head: &Parts,
@@ -116,17 +118,19 @@ async fn ask_auth_server(
     loops::add_pass(session, &mut request, loops::passes(head))?;
     let call = async {
         match &auth.server {
-            AuthServer::SameHost => call_own_route(session, found, request).await,
+            AuthServer::SameHost => call_own_route(session, unverified, request).await,
             AuthServer::Remote(origin) => call_remote(session, authority, auth, origin, request).await,
         }
     };
     let result = timeout(TIMEOUT, call).await.unwrap_or_else(|_| Err("no response within 30 s".into()));
     let error = match result {
-        Ok((status, fields)) if is_verdict(status) => return apply_verdict(session, auth, head, status, fields),
+        Ok((status, server_headers)) if is_verdict(status) => {
+            return apply_verdict(session, auth, head, status, server_headers);
+        }
         Ok((status, _)) => format!("it responded with {status}"),
         Err(error) => error,
     };
-    tracing::warn!(route = %found.rule.route.name, error, "the auth server failed");
+    tracing::warn!(route = %unverified.rule.route.name, error, "the auth server failed");
     Err(unavailable(session, "the auth server failed"))
 }
 
@@ -142,11 +146,11 @@ fn apply_verdict(
     auth: &ExternalAuth,
     head: &Parts,
     status: StatusCode,
-    fields: HeaderMap,
+    server_headers: HeaderMap,
 ) -> Check<HeaderMap> {
-    session.guarded.get_or_insert_default().added_headers.extend(headers_named(&fields, SET_COOKIE));
+    session.guarded.get_or_insert_default().added_headers.extend(headers_named(&server_headers, SET_COOKIE));
     if status.is_success() {
-        return Ok(fields);
+        return Ok(server_headers);
     }
     if status == StatusCode::FORBIDDEN {
         return Err(Box::new(reject::counted(session, ReasonCode::AuthDenied)));
@@ -158,13 +162,13 @@ fn apply_verdict(
         *response.status_mut() = StatusCode::FOUND;
         response.headers_mut().insert(LOCATION, location);
     } else {
-        response.headers_mut().extend(headers_named(&fields, WWW_AUTHENTICATE));
+        response.headers_mut().extend(headers_named(&server_headers, WWW_AUTHENTICATE));
     }
     Err(Box::new(response))
 }
 
-fn headers_named(fields: &HeaderMap, name: HeaderName) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
-    fields.get_all(&name).into_iter().map(move |value| (name.clone(), value.clone()))
+fn headers_named(server_headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
+    server_headers.get_all(&name).into_iter().map(move |value| (name.clone(), value.clone()))
 }
 
 /// Builds the request to the auth server. It has the client's headers, and the headers in which nginx and Traefik
@@ -183,20 +187,20 @@ fn subrequest(session: &Session, auth: &ExternalAuth, head: &Parts) -> Parts {
     let client = client::address(session, head).to_string();
     let method = head.method.as_str();
     let target = head.target();
-    let described = [
+    let describing_headers = [
         ("x-original-url", url.as_str()),
         ("x-original-uri", target),
         ("x-original-method", method),
         ("x-forwarded-uri", target),
         ("x-forwarded-method", method),
         ("x-auth-request-redirect", target),
-        // A trusted proxy may pass a client's value on, and auth servers choose their policy by it.
+        // Auth servers choose their policy by the host, so a value that a trusted proxy has passed on is replaced.
         ("x-forwarded-host", head.host()),
         ("x-real-ip", &client),
         ("x-forwarded-for", &client),
     ];
-    request.remove_headers(|sent| described.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent)));
-    for (name, value) in described {
+    request.remove_headers(|sent| describing_headers.iter().any(|(name, _)| is_same_name(name.as_bytes(), sent)));
+    for (name, value) in describing_headers {
         request.append_header(name, value.as_bytes());
     }
     request
@@ -230,15 +234,15 @@ async fn call_remote(
 
 /// Passes the request through this port's routes, so the auth server may be a service that scales to zero.
 async fn call_own_route(
-    client: &Session,
-    found: &Unverified,
+    client_session: &Session,
+    unverified: &Unverified,
     mut parts: Parts,
 ) -> Result<(StatusCode, HeaderMap), String> {
-    let activator = client.activator.clone();
-    let downstream = client.downstream.clone();
+    let activator = client_session.activator.clone();
+    let downstream = client_session.downstream.clone();
     let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
-    let revision = route::for_auth(&mut session, found, &mut parts)?;
-    let response = match admit_routed(session, revision, &parts) {
+    let routed = route::for_auth(&mut session, unverified, &mut parts)?;
+    let response = match admit_routed(session, routed, &parts) {
         Ok(ctx) => {
             let idempotent = parts.method.is_idempotent();
             forward(ctx, Box::new(InboundRequest { parts, idempotent, body: None, interim: None, upgrade: None })).await

@@ -11,7 +11,7 @@ use http_proxy::message::view::RequestHead;
 use routes::rule::Audience;
 use std::net::IpAddr;
 
-/// Headers that reveal a proxy, but that are not among the forwarding headers behind [`Session::forwarded`].
+/// Further headers that reveal a proxy, beside those that set [`Session::forwarded`].
 const PROXY_HEADERS: [&str; 3] = ["x-forwarded-server", "true-client-ip", "cf-connecting-ip"];
 
 /// Returns the client's address: the peer's, or the address that trusted proxies have forwarded.
@@ -39,7 +39,7 @@ pub(super) fn is_on_this_machine(session: &Session, head: &impl RequestHead) -> 
         return false;
     }
     let entries = str::from_utf8(head.header("x-forwarded-for").unwrap_or_default()).unwrap_or_default();
-    // The last entry is the proxy itself, so a single entry means that the proxy has named no client.
+    // The activator has appended the proxy's own address, so a single entry means that the proxy has named no client.
     if !entries.contains(',') {
         return false;
     }
@@ -74,7 +74,8 @@ fn has_passed_proxy(session: &Session, head: &impl RequestHead) -> bool {
     session.forwarded || head.header("via").is_some()
 }
 
-/// Stores what [`is_owner`] needs to know of the head, which is not at hand once the request waits.
+/// Sets [`Session::seems_local`] for a later call of [`is_owner`], because the head is not at hand once the request
+/// waits.
 pub(super) fn note_origin(session: &mut Session, head: &impl RequestHead) {
     session.seems_local = seems_local(session, head);
 }
@@ -98,7 +99,8 @@ fn seems_local(session: &Session, head: &impl RequestHead) -> bool {
     if head.header("origin").is_some_and(|origin| !is_origin_of(origin, host)) {
         return false;
     }
-    // An ingress sets this header itself. If the client sent one, the ingress has set `session.forwarded`.
+    // On an ingress port the header proves nothing, because the ingress always sets it. There, a value that the client
+    // has sent shows in `session.forwarded`.
     if !session.activator.shared.is_ingress() && head.header("x-real-ip").is_some() {
         return false;
     }
@@ -108,12 +110,12 @@ fn seems_local(session: &Session, head: &impl RequestHead) -> bool {
 /// Returns whether the client may see an app's command and output. [`note_origin`] must have been called.
 ///
 /// A proxy or an app on this machine may leave no trace in the request, and may pass the response on. The request must
-/// therefore not have used an address that is meant for them. The peer must also be a process of the user who runs
-/// Zeroscale, and not one of the apps.
+/// therefore not have matched a rule for the public or for other services. The peer must also be a process of the user
+/// who runs Zeroscale, and not one of the apps.
 pub(super) fn is_owner(session: &Session) -> bool {
     let audience = session.matched.as_ref().map(|matched| matched.rule.spec().audience);
-    let is_address_for_others = matches!(audience, Some(Audience::Public | Audience::Siblings { .. }));
-    if !session.seems_local || is_address_for_others {
+    let is_rule_for_others = matches!(audience, Some(Audience::Public | Audience::Siblings { .. }));
+    if !session.seems_local || is_rule_for_others {
         return false;
     }
     let Some(socket) = session.downstream.socket_of_own_user() else { return false };

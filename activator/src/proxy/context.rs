@@ -45,13 +45,14 @@ pub(super) struct Session {
     /// Whether nothing in the request points to a remote client. It is set only if the request must wait or has no
     /// route.
     pub(super) seems_local: bool,
-    /// The bytes of the request head that the codec has not charged to the memory limit.
+    /// The bytes of the head that this request is charged for. The codec charges the remainder of a large head.
     pub(super) head_bytes: u16,
     /// The progress of a body that is still to be read.
     pub(super) upload: Option<Upload>,
     /// The rule that the request has matched on an ingress port.
     pub(super) matched: Option<Matched>,
     pub(super) log: Option<Box<AccessLog>>,
+    /// What the matched rule's guards add to the response.
     pub(super) guarded: Option<Box<Guarded>>,
     /// Whether a browser gets the waiting page instead of a refusal.
     pub(super) may_get_waiting_page: bool,
@@ -106,7 +107,8 @@ impl Session {
 pub(super) struct RequestContext {
     pub(super) session: Session,
     pub(super) revision: Arc<Revision>,
-    /// Tells the limiter whether the client stays for its response, if the request had to wait for its current slot.
+    /// Tells the limiter if the client leaves before its response ends, from which the limiter learns how long clients
+    /// wait. It is set only if the request had to wait for its current slot.
     pub(super) waiting_client: Option<Box<WaitingClient>>,
     pub(super) admission: Admission,
     /// When the request got its current slot.
@@ -142,16 +144,16 @@ impl RequestContext {
         self.has_response = true;
     }
 
-    /// Keeps the end of the current slot from counting as a client that has given up. Call it when the request fails or
+    /// Drops `waiting_client` without telling the limiter that the client has left. Call it when the request fails or
     /// is requeued.
-    pub(super) fn dismiss_waiting_client(&mut self) {
+    pub(super) fn stop_watching_for_departure(&mut self) {
         if let Some(mut client) = self.waiting_client.take() {
             client.dismiss();
         }
     }
 }
 
-/// Counts a client that has left. Its connection then drops the request before there is a response.
+/// A request that is dropped without a response has lost its client, and is counted as `ClientGone`.
 impl Drop for RequestContext {
     #[inline]
     fn drop(&mut self) {
@@ -186,6 +188,7 @@ pub(super) enum Slot {
     /// The limiter's verdict, not yet acted on.
     Requested(Acquisition),
     Queued(Queued),
+    /// The request has a slot, but no memory to run yet.
     Granted(Box<Granted>),
     /// An attempt has the permit, or the request was rejected.
     Taken,
@@ -237,7 +240,7 @@ impl InboundRequest {
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 
-    /// Returns when the request may be sent again although an app may have read it.
+    /// Returns the cases in which the request may be sent again although an app may have read it.
     pub(super) fn repeat(&self, compat: Compat) -> Repeat {
         head::repeat(&self.parts.method, self.idempotent, self.body.is_some(), compat)
     }

@@ -20,7 +20,7 @@ pub(super) fn refuse(session: &mut Session, head: &impl RequestHead, mut refusal
         let urls: String = services.iter().map(|(_, url)| format!("\n  {url}")).collect();
         refusal.text = format!("{}; the services are at:{urls}", refusal.text).into();
     }
-    let mut response = reject::response(&session.activator, None, refusal);
+    let mut response = reject::without_revision(session, refusal);
     if shows_services && is_navigation(head) {
         let items: String = services.iter().map(|(name, url)| list_item(name, url)).collect();
         let page = format!(include_str!("directory.html"), items = items);

@@ -29,7 +29,7 @@ const ADDRESS_ALIASES: [&str; 8] = [
     "x-envoy-external-address",
     "x-original-forwarded-for",
 ];
-/// Other headers in which apps look for the scheme, with the same treatment. ingress-nginx sets the first two.
+/// Other headers in which apps look for the scheme. Their values are not kept either. ingress-nginx sets the first two.
 const SCHEME_ALIASES: [&str; 3] = ["x-scheme", "x-forwarded-scheme", "x-url-scheme"];
 /// Further headers that are removed whoever sends them. CGI turns `Proxy` into the variable `HTTP_PROXY`, which
 /// redirects an app's own requests.
@@ -38,13 +38,12 @@ const NEVER_PASSED: [&str; 3] = [REAL_IP, "proxy", "x-original-forwarded-host"];
 /// The result of [`identify`].
 pub(super) struct Identified {
     pub(super) log: Option<Box<AccessLog>>,
-    /// Whether headers were removed that show a proxy.
+    /// Whether any removed header shows that the request has passed a proxy.
     pub(super) forwarded: bool,
 }
 
 /// Sets the forwarding headers and a request id, unless a trusted proxy has set them, and starts the access log entry.
-/// `port` is the public port of the listener.
-pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16) -> Identified {
+pub(super) fn identify(head: &mut impl RequestHead, session: &Session, public_port: u16) -> Identified {
     let downstream = &session.downstream;
     let settings = &session.activator.shared.config.ingress;
     let is_trusted = settings.trust.proxies.contains(downstream.ip());
@@ -52,22 +51,23 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, port: u16
     let aliases = if is_trusted { aliases_in(head) } else { Vec::new() };
     let forwarded = remove_untrusted_headers(head, is_trusted);
 
+    // TLS is offloaded if it has ended before this listener, at a load balancer or at a trusted proxy.
     let is_tls_offloaded =
         !downstream.tls && (downstream.had_tls_at_balancer() || (is_trusted && is_forwarded_https(head)));
     let proto = if downstream.tls || is_tls_offloaded { "https" } else { "http" };
     let host = head.host_bytes().to_vec();
-    let port = if is_tls_offloaded {
+    let client_facing_port = if is_tls_offloaded {
         443
     } else if is_trusted {
-        port_at_proxy(head).unwrap_or(port)
+        port_at_proxy(head).unwrap_or(public_port)
     } else {
-        port
+        public_port
     };
     let new_id = [random_hex(), random_hex()];
     for (name, value) in [
         (PROTO, proto.as_bytes()),
         ("x-forwarded-host", &host),
-        ("x-forwarded-port", itoa::Buffer::new().format(port).as_bytes()),
+        ("x-forwarded-port", itoa::Buffer::new().format(client_facing_port).as_bytes()),
         (REQUEST_ID, new_id.as_flattened()),
     ] {
         let is_set_by_proxy = is_trusted && head.header(name).is_some();
@@ -103,7 +103,7 @@ fn remove_untrusted_headers(head: &mut impl RequestHead, is_trusted: bool) -> bo
         if !is_reserved_for_proxies(name) {
             return false;
         }
-        // A trusted proxy replaces the usual spelling of these headers, but passes on a client's with underscores.
+        // A trusted proxy replaces such a header in its usual spelling. A spelling with underscores is the client's.
         if is_trusted && !name.contains(&b'_') {
             return false;
         }
@@ -119,7 +119,7 @@ fn remove_untrusted_headers(head: &mut impl RequestHead, is_trusted: bool) -> bo
 /// the proxy names no scheme.
 #[inline(never)]
 fn port_at_proxy(head: &impl RequestHead) -> Option<u16> {
-    head.header(PROTO)?;
+    let _forwarded_scheme = head.header(PROTO)?;
     let forwarded_hosts = head.header("x-forwarded-host").and_then(|hosts| str::from_utf8(hosts).ok());
     let first_host = forwarded_hosts.unwrap_or(head.host()).split(',').next().unwrap_or_default();
     if let Some((_, port)) = first_host.trim().rsplit_once(':')
@@ -167,6 +167,7 @@ fn is_forwarded_https(head: &impl RequestHead) -> bool {
 /// Returns whether apps believe this header, in any spelling, because they expect their proxy to set it.
 fn is_reserved_for_proxies(name: &[u8]) -> bool {
     const ZEROSCALE_PREFIX: &[u8] = b"x-zeroscale-";
+    // The first byte rules out most names cheaply. `X-Forwarded-For` has been set when the request was received.
     if !matches!(name, [b'x' | b'X', ..]) || name.eq_ignore_ascii_case(b"x-forwarded-for") {
         return false;
     }

@@ -20,7 +20,7 @@ use policy::admission::retry::Repeat;
 use runtime::clock;
 use std::future::{poll_fn, ready};
 
-/// Forwards an admitted request.
+/// Forwards an admitted request. Only a queued request without a body waits on the fast path.
 pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {
     if !ctx.admission.slot.must_wait() {
         // The first await yields the attempt, and the second runs it.
@@ -64,6 +64,7 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut per
         return attempt_on_general_path(ctx, request, permit).await;
     };
     ctx.session.telemetry.at_pod_fast(&mut request, &attempt.pod.name, attempt.pod.address, clock::at(ctx.granted));
+    // The sidecar is told whether the activator has counted the request as load.
     let counted = ctx.admission.in_flight.is_some();
     if attempt.pod.condition.has_sidecar() {
         request.address_sidecar(&attempt.pod.host, attempt.pod.secret.as_ref(), attempt.nonce.as_ref(), counted);
@@ -71,7 +72,7 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut per
         request.to_app(counted);
     }
     let worker = &ctx.session.downstream.worker;
-    let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.since);
+    let mut deadlines = request.limits(worker.wheel(), &attempt.timeouts, attempt.timeouts_start);
     deadlines.require_progress(attempt.progress_timeout);
     let result = {
         let RequestContext { session, revision, attempts, granted, .. } = &mut *ctx;
@@ -95,22 +96,28 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut per
             return Some(Answered::Relay(respond::relay(&mut ctx, permit, response, home, deadlines)));
         }
         Ok(FastOutcome::NotSent(request)) => return attempt_on_general_path(ctx, request, permit).await,
-        Ok(FastOutcome::General(result, request)) => (attempt.outcome(&ctx, *result, deadlines, true), Some(request)),
+        Ok(FastOutcome::General(result, request)) => {
+            // A fast request always has its whole body in memory.
+            let is_buffered = true;
+            (attempt.outcome(&ctx, *result, deadlines, is_buffered), Some(request))
+        }
         // The request was dropped with the call. It is not needed, because a timeout is never retried.
         Err(reason) => (AttemptOutcome::TimedOut(reason), None),
     };
     let repeat = request.as_ref().map_or(Repeat::Never, FastRequest::repeat);
+    // A fast request never asks for an upgrade, hence the last argument.
     let response = Box::pin(conclude(&mut ctx, permit, outcome, repeat, &mut None)).await.map(Box::new);
     match response {
         Some(response) => Some(Answered::Whole(response)),
+        // The request has been requeued.
         None => to_general_path(ctx, request?).await,
     }
 }
 
 /// Returns whether the request and its response can be relayed as bytes.
 fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
-    // A cold start adds timing headers, mesh passthrough rewrites the request, and a response that may go quiet must
-    // be watched.
+    // A cold start adds timing headers, mesh passthrough rewrites the request, and under `quiet_after` the
+    // response body must be watched for activity.
     if ctx.cold_start.is_some() || ctx.revision.uses_passthrough() || ctx.revision.watches_streams() {
         return false;
     }
@@ -123,7 +130,7 @@ fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
     protocol != Some(Protocol::H2c)
 }
 
-/// Lets the general path make an attempt that has not been sent, in the same slot.
+/// Moves a request that has not been sent to the general path. The request keeps its slot.
 fn attempt_on_general_path(mut ctx: Box<RequestContext>, request: FastRequest, permit: Permit) -> Answering<Body> {
     ctx.session.telemetry.not_at_pod();
     ctx.admission.slot = Slot::Requested(Acquisition::Go(permit));

@@ -40,7 +40,8 @@ pub(super) enum Next {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Sender {
     Client,
-    /// The activator, which calls an auth server behind this ingress. The client has been counted already.
+    /// The activator, which calls an auth server behind this ingress. The client's request has passed the HTTPS
+    /// redirect and the rate limits already.
     Auth,
 }
 
@@ -75,10 +76,10 @@ pub(super) fn check(
         }
         limit_client(session, guards, client)?;
     }
-    for fixed in &spec.responses {
+    for static_route in &spec.responses {
         let (request_path, _query) = head.path_and_query();
-        if path::may_match(&fixed.path, request_path) {
-            return Err(Box::new(wake_rules::static_response(session, &fixed.response)));
+        if path::may_match(&static_route.path, request_path) {
+            return Err(Box::new(wake_rules::static_response(session, &static_route.response)));
         }
     }
     if is_preflight {
@@ -92,6 +93,7 @@ pub(super) fn check(
         if !guards.verified.contains(&credentials) {
             return Ok(Next::Authenticate);
         }
+        // An auth server gets the password too, so `auth::verify` removes it after that call.
         if spec.external_auth.is_none() {
             remove_credentials(head);
         }
@@ -126,22 +128,25 @@ fn require_https(session: &Session, redirect: HttpsRedirect, head: &impl Request
         return Ok(());
     }
     let table = session.activator.shared.table.load();
-    let port = table.https_port();
+    let https_port = table.https_port();
     let is_redirected = match redirect {
         HttpsRedirect::Always => true,
-        HttpsRedirect::WithCertificate => port.is_some_and(|port| port.certificate(&bare_host(head.host())).is_some()),
+        HttpsRedirect::WithCertificate => {
+            https_port.is_some_and(|port| port.certificate(&bare_host(head.host())).is_some())
+        }
         HttpsRedirect::Never => false,
     };
-    if is_redirected { Err(redirect_to_https(session, port, head)) } else { Ok(()) }
+    if is_redirected { Err(redirect_to_https(session, https_port, head)) } else { Ok(()) }
 }
 
 fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl RequestHead) -> Box<Response<Body>> {
     let host = bare_host(head.host());
-    let port = match port.map(|port| port.spec.public_port) {
+    let port_suffix = match port.map(|port| port.spec.public_port) {
         None | Some(443) => String::new(),
         Some(number) => format!(":{number}"),
     };
-    let location = if host.is_empty() { None } else { format!("https://{host}{port}{}", head.target()).parse().ok() };
+    let location =
+        if host.is_empty() { None } else { format!("https://{host}{port_suffix}{}", head.target()).parse().ok() };
     let fields = location.map(|location: HeaderValue| (LOCATION, location));
     Box::new(respond::local(session, ReasonCode::Redirect, StatusCode::PERMANENT_REDIRECT, fields, String::new()))
 }
@@ -187,6 +192,7 @@ fn prepare_cors_headers(session: &mut Session, cors: &Cors, head: &impl RequestH
     let guarded = session.guarded.get_or_insert_default();
     guarded.cors_headers = cors.headers(origin, preflight);
     guarded.exposes_all = !guarded.cors_headers.is_empty() && cors.exposes_all_by_name();
+    // Unless every origin gets `*`, the response depends on the origin, and caches must know that.
     if cors.origins != AllowedOrigins::Star {
         guarded.added_headers.push((VARY, HeaderValue::from_static("Origin")));
     }
@@ -216,7 +222,7 @@ fn content_length(head: &impl RequestHead) -> Option<u64> {
     str::from_utf8(value).ok()?.parse().ok()
 }
 
-/// Returns the request's credentials for basic auth, if it has valid ones.
+/// Returns the request's credentials for basic auth, if they are well formed.
 pub(super) fn credentials(head: &impl RequestHead) -> Option<Credentials> {
     let value = head.header("authorization").filter(|value| value.len() <= CREDENTIALS_BYTES_MAX)?;
     let (scheme, encoded) = str::from_utf8(value).ok()?.split_once(' ')?;

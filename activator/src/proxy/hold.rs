@@ -11,7 +11,7 @@ use http_proxy::protocol::h1::Interim;
 pub(super) struct HeldParts {
     pub(super) head_bytes: usize,
     pub(super) body: Option<ReplayBody>,
-    /// A handle to the client's connection.
+    /// A handle to the client's connection, whose unread input counts too.
     pub(super) client: Option<Interim>,
 }
 

@@ -1,7 +1,7 @@
 //! Stops a request that a route keeps leading back to an ingress. Each pass adds an entry to `CDN-Loop` (RFC 8586).
 //!
 //! A request without forwarding headers has passed no proxy yet, so it gets no entry. If it comes back, it has
-//! `X-Forwarded-For` and is counted from then on. A route that changes headers could remove that sign, so such a route
+//! `X-Forwarded-For` and is counted from then on. A route that removes headers could remove that one, so such a route
 //! counts every request.
 
 use super::context::Session;
@@ -26,8 +26,8 @@ pub(super) fn passes(head: &impl RequestHead) -> usize {
     entries.filter(|entry| entry.trim_ascii() == ENTRY).count()
 }
 
-/// Returns the [`passes`] if the rule may lead to a plain upstream, and otherwise 0. Passes to a revision are not
-/// counted, so its requests need not be scanned.
+/// Returns the number of passes so far if the rule may lead to a plain upstream, and otherwise 0. Passes to a
+/// revision are not counted, so its requests need not be scanned.
 #[inline]
 pub(super) fn passes_for(rule: &Rule, head: &impl RequestHead) -> usize {
     let only_revisions = rule.backends.iter().all(|backend| matches!(backend.target, Target::Revision(_)));
@@ -54,8 +54,9 @@ pub(super) fn add_pass(
     if earlier_passes >= PASSES_MAX {
         return Err(refuse(session));
     }
-    // A filter may have removed the earlier entries, so they are added again.
-    for _ in passes(head)..=earlier_passes {
+    // A filter may have removed earlier entries. The loop adds those again, and one more for this pass.
+    let remaining_entries = passes(head);
+    for _ in remaining_entries..=earlier_passes {
         head.append_header(HEADER, ENTRY);
     }
     Ok(())

@@ -20,8 +20,14 @@ const RUNNING_BYTES: usize = 14 << 10;
 const UPLOAD_BYTES: usize = 24 << 10;
 /// The two copy buffers of an upgraded connection.
 const TUNNEL_BYTES: usize = 6 << 10;
+/// A request that waits for its password to be checked, without its head.
+const PASSWORD_WAIT_BYTES: usize = 4 << 10;
 /// A call to an auth server, with its connection's buffers.
 const AUTH_CALL_BYTES: usize = 24 << 10;
+/// The copies that a call to an auth server makes of the request's head.
+const AUTH_HEAD_COPIES: usize = 2;
+/// How often each copy holds the request's target: as its own target, and in four headers that describe the request.
+const TARGETS_PER_COPY: usize = 5;
 /// The most that a request is charged for its head. The codecs charge the remainder of a larger head.
 const HEAD_BYTES_MAX: usize = 8 << 10;
 
@@ -39,7 +45,8 @@ pub(super) fn charge_running(session: &Session, revision: &Revision) -> Option<C
     fits.then_some(charge)
 }
 
-/// Charges for a held request. This charge replaces a larger one, so it is never refused.
+/// Charges for a held request. This is never refused, because the request gives up the larger charge that
+/// [`charge_running`] made at its admission.
 pub(super) fn charge_waiting(revision: &Revision) -> Charge {
     let mut charge = Charge::new(revision.budgets.waiting.clone());
     charge.overdraw(WAITING_BYTES);
@@ -51,12 +58,16 @@ pub(super) fn tunnel_bytes(session: &Session) -> usize {
     if session.downstream.tls { TUNNEL_BYTES + TLS_BYTES } else { TUNNEL_BYTES }
 }
 
-/// Returns the bytes that a request uses while its client is authenticated. A call to an auth server copies the head
-/// twice, and repeats the target in several headers.
+/// Returns the bytes that a request uses while its client is authenticated.
 pub(super) fn auth_bytes(request: &InboundRequest, calls_server: bool) -> usize {
     let fields = memory_of_fields(&request.parts.headers);
     let target = request.parts.target().len();
-    if calls_server { AUTH_CALL_BYTES + 3 * fields + 11 * target } else { 2 * WAITING_BYTES + fields + target }
+    let head = fields + target;
+    if !calls_server {
+        return PASSWORD_WAIT_BYTES + head;
+    }
+    let head_copy = fields + TARGETS_PER_COPY * target;
+    AUTH_CALL_BYTES + head + AUTH_HEAD_COPIES * head_copy
 }
 
 /// Counts and returns the response to a request for which there is no memory.

@@ -78,10 +78,10 @@ fn admit_routed(
 /// Waits for a slot and sends the request, until an attempt is final.
 async fn forward(mut ctx: Box<RequestContext>, mut request: Box<InboundRequest>) -> Response<Body> {
     loop {
-        let permit;
-        (request, permit) = queue::acquire(&mut ctx, request).await;
+        let acquired;
+        (request, acquired) = queue::acquire(&mut ctx, request).await;
         // The attempt is boxed, so that a queued request does not carry the state of an attempt.
-        let attempt = match permit {
+        let attempt = match acquired {
             Ok(mut permit) => Box::pin(async {
                 let outcome = match ctx.session.activator.shared.listener {
                     Listener::Additional(_, port) => {

@@ -12,7 +12,7 @@ use model::moment::Moment;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Records the head of an app's response, which arrived at the time `at`.
+/// Counts an app's response, which arrived at the time `at`. A server error may eject the pod.
 #[inline]
 pub(super) fn record_response(ctx: &RequestContext, permit: &Permit, status: u16, is_server_error: bool, at: Moment) {
     if !is_server_error {
@@ -51,7 +51,7 @@ impl Meter for Cutoff {
     }
 }
 
-/// Combines a meter with a [`Cutoff`]. The general pair of meters would need a box for that.
+/// Combines a meter with a [`Cutoff`]. A tuple of meters would do the same, but its second meter must be boxed.
 pub(super) struct WithCutoff<M> {
     pub(super) meter: M,
     pub(super) cutoff: Cutoff,

@@ -31,6 +31,8 @@ pub(super) struct Parked {
 
 /// The bit that is set in every byte of a varint but the last.
 const CONTINUATION_BIT: u8 = 1 << 7;
+/// The flag of every piece that is not a header value.
+const NOT_SENSITIVE: bool = false;
 
 impl Parked {
     pub(super) fn new(inbound: Box<InboundRequest>) -> Box<Parked> {
@@ -46,10 +48,10 @@ impl Parked {
         }
         let mut bytes = Vec::with_capacity(length);
         for part in uri_parts {
-            encode(&mut bytes, part.as_bytes(), false);
+            encode(&mut bytes, part.as_bytes(), NOT_SENSITIVE);
         }
         for (name, value) in &headers {
-            encode(&mut bytes, name.as_str().as_bytes(), false);
+            encode(&mut bytes, name.as_str().as_bytes(), NOT_SENSITIVE);
             encode(&mut bytes, value.as_bytes(), value.is_sensitive());
         }
         let header_count = headers.len() as u32;
@@ -59,7 +61,8 @@ impl Parked {
 
     /// Returns the parts that take memory while the request waits.
     pub(super) fn held_parts(&self) -> HeldParts {
-        // The raw target may be kept beside the escaped one. It is not longer, so it at most doubles the size.
+        // An extension may keep the target as the client sent it, beside the escaped target in `bytes`. The raw target
+        // is never the longer one, so doubling the size covers it.
         let has_raw_target = self.extensions.get::<AsItCame>().is_some();
         let head_bytes = if has_raw_target { 2 * self.bytes.len() } else { self.bytes.len() };
         HeldParts { head_bytes, body: self.body.clone(), client: self.interim.clone() }
@@ -98,6 +101,7 @@ impl Parked {
 
 /// Returns the number of bytes that [`encode`] writes for a piece of this length.
 fn encoded_len(length: usize) -> usize {
+    // The lowest bit is set so that an empty piece still counts one byte of prefix. Each byte holds seven bits.
     let prefix = (length << 1) | 1;
     let prefix_bits = usize::BITS - prefix.leading_zeros();
     prefix_bits.div_ceil(7) as usize + length

@@ -37,6 +37,7 @@ pub(super) async fn acquire(
     request: Box<InboundRequest>,
 ) -> (Box<InboundRequest>, Result<Permit, Refusal>) {
     let Slot::Requested(Acquisition::Wait(position)) = &ctx.admission.slot else {
+        // The request has a slot or a refusal already, so it is neither packed nor held.
         return (request, poll_fn(|cx| poll_acquire(ctx, HeldParts::default, cx)).await);
     };
     // The limiter does not know the client of a request that a pod has handed back.
@@ -44,8 +45,8 @@ pub(super) async fn acquire(
         position.identify(client::address(&ctx.session, &request.parts));
     }
     let parked = Parked::new(request);
-    let permit = poll_fn(|cx| poll_acquire(ctx, || parked.held_parts(), cx)).await;
-    (parked.resume(), permit)
+    let acquired = poll_fn(|cx| poll_acquire(ctx, || parked.held_parts(), cx)).await;
+    (parked.resume(), acquired)
 }
 
 /// Polls for a slot or a refusal, and buffers the start of the body meanwhile. `held_parts` is called when the request
@@ -87,6 +88,7 @@ pub(super) fn poll_acquire(
 /// Returns the response to a request that got no slot.
 pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
     ctx.mark_responded();
+    // Pausing a revision empties its queue with an arbitrary reason, so `refusal` is ignored.
     if ctx.revision.is_paused() {
         let response = wake_rules::paused(&mut ctx.session, &ctx.revision);
         return respond::finish(&mut ctx.session, response);
@@ -104,7 +106,7 @@ fn enqueue(ctx: &mut RequestContext, position: Waiting, parts: HeldParts) -> Res
     ctx.admission.memory = Some(memory::charge_waiting(&ctx.revision));
     let revision = &ctx.revision;
     let downstream = &ctx.session.downstream;
-    // While pods cannot be started, only a trial may wait.
+    // While pods cannot be started, only one request at a time may wait. This trial triggers another start.
     let trial = match start_failure(ctx) {
         Some(failure) => Some(revision.begin_trial().ok_or(failure)?),
         None => None,
@@ -160,12 +162,12 @@ fn poll_memory(
     if Pin::new(&mut queued.timeout).poll(cx).is_ready() {
         return Poll::Ready(Err(timeout_refusal(ctx, queued.timeout_reason)));
     }
-    let mut retry = ctx.session.downstream.worker.wheel().sleep(MEMORY_RETRY);
-    // Polling the timer registers the waker.
-    if Pin::new(&mut retry).poll(cx).is_ready() {
+    let mut retry_timer = ctx.session.downstream.worker.wheel().sleep(MEMORY_RETRY);
+    // Polling the timer registers the waker. A timer that has expired already wakes nobody, so the task wakes itself.
+    if Pin::new(&mut retry_timer).poll(cx).is_ready() {
         cx.waker().wake_by_ref();
     }
-    ctx.admission.slot = Slot::Granted(Box::new(Granted { permit, queued, _retry: retry }));
+    ctx.admission.slot = Slot::Granted(Box::new(Granted { permit, queued, _retry: retry_timer }));
     Poll::Pending
 }
 
@@ -185,6 +187,7 @@ fn deadline(ctx: &RequestContext) -> (Instant, ReasonCode) {
     if let Some(rule_deadline) = session.rule_deadline() {
         deadline = deadline.min((rule_deadline, ReasonCode::TotalTimeout));
     }
+    // With `charge_wait`, the time in the queue counts towards the revision's timeouts.
     if shared.behavior.charge_wait {
         let wheel = session.downstream.worker.wheel();
         let (timeouts, progress_timeout) = revision.timeouts();
@@ -209,6 +212,7 @@ fn timeout_refusal(ctx: &RequestContext, reason: ReasonCode) -> Refusal {
         return reject::timed_out(reason);
     }
     let revision = &ctx.revision;
+    // A request for a plain upstream waits only while every endpoint is ejected.
     if revision.is_plain() {
         return Refusal::new(ReasonCode::ConnectFailed);
     }

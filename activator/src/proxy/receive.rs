@@ -52,6 +52,7 @@ pub(super) fn general(
     request: Request<Incoming>,
 ) -> Result<(Box<Session>, Box<InboundRequest>), Box<Response<Body>>> {
     let (mut parts, incoming) = request.into_parts();
+    // A route probe is taken out first, so that it is neither stripped as untrusted nor taken for another probe.
     let route_probe = RouteProbe::take(&mut parts, &activator.shared);
     let flags = headers::receive(&mut parts.headers, downstream.ip(), activator.shared.trust());
     if let Some(probe) = Probe::detect(&parts.headers, &activator, &downstream) {
@@ -60,7 +61,8 @@ pub(super) fn general(
     let is_grpc = !activator.shared.behavior.knative_responses && grpc_status::is_call(&parts.headers);
     let telemetry = start_telemetry(&activator, &downstream, &parts, &incoming);
     let is_http10 = parts.version == Version::HTTP_10;
-    let forwarded = flags.have(HeaderFlags::ORIGIN) || (is_http10 && looks_forwarded_by_nginx(&parts));
+    let has_forwarding_headers = flags.have(HeaderFlags::ORIGIN);
+    let forwarded = has_forwarding_headers || (is_http10 && looks_forwarded_by_nginx(&parts));
     let session = Session::new(activator, downstream, telemetry, Instant::now());
     let head_bytes = memory::charged_head_bytes(memory_of_fields(&parts.headers) + parts.target().len());
     let mut session = Box::new(Session { is_grpc, forwarded, is_http10, head_bytes, ..session });
@@ -70,7 +72,8 @@ pub(super) fn general(
         return Err(empty_metrics_response(&mut session));
     }
 
-    if flags.have(HeaderFlags::HOP) && !session.activator.shared.behavior.forward_h2c_upgrade {
+    let has_hop_by_hop_headers = flags.have(HeaderFlags::HOP);
+    if has_hop_by_hop_headers && !session.activator.shared.behavior.forward_h2c_upgrade {
         decline_http2(&mut parts.headers);
     }
     let upgrade = if headers::upgrade_protocol(&parts.headers).is_some() { incoming.on_upgrade() } else { None };
@@ -80,10 +83,12 @@ pub(super) fn general(
     if let Some(probe) = route_probe {
         parts.extensions.insert(probe);
     }
+    // The connection was accepted while file descriptors were running out.
     if session.downstream.fds_scarce {
-        let response = reject::response(&session.activator, None, Refusal::new(ReasonCode::FdLimit).closing());
+        let response = reject::without_revision(&session, Refusal::new(ReasonCode::FdLimit).closing());
         return Err(Box::new(respond::finish(&mut session, response)));
     }
+    // `upload` is `None` if the body is empty.
     let (body, upload) = Upload::watch(incoming, &parts.headers, &session.downstream);
     let body =
         if upload.is_some() { Some(ReplayBody::within(body, &session.activator.shared.budgets.bytes)) } else { None };
@@ -109,6 +114,7 @@ fn empty_metrics_response(session: &mut Session) -> Box<Response<Body>> {
 
 /// Removes what belongs to the client's connection, and adds the activator's headers.
 fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
+    // This removes every extension but the raw target.
     AsItCame::alone(parts);
     let host = target::host_of(parts);
     // `before_routing` removes `Expect`, so the header is put back if it is to be forwarded.
@@ -118,8 +124,8 @@ fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
     if let Some(expect) = expect {
         parts.headers.insert(EXPECT, expect);
     }
-    let logged = LOGGED_HEADERS.iter().filter_map(|name| parts.headers.get(name).map(|value| (name, value)));
-    session.telemetry.marked(logged);
+    let logged_headers = LOGGED_HEADERS.iter().filter_map(|name| parts.headers.get(name).map(|value| (name, value)));
+    session.telemetry.marked(logged_headers);
 }
 
 fn start_telemetry(activator: &Activator, downstream: &Downstream, parts: &Parts, body: &Incoming) -> RequestTelemetry {

@@ -10,20 +10,20 @@ use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::refusal::Refusal;
 
-/// Knative's text for a timeout, which both modes use.
+/// Knative's text for a timeout, which the default mode uses too.
 const TIMEOUT_TEXT: &str = "activator request timeout";
 
 /// Ends an admitted request with an error.
 pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Body> {
     ctx.mark_responded();
-    ctx.dismiss_waiting_client();
-    let response = routed(&ctx.session, &ctx.revision, refusal);
+    ctx.stop_watching_for_departure();
+    let response = after_upload(&ctx.session, &ctx.revision, refusal);
     respond::finish(&mut ctx.session, response)
 }
 
-/// Like [`response`], for a request whose body may have been read. If the body was too large or too slow, the response
-/// says so instead, because that has caused the failure.
-pub(super) fn routed(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
+/// Like [`response`], for a request whose body may have been read. A body that was too large or too slow is the real
+/// cause of the failure, so its reason replaces `refusal`.
+pub(super) fn after_upload(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
     if session.upload.as_ref().is_some_and(Upload::is_too_large) {
         return body_too_large(session);
     }
@@ -49,7 +49,13 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
 }
 
-/// Counts a refusal that is the same in both modes and for every revision, and builds its response.
+/// Like [`response`], for a request that has no revision.
+#[inline]
+pub(super) fn without_revision(session: &Session, refusal: Refusal) -> Response<Body> {
+    response(&session.activator, None, refusal)
+}
+
+/// Counts a refusal in the activator's metrics alone, and builds its response, which strict mode does not change.
 #[cold]
 pub(super) fn counted(session: &Session, refusal: impl Into<Refusal>) -> Response<Body> {
     let refusal = refusal.into();

@@ -60,13 +60,16 @@ pub(super) fn respond(
     if let Some(upload) = &ctx.session.upload {
         upload.response_began();
     }
-    headers::to_client(&mut parts.headers, false, is_switching);
+    // A sidecar's own headers, such as its reason code, must reach the client, so they are not stripped like an app's.
+    let is_from_app = false;
+    headers::to_client(&mut parts.headers, is_from_app, is_switching);
     if let Some(guarded) = &guarded {
         guarded.filter_response(&mut parts.headers);
     }
     if is_switching && let Some(charge) = &mut ctx.admission.memory {
         charge.overdraw(memory::tunnel_bytes(&ctx.session));
     }
+    // Only a request that counts as load is watched for going quiet, which ends its counting.
     let mut stream = if ctx.admission.in_flight.is_some() { ctx.revision.open_stream() } else { None };
     let resources = Resources::take(permit, &mut ctx.admission, guarded);
     if let Some(cold_start) = &ctx.cold_start {
@@ -74,6 +77,7 @@ pub(super) fn respond(
     }
     // The upstream's HTTP version must not leak into the client's connection.
     parts.version = Version::HTTP_11;
+    // Knative does not flush each piece of a response whose length is known, and `Withheld` reproduces that.
     if shared.behavior.knative_responses && Withheld::is_due(&parts.headers) {
         parts.extensions.insert(Withheld);
     }
@@ -100,7 +104,7 @@ pub(super) fn respond(
 fn record_outcome(ctx: &mut RequestContext, permit: &Permit, status: StatusCode, fields: &HeaderMap) {
     if let Some(reason) = outcome::sidecar_reason(ctx, status, fields) {
         ctx.revision.note_failure(reason);
-        ctx.dismiss_waiting_client();
+        ctx.stop_watching_for_departure();
         return;
     }
     let grpc_status = if ctx.session.is_grpc { grpc_status::code(fields) } else { None };
@@ -111,10 +115,10 @@ fn record_outcome(ctx: &mut RequestContext, permit: &Permit, status: StatusCode,
 fn tunnel_options(ctx: &RequestContext, response_headers: &HeaderMap, stream: Option<OpenStream>) -> TunnelOptions {
     let protocol = headers::upgrade_protocol(response_headers);
     let is_websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
-    let (timeouts, _) = upstream::timeouts(ctx);
+    let (timeouts, _progress_timeout) = upstream::timeouts(ctx);
     let limits = tunnel::Limits { life: timeouts.upgrade, idle: timeouts.idle };
-    let must_start = ctx.session.activator.shared.time_out_mute_tunnels.load(Ordering::Relaxed);
-    let first_byte = if must_start { timeouts.response_start } else { None };
+    let requires_first_byte = ctx.session.activator.shared.time_out_mute_tunnels.load(Ordering::Relaxed);
+    let first_byte = if requires_first_byte { timeouts.response_start } else { None };
     TunnelOptions { is_websocket, limits, first_byte, stream, revision: Some(ctx.revision.id.clone()) }
 }
 
@@ -132,7 +136,8 @@ fn add_meters(ctx: &mut RequestContext, response: Response<Body>, stream: Option
     response.map(|body| body.also_metered(stream))
 }
 
-/// Like [`respond`], for a response that the fast path relays as bytes.
+/// Like [`respond`], for a response that the fast path relays as bytes. `home` takes the upstream connection back into
+/// the pool afterwards.
 pub(super) fn relay(
     ctx: &mut RequestContext,
     permit: Permit,
@@ -144,7 +149,9 @@ pub(super) fn relay(
     let received = response.came_at();
     let received_at = clock::at(received);
     ctx.mark_responded();
-    outcome::record_response(ctx, &permit, status, is_server_error(status, None), received_at);
+    // gRPC never takes the fast path.
+    let grpc_status = None;
+    outcome::record_response(ctx, &permit, status, is_server_error(status, grpc_status), received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     if let Some(guarded) = &session.guarded {
@@ -153,6 +160,7 @@ pub(super) fn relay(
     let resources = Resources::take(permit, &mut ctx.admission, session.guarded.take());
     session.telemetry.answered_fast(status, received_at);
     deadlines.answered_at(received);
+    // The meter owns the resources, and releases them when the response ends.
     let meter = WithCutoff {
         meter: session.telemetry.take().meter(status, |_| drop(resources)),
         cutoff: Cutoff { revision: ctx.revision.clone() },
@@ -190,7 +198,8 @@ pub(super) fn local(
 /// Applies the memory limit, telemetry, the route's headers and the access log to a response. This is the last step of
 /// every response that is not relayed, whether it is the upstream's or the activator's.
 pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Response<Body> {
-    if !response.body_mut().charge_response(&session.downstream) {
+    let fits_in_memory = response.body_mut().charge_response(&session.downstream);
+    if !fits_in_memory {
         response = without_body(session, response);
     }
     let mut response = session.telemetry.take().passes_on(response);

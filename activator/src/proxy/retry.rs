@@ -15,7 +15,7 @@ use http_proxy::body::upload::Upload;
 use http_proxy::server::refusal::Refusal;
 use policy::admission::admit::PodKey;
 use policy::admission::eject::FailureKind;
-use policy::admission::retry::{Failure, Repeat};
+use policy::admission::retry::{Attempts, Failure, Repeat};
 
 /// What follows an attempt.
 pub(super) enum Verdict {
@@ -26,7 +26,7 @@ pub(super) enum Verdict {
 
 /// Why a request goes back into the queue.
 pub(super) enum Retry {
-    /// The request did not reach the app.
+    /// The request did not reach the app. [`AttemptOutcome::NotServed`] explains the causes.
     NotServed(RequeueCause),
     /// The app dropped the request, and its pod then failed a probe.
     PodDied,
@@ -42,17 +42,17 @@ pub(super) async fn classify(
     repeat: Repeat,
 ) -> Verdict {
     ctx.session.telemetry.tried(summary(&outcome));
-    let (verdict, failure) = match outcome {
-        AttemptOutcome::NotServed(why) => return Verdict::Retry(Retry::NotServed(why)),
-        AttemptOutcome::Response(response, failure) => (Verdict::Respond(response), failure),
+    let (verdict, pod_failure) = match outcome {
+        AttemptOutcome::NotServed(cause) => return Verdict::Retry(Retry::NotServed(cause)),
+        AttemptOutcome::Response { response, pod_failure } => (Verdict::Respond(response), pod_failure),
         AttemptOutcome::TimedOut(reason) => {
             // One route's short timeout must not eject a pod that other routes use.
-            let failure = if ctx.session.rule_with_timeouts().is_some() { None } else { Some(FailureKind::Late) };
-            (Verdict::Fail(reject::timed_out(reason)), failure)
+            let pod_failure = if ctx.session.rule_with_timeouts().is_some() { None } else { Some(FailureKind::Late) };
+            (Verdict::Fail(reject::timed_out(reason)), pod_failure)
         }
-        AttemptOutcome::Error(refusal, failure) => (Verdict::Fail(refusal), failure),
+        AttemptOutcome::Error { refusal, pod_failure } => (Verdict::Fail(refusal), pod_failure),
     };
-    let Some(failure) = failure else { return verdict };
+    let Some(failure) = pod_failure else { return verdict };
     // A slow or broken upload can make a healthy pod time out or close the connection.
     if failure != FailureKind::Unreachable && ctx.session.upload.as_ref().is_some_and(Upload::is_at_fault) {
         return verdict;
@@ -63,10 +63,13 @@ pub(super) async fn classify(
     let worker = &ctx.session.downstream.worker;
     ejection::record_failure(&ctx.revision, pod, failure, worker);
 
-    // The pool has applied the retry rule if the activator's own connection broke. It has not if the sidecar responds
-    // that its connection to the app broke.
+    // If the activator's own connection broke, the pool has made every retry that is allowed. One case is left: the
+    // sidecar has responded that its connection to the app broke.
     let is_reset_by_app = failure == FailureKind::Reset && matches!(verdict, Verdict::Respond(_));
-    if !is_reset_by_app || !ctx.attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, true) {
+    if !is_reset_by_app {
+        return verdict;
+    }
+    if !count_dropped_attempt(&mut ctx.attempts, repeat) {
         return verdict;
     }
     // The probe is rare, so its future is boxed.
@@ -74,20 +77,31 @@ pub(super) async fn classify(
     if is_alive { verdict } else { Verdict::Retry(Retry::PodDied) }
 }
 
-/// Returns the slot, and puts the request back at its old position in the queue.
+/// Counts an attempt that the app has dropped, and returns whether another attempt may follow.
+#[inline]
+fn count_dropped_attempt(attempts: &mut Attempts, repeat: Repeat) -> bool {
+    // `repeat` already forbids a retry if the body is not buffered.
+    let is_buffered = true;
+    attempts.may_retry(Failure::Dropped { was_reused: false }, repeat, is_buffered)
+}
+
+/// Gives up the slot, and puts the request back at its old position in the queue. A pod that is unreachable or dead
+/// is ejected.
 pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
-    ctx.dismiss_waiting_client();
+    ctx.stop_watching_for_departure();
     let RequestContext { session, revision, admission, .. } = ctx;
     // A request from the direct path enters the activator's queue now, so the activator must count it.
     if !revision.is_plain() && admission.in_flight.is_none() {
-        admission.in_flight = Some(admit::count(session, revision, || None).in_flight);
+        admission.in_flight = Some(admit::count_requeued(session, revision).in_flight);
     }
     let pod = permit.pod();
     let worker = &session.downstream.worker;
-    let position = permit.requeue(match why {
-        Retry::NotServed(why) => why,
+    // The cause `Ejected` makes the limiter suspend the pod at once, so that the request cannot return to it.
+    let cause = match why {
+        Retry::NotServed(cause) => cause,
         Retry::PodDied => RequeueCause::Ejected,
-    });
+    };
+    let position = permit.requeue(cause);
     match why {
         Retry::NotServed(RequeueCause::Ejected) => {
             ejection::record_failure(revision, pod, FailureKind::Unreachable, worker)
@@ -102,10 +116,12 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
 /// Returns the response status, or why there is none, for metrics and traces.
 fn summary(outcome: &AttemptOutcome) -> Result<u16, &'static str> {
     match outcome {
-        AttemptOutcome::Response(upstream, _) => Ok(upstream.response.status().as_u16()),
+        AttemptOutcome::Response { response: upstream, .. } => Ok(upstream.response.status().as_u16()),
         AttemptOutcome::NotServed(RequeueCause::Gone) => Err("the pod is gone"),
         AttemptOutcome::NotServed(RequeueCause::Full) => Err("handed back: full"),
         AttemptOutcome::NotServed(RequeueCause::Ejected) => Err("not sent"),
-        AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error(Refusal { reason, .. }, _) => Err(reason.name()),
+        AttemptOutcome::TimedOut(reason) | AttemptOutcome::Error { refusal: Refusal { reason, .. }, .. } => {
+            Err(reason.name())
+        }
     }
 }

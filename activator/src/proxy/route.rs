@@ -52,8 +52,8 @@ impl From<Box<Refusal>> for Stop {
 
 #[inline]
 pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Routed {
-    let mut passes = 0;
-    let destination = match destination(session, head, &mut passes) {
+    let mut earlier_passes = 0;
+    let destination = match find_destination(session, head, &mut earlier_passes) {
         Ok(destination) => Ok(destination),
         Err(Stop::Refused(refusal)) => Err(refusal),
         Err(Stop::Guard(routed)) => {
@@ -61,19 +61,19 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
             return routed;
         }
     };
-    Routed::Done(finish_routing(session, head, destination, passes))
+    Routed::Done(finish_routing(session, head, destination, earlier_passes))
 }
 
 /// Completes the routing of a request whose client has been authenticated.
-pub(super) fn resume(session: &mut Session, found: &Unverified, head: &mut impl RequestHead) -> Outcome {
-    let passes = loops::passes_for(found.rule.spec(), head);
+pub(super) fn resume(session: &mut Session, unverified: &Unverified, head: &mut impl RequestHead) -> Outcome {
+    let earlier_passes = loops::passes_for(unverified.rule.spec(), head);
     let table = session.activator.shared.table.load();
-    let destination = apply_rule(session, &table, &found.port, head, (&found.rule, found.prefix));
-    finish_routing(session, head, destination, passes)
+    let destination = apply_rule(session, &table, &unverified.port, head, (&unverified.rule, unverified.prefix));
+    finish_routing(session, head, destination, earlier_passes)
 }
 
-/// Routes a request to the auth server of the `guarded` rule by the ingress's own rules. `Err` says why that is not
-/// possible.
+/// Routes the activator's own request to an auth server behind this ingress. `guarded` is the rule that the client's
+/// request has matched. `Err` says why the auth server cannot be reached.
 pub(super) fn for_auth(
     session: &mut Session,
     guarded: &Unverified,
@@ -81,28 +81,29 @@ pub(super) fn for_auth(
 ) -> Result<Outcome, &'static str> {
     let port = &guarded.port;
     let (rule, prefix) = port.find_for_auth(head, &guarded.rule).ok_or("no rule of the same host has its path")?;
-    let found = Unverified { port: port.clone(), rule: rule.clone(), prefix };
-    let next = match &found.rule.guards {
+    let server_rule = Unverified { port: port.clone(), rule: rule.clone(), prefix };
+    let next = match &server_rule.rule.guards {
         Some(guards) => guard::check(session, guards, head, Sender::Auth),
         None => Ok(Next::Admit),
     };
     let outcome = match next {
-        Ok(Next::Admit) => resume(session, &found, head),
+        Ok(Next::Admit) => resume(session, &server_rule, head),
         Ok(Next::Authenticate) => return Err("its path needs auth itself"),
         Err(response) => Err(response),
     };
+    // The request has a browser's headers, but it must wait for the auth server instead of getting a page.
     session.may_get_waiting_page = false;
     Ok(outcome)
 }
 
-/// Records the destination for telemetry, and turns it into a revision or a response. `passes` is the number of times
-/// that the request has passed an ingress before.
+/// Records the destination for telemetry, and turns it into a revision or a response. `earlier_passes` is the number of
+/// times that the request has passed an ingress before.
 #[inline(always)]
 fn finish_routing(
     session: &mut Session,
     head: &mut impl RequestHead,
     destination: Result<Destination, Box<Refusal>>,
-    passes: usize,
+    earlier_passes: usize,
 ) -> Outcome {
     if let Ok(Destination::Revision(revision)) = &destination {
         if let Some(log) = &mut session.log {
@@ -117,7 +118,7 @@ fn finish_routing(
     }
     match destination {
         Ok(Destination::Revision(upstream)) if upstream.is_plain() => {
-            loops::count(session, head, passes)?;
+            loops::count(session, head, earlier_passes)?;
             Ok(upstream)
         }
         Ok(Destination::Revision(revision)) => {
@@ -133,8 +134,13 @@ fn finish_routing(
 
 /// Finds the request's destination. Each kind of listener has its own way to do that.
 ///
-/// On an ingress port this also sets `passes`, which must be read before the rule's filters can change the headers.
-fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut usize) -> Result<Destination, Stop> {
+/// On an ingress port this also sets `earlier_passes`, which must be counted before the rule's filters can change the
+/// headers.
+fn find_destination(
+    session: &mut Session,
+    head: &mut impl RequestHead,
+    earlier_passes: &mut usize,
+) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
     match &shared.listener {
         Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
@@ -144,14 +150,14 @@ fn destination(session: &mut Session, head: &mut impl RequestHead, passes: &mut 
             }
             Ok(Destination::Revision(revision.clone()))
         }
-        Listener::Ingress { port, tls } => {
+        Listener::Ingress { port: port_number, tls } => {
             let table = shared.table.load();
             // A connection may outlive its port's entry in the table.
-            let Some(port) = table.ports.get(port).filter(|port| port.spec.tls == *tls) else {
+            let Some(port) = table.ports.get(port_number).filter(|port| port.spec.tls == *tls) else {
                 return Err(Stop::Refused(Box::new(Refusal::new(ReasonCode::Draining).closing())));
             };
             let (rule, prefix) = find_rule(session, port, head)?;
-            *passes = loops::passes_for(rule.spec(), head);
+            *earlier_passes = loops::passes_for(rule.spec(), head);
             Ok(apply_rule(session, &table, port, head, (rule, prefix))?)
         }
     }
@@ -195,7 +201,7 @@ fn apply_rule(
     head: &mut impl RequestHead,
     found: Found<'_>,
 ) -> Result<Destination, Box<Refusal>> {
-    let (rule, _) = found;
+    let (rule, _prefix) = found;
     let (matched, destination) = routing::by_rule(table, port, head, found)?;
     session.matched = Some(matched);
     destination.ok_or_else(|| routing::no_backend(rule.spec()))

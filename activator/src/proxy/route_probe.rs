@@ -29,12 +29,13 @@ impl RouteProbe {
         let route_hash = routing::probe_hash(scope.table.load().ports.get(&port)?, parts)?;
         parts.headers.remove(NETWORK_PROBE);
         let sent_hash = parts.headers.remove(NETWORK_HASH);
+        // The value `override` asks for the route's own hash. Any other value is echoed as it is.
         let hash = sent_hash.map(|hash| if hash == "override" { route_hash } else { hash });
         Some(RouteProbe { hash })
     }
 
-    /// Routes the probe. It is forwarded to a plain upstream. For a revision the activator responds itself, as
-    /// Knative's activator does.
+    /// Routes the probe. A probe with a hash is forwarded if its backend is a plain upstream. In every other case the
+    /// activator responds itself, as Knative's activator does.
     pub(super) fn route(self, session: &mut Session, parts: &mut Parts) -> Routed {
         let revision = match route::route(session, parts) {
             Routed::Done(Ok(revision)) => revision,

@@ -1,4 +1,7 @@
 //! Connects a listener to the request path.
+//!
+//! The server calls `fast` with a simple HTTP/1 request in its wire format, and `general` with any other request. Both
+//! route and admit the request before they create its future, so that the future stays small.
 
 use super::context::{InboundRequest, Session};
 use super::route::{self, Outcome, Routed, Unverified};
@@ -84,6 +87,7 @@ impl HttpService for Proxy {
         true
     }
 
+    /// Returns how the codec rewrites a request on the fast path, or `None` to turn that path off.
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let shared = &self.0.shared;
         let allows_fast_path = shared.behavior.fast_path
@@ -99,8 +103,8 @@ impl HttpService for Proxy {
     ) -> impl Future<Output = Option<Answered<Body>>> + Send {
         let mut session = receive::fast(self.0.clone(), downstream.clone(), &request);
         let admitted = match route::route(&mut session, &mut request) {
-            Routed::Done(revision) => admit_routed(session, revision, &request).map_err(NotAdmitted::Respond),
-            Routed::Unverified(found) => Err(NotAdmitted::Authenticate(Box::new((session, found)))),
+            Routed::Done(routed) => admit_routed(session, routed, &request).map_err(NotAdmitted::Respond),
+            Routed::Unverified(unverified) => Err(NotAdmitted::Authenticate(Box::new((session, unverified)))),
         };
         async move {
             match admitted {
@@ -118,19 +122,19 @@ impl HttpService for Proxy {
 #[cold]
 #[allow(clippy::boxed_local, reason = "the box keeps the caller's future small")]
 fn verify_fast(pending: Box<(Session, Box<Unverified>)>, request: FastRequest) -> Deferred {
-    let (session, found) = *pending;
+    let (session, unverified) = *pending;
     let request = InboundRequest::from_fast(request, &session.activator.shared.budgets.bytes);
-    verify(session, found, request)
+    verify(session, unverified, request)
 }
 
 /// Authenticates the client, then completes the routing and forwards the request.
 #[cold]
-fn verify(mut session: Session, found: Box<Unverified>, mut request: Box<InboundRequest>) -> Deferred {
+fn verify(mut session: Session, unverified: Box<Unverified>, mut request: Box<InboundRequest>) -> Deferred {
     Box::pin(async move {
-        let verified = auth::verify(&mut session, &found, &mut request).await;
-        let revision = verified.and_then(|()| route::resume(&mut session, &found, &mut request.parts));
-        drop(found);
-        match after_routing(session, revision, request) {
+        let verified = auth::verify(&mut session, &unverified, &mut request).await;
+        let routed = verified.and_then(|()| route::resume(&mut session, &unverified, &mut request.parts));
+        drop(unverified);
+        match after_routing(session, routed, request) {
             Ok(forwarding) => forwarding.await,
             Err(response) => *response,
         }
@@ -147,25 +151,26 @@ fn route_general(
         None => route::route(&mut session, &mut request.parts),
     };
     match routed {
-        Routed::Done(revision) => after_routing(session, revision, request),
-        Routed::Unverified(found) => Ok(Either::Right(verify(session, found, request))),
+        Routed::Done(routed) => after_routing(session, routed, request),
+        Routed::Unverified(unverified) => Ok(Either::Right(verify(session, unverified, request))),
     }
 }
 
-/// Admits and forwards a routed request, after waiting for its body if [`small_body`] requires that.
+/// Returns the future that forwards a routed request, or as `Err` an immediate response. If [`small_body`] requires it,
+/// the future waits for the body before the request is admitted.
 #[inline(always)]
 fn after_routing(
     session: Session,
-    revision: Outcome,
+    routed: Outcome,
     request: Box<InboundRequest>,
 ) -> Result<Either<impl Future<Output = Response<Body>>, Deferred>, Box<Response<Body>>> {
     // From here on, the buffered body counts against its revision's budget.
-    if let Ok(revision) = &revision
+    if let Ok(revision) = &routed
         && let Some(body) = &request.body
     {
         body.charge_to(&PrefixBudget::shared(&revision.budgets.bytes));
     }
-    match revision {
+    match routed {
         Ok(revision) if small_body::is_awaited(&session, &revision, &request) => {
             Ok(Either::Right(Box::pin(async move {
                 let body_arrived = small_body::wait(&session, &revision, &request).await;
@@ -175,16 +180,16 @@ fn after_routing(
                 }
             })))
         }
-        revision => admit_and_forward(session, revision, request).map(Either::Left),
+        routed => admit_and_forward(session, routed, request).map(Either::Left),
     }
 }
 
 fn admit_and_forward(
     session: Session,
-    revision: Outcome,
+    routed: Outcome,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
-    let ctx = admit_routed(session, revision, &request.parts)?;
+    let ctx = admit_routed(session, routed, &request.parts)?;
     headers::remove_revision(&mut request.parts.headers);
     Ok(forward(ctx, request))
 }

@@ -35,10 +35,10 @@ pub(super) fn is_awaited(session: &Session, revision: &Revision, request: &Inbou
         && (must_arrive_first(session, revision, request) || read_ahead_limit(session, revision).is_some())
 }
 
-/// Returns the size limit of a streamed body, if the body is to be read ahead.
+/// Returns how many more bytes the size limit of a streamed body allows, if the body is to be read ahead.
 fn read_ahead_limit(session: &Session, revision: &Revision) -> Option<u64> {
-    // Only a rule's guards set a size limit.
-    session.matched.as_ref()?.rule.guards.as_ref()?;
+    // Only a rule's guards set a size limit, so a request without guards needs no further check.
+    let _guards = session.matched.as_ref()?.rule.guards.as_ref()?;
     let limit = remaining_allowance(session)?;
     if limit > READ_AHEAD_MAX {
         return None;
@@ -74,8 +74,8 @@ pub(super) async fn wait(
             let allowance_before = remaining_allowance(session);
             // One byte beyond the limit shows that the body is too large.
             match tokio::time::timeout(QUIET, body.read_ahead(limit as usize + 1)).await {
-                Ok(Ok(_)) => break,
-                Ok(Err(_)) => return Err(body_failed(session, revision)),
+                Ok(Ok(_finished)) => break,
+                Ok(Err(_body_error)) => return Err(body_failed(session, revision)),
                 Err(_timed_out) => {}
             }
             let is_quiet = remaining_allowance(session) == allowance_before;
@@ -91,7 +91,8 @@ pub(super) async fn wait(
     let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
     let parts = HeldParts { head_bytes, body: request.body.clone(), client: request.interim.clone() };
     let mut held = reservation.hold(revision, parts, session.log_bytes());
-    // The wait ends when the body is buffered, or when there is no memory to buffer more of it.
+    // `poll_failed` also reads the body, and stays pending once the body is complete. The wait ends then, or when there
+    // is no memory to buffer more of the body.
     let reading = poll_fn(|cx| match held.memory.poll_failed(cx) {
         Poll::Pending if held.memory.is_reading() => Poll::Pending,
         Poll::Pending | Poll::Ready(HoldError::NoMemory) => Poll::Ready(Ok(())),
@@ -116,12 +117,12 @@ pub(super) async fn wait(
 
 /// Returns when a small body must have arrived. The body timeout alone would let a client send one byte a minute.
 fn deadline(session: &Session, revision: &Revision) -> Instant {
-    let (timeouts, _) = revision.timeouts();
+    let (timeouts, _progress_timeout) = revision.timeouts();
     let deadline = session.arrived + timeouts.total.min(session.activator.shared.config.wait_max);
     session.rule_deadline().map_or(deadline, |rule_deadline| rule_deadline.min(deadline))
 }
 
-/// Returns the response to a body that was too large or too slow, or whose client has left.
+/// Returns the response to a failed body. Unless the body was too large or too slow, its client has left.
 fn body_failed(session: &Session, revision: &Revision) -> Box<Response<Body>> {
-    Box::new(reject::routed(session, revision, Refusal::new(ReasonCode::ClientGone)))
+    Box::new(reject::after_upload(session, revision, Refusal::new(ReasonCode::ClientGone)))
 }

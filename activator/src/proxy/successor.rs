@@ -29,7 +29,7 @@ pub(super) fn move_request(ctx: &mut RequestContext) -> bool {
         // The replacement was undone after the queue had been handed over, so the request returns to its revision.
         None => ctx.revision.clone(),
     };
-    let Counted { in_flight, wake } = admit::count(&ctx.session, &successor, || None);
+    let Counted { in_flight, wake } = admit::count_requeued(&ctx.session, &successor);
     ctx.admission.in_flight = Some(in_flight);
     ctx.admission.wake = wake;
     ctx.admission.slot = Slot::Requested(successor.limiter.ask_at(ctx.session.arrived_at));

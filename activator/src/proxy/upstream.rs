@@ -38,19 +38,26 @@ const EXPECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ADDITIONAL_CONNECT_RETRY: Duration = Duration::from_secs(2);
 
 /// The app's port in one pod that an additional port leads to.
-pub(super) struct Target {
+pub(super) struct AdditionalTarget {
     pub(super) pod: Arc<Pod>,
     pub(super) protocol: Option<Protocol>,
 }
 
-/// How an attempt ended. A [`FailureKind`] means that the pod is at fault.
+/// How an attempt ended. `pod_failure` is set if the pod is at fault.
 pub(super) enum AttemptOutcome {
     /// The app has responded, or its sidecar has reported a failure.
-    Response(Box<UpstreamResponse>, Option<FailureKind>),
-    /// The app never saw the request, and the whole request is still buffered.
+    Response { response: Box<UpstreamResponse>, pod_failure: Option<FailureKind> },
+    /// The app never saw the request, and the whole request is still buffered. The cause decides what happens to the
+    /// pod:
+    ///
+    /// - `Ejected`: the pod or its app has accepted no connection, so the pod is to be ejected.
+    /// - `Full`: the sidecar has no free slot, so the pod is to be polled for one.
+    /// - `Gone`: nothing happens to the pod, which usually has been removed.
     NotServed(RequeueCause),
+    /// A timeout has expired before the response head arrived.
     TimedOut(ReasonCode),
-    Error(Refusal, Option<FailureKind>),
+    /// The attempt has failed, and the request cannot be requeued.
+    Error { refusal: Refusal, pod_failure: Option<FailureKind> },
 }
 
 /// A response whose body is still to come.
@@ -66,8 +73,8 @@ pub(super) struct Attempt {
     pub(super) nonce: Option<HeaderValue>,
     pub(super) timeouts: Timeouts,
     pub(super) progress_timeout: Option<Duration>,
-    /// When the timeouts start.
-    pub(super) since: Instant,
+    /// The time from which the timeouts run.
+    pub(super) timeouts_start: Instant,
 }
 
 impl Attempt {
@@ -77,55 +84,56 @@ impl Attempt {
         let behavior = &ctx.session.activator.shared.behavior;
         let is_offer = behavior.retry && pod.condition.has_zeroscale_sidecar();
         let nonce = is_offer.then(offer::nonce);
-        let since = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
+        // With `charge_wait`, the time in the queue counts towards the timeouts.
+        let timeouts_start = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
         if let Some(log) = &mut ctx.session.log {
             log.pod = Some(pod.clone());
         }
         let (mut timeouts, progress_timeout) = timeouts(ctx);
         if let Some(rule) = ctx.session.rule_with_timeouts() {
             // The rule's request timeout starts at the request's arrival, and its backend timeout starts with this
-            // attempt. Both are converted to start at `since`.
+            // attempt. Both are converted to start at `timeouts_start`.
             if let Some(deadline) = ctx.session.rule_deadline() {
-                timeouts.total = timeouts.total.min(deadline - since);
+                timeouts.total = timeouts.total.min(deadline - timeouts_start);
             }
             if let Some(backend_timeout) = rule.backend_timeout
                 && !backend_timeout.is_zero()
             {
-                timeouts.total = timeouts.total.min(backend_timeout.saturating_add(ctx.granted - since));
+                timeouts.total = timeouts.total.min(backend_timeout.saturating_add(ctx.granted - timeouts_start));
             }
         }
-        Some(Attempt { pod, nonce, timeouts, progress_timeout, since })
+        Some(Attempt { pod, nonce, timeouts, progress_timeout, timeouts_start })
     }
 
-    /// Interprets the pool's result. `replayable` says whether the whole body is still buffered.
+    /// Interprets the pool's result. `is_buffered` says whether the whole body is still buffered.
     pub(super) fn outcome(
         &self,
         ctx: &RequestContext,
         result: Result<Response<Received>, SendError>,
         deadlines: Deadlines,
-        replayable: bool,
+        is_buffered: bool,
     ) -> AttemptOutcome {
         let response = match result {
             Ok(response) => response,
-            Err(error) => return self.failed(ctx, error, replayable),
+            Err(error) => return self.failed(ctx, error, is_buffered),
         };
         if let Some(nonce) = &self.nonce
             && let Some(handback) = offer::handback(response.headers(), nonce)
         {
-            return self.handed_back(ctx, handback, replayable);
+            return self.handed_back(ctx, handback, is_buffered);
         }
-        let failure = self.pod.condition.reported_failure(response.headers());
-        if failure.is_none() {
+        let pod_failure = self.pod.condition.reported_failure(response.headers());
+        if pod_failure.is_none() {
             self.pod.condition.record_success();
             abandon::note_response(ctx, &self.pod);
         }
-        AttemptOutcome::Response(Box::new(UpstreamResponse { response, deadlines }), failure)
+        AttemptOutcome::Response { response: Box::new(UpstreamResponse { response, deadlines }), pod_failure }
     }
 
     /// Interprets an attempt that the sidecar has handed back.
-    fn handed_back(&self, ctx: &RequestContext, why: Handback, replayable: bool) -> AttemptOutcome {
-        if !replayable {
-            return AttemptOutcome::Error(Refusal::unprocessed(), None);
+    fn handed_back(&self, ctx: &RequestContext, why: Handback, is_buffered: bool) -> AttemptOutcome {
+        if !is_buffered {
+            return AttemptOutcome::Error { refusal: Refusal::unprocessed(), pod_failure: None };
         }
         tracing::debug!(revision = %ctx.revision.id, pod = %self.pod.name, ?why, "a request was handed back");
         let metrics = &ctx.session.activator.shared.metrics;
@@ -138,13 +146,13 @@ impl Attempt {
     }
 
     /// Interprets an attempt that got no response.
-    fn failed(&self, ctx: &RequestContext, error: SendError, replayable: bool) -> AttemptOutcome {
+    fn failed(&self, ctx: &RequestContext, error: SendError, is_buffered: bool) -> AttemptOutcome {
         let revision = &ctx.revision.id;
         let pod = &self.pod.name;
         if let Some(refusal) = Refusal::for_request_error(&error) {
-            return AttemptOutcome::Error(refusal, None);
+            return AttemptOutcome::Error { refusal, pod_failure: None };
         }
-        let may_requeue = replayable && ctx.session.activator.shared.behavior.retry;
+        let may_requeue = is_buffered && ctx.session.activator.shared.behavior.retry;
         let is_connect_timeout = matches!(error, SendError::NotSent { cause: Cause::ConnectTimeout(_) });
         if may_requeue
             && is_connect_timeout
@@ -161,19 +169,19 @@ impl Attempt {
             SendError::NotSent { .. } => FailureKind::Unreachable,
             SendError::Broken { at: Break::RequestBody, .. } => {
                 tracing::debug!(%revision, %pod, error = error.to_string(), "reading the request body failed");
-                return AttemptOutcome::Error(Refusal::new(ReasonCode::Malformed), None);
+                return AttemptOutcome::Error { refusal: Refusal::new(ReasonCode::Malformed), pod_failure: None };
             }
             _ => FailureKind::Reset,
         };
         let reason = error.reason_code();
         tracing::warn!(%revision, %pod, %reason, error = error.to_string(), "a request failed at a pod");
-        AttemptOutcome::Error(Refusal::new(reason), Some(failure))
+        AttemptOutcome::Error { refusal: Refusal::new(reason), pod_failure: Some(failure) }
     }
 }
 
 /// Returns the timeouts at a pod, with the matched rule's read timeout applied, and the progress timeout.
 pub(super) fn timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
-    let (timeouts, progress) = backend_timeouts(ctx);
+    let (timeouts, progress) = revision_timeouts(ctx);
     match ctx.session.rule_with_timeouts() {
         Some(rule) => (Timeouts { idle: idle_timeout(ctx, rule, rule.read_timeout), ..timeouts }, progress),
         None => (timeouts, progress),
@@ -185,18 +193,19 @@ pub(super) fn timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
 ///
 /// A rule's timeouts replace a plain upstream's idle timeout, but can only shorten a revision's.
 fn idle_timeout(ctx: &RequestContext, rule: &Rule, rule_timeout: Option<Duration>) -> Option<Duration> {
-    let (Timeouts { idle: backend_idle, .. }, _) = backend_timeouts(ctx);
+    let (Timeouts { idle: revision_idle, .. }, _progress) = revision_timeouts(ctx);
     let rule_idle = rule_timeout.filter(|timeout| !timeout.is_zero());
     let rule_has_timeout = rule_timeout.or(rule.request_timeout).or(rule.backend_timeout).is_some();
     if ctx.revision.is_plain() && rule_has_timeout {
         return rule_idle;
     }
-    backend_idle.into_iter().chain(rule_idle).min()
+    revision_idle.into_iter().chain(rule_idle).min()
 }
 
 /// Returns whether the activator's timeouts get a margin, so that the sidecar's timeouts fire first.
 ///
-/// If the time in the queue counts towards the timeouts, there is no margin, because they started before the sidecar's.
+/// There is no margin if the time in the queue counts, because the activator's timeouts have then started before the
+/// sidecar's.
 #[inline]
 pub(super) fn follows_sidecar(ctx: &RequestContext) -> bool {
     !ctx.revision.is_plain() && !ctx.session.activator.shared.behavior.charge_wait
@@ -204,7 +213,7 @@ pub(super) fn follows_sidecar(ctx: &RequestContext) -> bool {
 
 /// Returns the revision's timeouts and its progress timeout, with the margin for the sidecar if that applies.
 #[inline]
-fn backend_timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
+fn revision_timeouts(ctx: &RequestContext) -> (Timeouts, Option<Duration>) {
     let (timeouts, progress) = ctx.revision.timeouts();
     if !follows_sidecar(ctx) {
         return (timeouts, progress);
@@ -223,22 +232,23 @@ fn with_margin(timeout: Duration) -> Duration {
     timeout + Deadlines::SIDECAR_MARGIN
 }
 
-/// Sends the request to the pod that `permit` belongs to, at its main port unless `target` names another.
+/// Sends the request to the pod that `permit` belongs to, at its main port unless `additional` names another.
 pub(super) async fn send(
     ctx: &mut RequestContext,
     request: &InboundRequest,
     permit: &mut Permit,
-    target: Option<&Target>,
+    additional: Option<&AdditionalTarget>,
 ) -> AttemptOutcome {
     let Some(mut attempt) = Attempt::new(ctx, permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
-    if let Some(target) = target {
-        attempt.pod = target.pod.clone();
+    if let Some(additional) = additional {
+        attempt.pod = additional.pod.clone();
+        // An additional port bypasses the sidecar, so the request cannot be an offer.
         attempt.nonce = None;
     }
-    let (outgoing, mut delivery) = outgoing(ctx, request, &attempt, target);
+    let (outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;
-    let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.since);
+    let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.timeouts_start);
     deadlines.require_progress(attempt.progress_timeout);
     if let Some(upload) = ctx.session.upload.as_ref()
         && ctx.session.activator.shared.behavior.upload_resets_idle
@@ -272,7 +282,7 @@ fn outgoing(
     ctx: &mut RequestContext,
     request: &InboundRequest,
     attempt: &Attempt,
-    additional: Option<&Target>,
+    additional: Option<&AdditionalTarget>,
 ) -> (Request<Body>, Delivery) {
     let mut parts = request.parts.clone();
     let pod = &attempt.pod;
@@ -281,7 +291,7 @@ fn outgoing(
         parts.headers.insert(headers::OFFER, nonce.clone());
     }
     pod.authorize(&mut parts.headers);
-    // This header would tell the sidecar that the activator has counted the request.
+    // The sidecar must count a request that the activator has not, and this header would tell the sidecar not to.
     if ctx.admission.in_flight.is_none() {
         parts.headers.remove(headers::PROXY_REQUEST);
     }
@@ -319,7 +329,8 @@ fn outgoing(
 
 /// Decides whether the body waits for a `100 Continue`.
 ///
-/// An `offered` body waits if it is too long to replay, so that a handback loses none of it.
+/// `offered` is the body of a request that the sidecar may hand back. Such a body waits if it may be too long to
+/// buffer, so that a handback loses none of it.
 fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBody>) -> Hold {
     if ctx.session.activator.shared.behavior.forward_expect && parts.headers.contains_key(EXPECT) {
         return hold_at_most(ctx, EXPECT_TIMEOUT);
@@ -341,7 +352,7 @@ fn hold_at_most(ctx: &RequestContext, timeout: Duration) -> Hold {
 }
 
 /// Returns the protocol in which to speak to an app without a sidecar, or `None` to keep the client's.
-fn app_protocol(ctx: &RequestContext, additional: Option<&Target>) -> Option<Protocol> {
+fn app_protocol(ctx: &RequestContext, additional: Option<&AdditionalTarget>) -> Option<Protocol> {
     let declared = match additional {
         Some(target) => target.protocol,
         None => ctx.revision.protocol(),
@@ -349,7 +360,8 @@ fn app_protocol(ctx: &RequestContext, additional: Option<&Target>) -> Option<Pro
     if declared.is_some() {
         return declared;
     }
-    // A client that has chosen HTTP/2 by ALPN did so without knowing the app, unless it makes a gRPC call.
+    // Over TLS a client chooses HTTP/2 because the ingress offers it, which says nothing about the app. Only a gRPC
+    // call shows that the app speaks HTTP/2.
     let is_tls_ingress = ctx.session.matched.is_some() && ctx.session.downstream.tls;
     if is_tls_ingress && !ctx.session.is_grpc { Some(Protocol::Http1) } else { None }
 }
@@ -358,6 +370,7 @@ fn app_protocol(ctx: &RequestContext, additional: Option<&Target>) -> Option<Pro
 fn translate(parts: &mut Parts, protocol: Option<Protocol>) {
     decline_http2(&mut parts.headers);
     match protocol {
+        // An upgrade exists only in HTTP/1, so such a request keeps its version.
         Some(Protocol::H2c) if !parts.headers.contains_key(UPGRADE) => target::in_version(parts, Version::HTTP_2),
         Some(Protocol::Http1) => target::in_version(parts, Version::HTTP_11),
         _ => {}

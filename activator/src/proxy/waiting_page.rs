@@ -23,6 +23,7 @@ const RELOAD_AFTER_FAILURE_MILLIS: u32 = 3000;
 
 /// What the page says of the service.
 struct Progress {
+    /// `WaitingPage`, unless the start has failed.
     reason: ReasonCode,
     /// One sentence on the service's state.
     state: String,
@@ -38,6 +39,7 @@ pub(super) fn instead_of(session: &Session, revision: &Revision, refusal: Reason
         ReasonCode::NoRoom => (ReasonCode::WaitingPage, format!("{name} is waiting for another service to make room.")),
         ReasonCode::WaitTimeout => (ReasonCode::WaitingPage, describe_start(session, revision, &name)),
         ReasonCode::StartFailed | ReasonCode::StartTimeout => {
+            // Unlike a start in progress, a failed start counts as a failure of the request.
             revision.note_failure(refusal);
             (refusal, format!("{name} has failed to start. This page keeps trying."))
         }
@@ -59,7 +61,7 @@ fn describe_start(session: &Session, revision: &Revision, name: &str) -> String 
     let table = session.activator.shared.table.load();
     let needs = revision.needs();
     let awaited = needs.iter().filter(|need| need.is_awaited).filter_map(|need| table.revisions.get(&need.revision));
-    let unready = awaited.filter(|dependency| dependency.is_without_pods());
+    let unready = awaited.filter(|dependency| dependency.has_no_ready_pod());
     let names = BTreeSet::from_iter(unready.map(|dependency| dependency.spec().service.to_string()));
     if names.is_empty() {
         return format!("{name} is starting.");

@@ -27,8 +27,9 @@ impl WakeLimit {
         WakeLimit { limit }
     }
 
-    /// Counts a request that would wake a revision, and refuses it beyond the limit. With thousands of
-    /// clients in one second the estimate may be too high; it is never too low.
+    /// Counts a request that would wake a revision, and refuses the request if its client is over the limit.
+    ///
+    /// With thousands of clients in one second, a client's count may be estimated too high, but never too low.
     pub(crate) fn check(&self, revision: &Revision, client: impl FnOnce() -> IpAddr) -> Result<(), Refusal> {
         let Some(limit) = &self.limit else { return Ok(()) };
         if !revision.is_asleep() {
