@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the limiter's clock advances while a pod is ejected for server errors. The limiter needs the time during
-/// the ejection too, because requests that have waited long may use the ejected pod's slots.
+/// How often the limiter's clock is advanced while a pod is ejected for server errors. Advancing it only at the end
+/// would not do, because a request that has waited long enough may use the ejected pod's slots.
 const EJECTION_STEP: Duration = Duration::from_millis(100);
 
 /// Counts a failure, and ejects the pod if the policy allows it.
@@ -36,6 +36,7 @@ pub(crate) fn record_server_error(revision: &Arc<Revision>, permit: &Permit, wor
     if let Some(pod) = revision.pods.get(permit.pod()) {
         tracing::warn!(revision = %revision.id, pod = %pod.name, ?backoff, "ejected a pod that responds with errors");
     }
+    // The limiter ends the ejection itself, but it has no timer, so a task advances its clock until then.
     let limiter = revision.limiter.clone();
     worker.spawn(async move {
         let end = Instant::now() + backoff;
@@ -54,10 +55,11 @@ pub(crate) fn confirm_dead(revision: &Arc<Revision>, key: PodKey, worker: &Worke
     eject(revision, key, FailureKind::Reset, Condition::failures, worker);
 }
 
-/// Probes a pod once, and returns whether it passed. A pod that has been removed does not pass.
+/// Probes a pod once, and returns whether it passed. A pod that has been removed does not pass. A probe that passes
+/// also identifies the pod's sidecar.
 pub(crate) async fn passes_probe(revision: &Revision, key: PodKey, worker: &Worker) -> bool {
     let Some(pod) = revision.pods.get(key) else { return false };
-    let result = probe::probe(revision, &pod, probe::TIMEOUT, worker).await;
+    let result = probe::to_pod(revision, &pod, probe::TIMEOUT, worker).await;
     if result.outcome != Answer::Passed {
         return false;
     }
@@ -65,7 +67,8 @@ pub(crate) async fn passes_probe(revision: &Revision, key: PodKey, worker: &Work
     true
 }
 
-/// Ejects a pod if the policy allows it, and spawns the task that restores the pod.
+/// Ejects a pod if the policy allows it, and spawns the task that restores the pod. `count_failures` returns the
+/// pod's consecutive failures, and first counts this one if it is new.
 fn eject(
     revision: &Arc<Revision>,
     key: PodKey,
@@ -106,6 +109,7 @@ async fn probe_until_ready(revision: &Revision, key: PodKey, backoff: Duration, 
         if passes_probe(revision, key, worker).await {
             return true;
         }
+        // The interval between probes grows with the time that the pod has been failing.
         worker.wheel().sleep(probing::step(began.elapsed())).await;
     }
     false

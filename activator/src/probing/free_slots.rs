@@ -26,7 +26,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(1);
 const BACKOFF_MAX: Duration = Duration::from_millis(8);
 /// The delay after a failed poll.
 const FAILURE_DELAY: Duration = Duration::from_millis(50);
-/// A response that takes longer than this was held by the sidecar, and resets the backoff.
+/// The longest time in which a sidecar responds if it has a free slot already.
 const IMMEDIATE_RESPONSE_MAX: Duration = Duration::from_millis(2);
 
 /// Starts polling each full pod that is not polled yet. Every request calls this when it is queued.
@@ -47,6 +47,7 @@ async fn poll_pod(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: W
         };
         let free = u32::try_from(free).unwrap_or(u32::MAX);
         revision.limiter.update(|admission, woken| admission.note_free(key, free, woken));
+        // A poll that the sidecar has held cannot be part of a busy loop, so it needs no backoff.
         if sent.elapsed() > IMMEDIATE_RESPONSE_MAX {
             backoff = BACKOFF_MIN;
             // Let the woken requests use their slots before the next poll.

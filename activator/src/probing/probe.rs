@@ -19,7 +19,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// The number of bytes after which a response body is not read further. It holds one word, or a mesh's error line.
+/// The number of bytes after which a response body is not read further. A probe's response holds one word, or a
+/// mesh's error line.
 const BODY_MAX: usize = 1024;
 
 /// The timeout of probes outside the readiness schedule.
@@ -53,7 +54,7 @@ fn request_to_address(revision: &Revision, address: SocketAddr) -> Request<Body>
 
 /// Probes a pod once. An app without a sidecar would handle a probe like any request, so it only has to accept a
 /// connection.
-pub(crate) async fn probe(revision: &Revision, pod: &Pod, timeout: Duration, worker: &Worker) -> ProbeResult {
+pub(crate) async fn to_pod(revision: &Revision, pod: &Pod, timeout: Duration, worker: &Worker) -> ProbeResult {
     if pod.condition.has_sidecar() {
         return send(pod.address, request(revision, pod), timeout, worker).await;
     }
@@ -63,8 +64,8 @@ pub(crate) async fn probe(revision: &Revision, pod: &Pod, timeout: Duration, wor
     }
 }
 
-/// Probes the sidecar at `address` once.
-pub(crate) async fn over_http(
+/// Probes the sidecar at `address` once, without a pod's secret.
+pub(crate) async fn to_address(
     revision: &Revision,
     address: SocketAddr,
     timeout: Duration,

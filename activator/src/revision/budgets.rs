@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The requests that a revision may hold even when other revisions have used up the total. They are enough to load
 /// one web page.
 const RESERVED_REQUESTS: Reserve = Reserve { min: 1, max: 64, divisor: 4 };
-/// The same reserve in bytes.
+/// The bytes that a revision may hold even when other revisions have used up the total.
 const RESERVED_BYTES: Reserve = Reserve { min: 8 << 10, max: 1 << 20, divisor: 4 };
 
 /// The limits on the held requests of all revisions together.

@@ -22,7 +22,8 @@ struct State {
 }
 
 impl Burst {
-    /// Returns whether the caller must report a burst now. If so, it must call [`Burst::finish`] afterwards.
+    /// Claims the report of a burst, and returns whether the caller must send that report now. If so, the caller must
+    /// call [`Burst::finish`] afterwards.
     pub(crate) fn begins(&self, in_flight: u32, capacity: Capacity) -> bool {
         if f64::from(in_flight) <= capacity.concurrency {
             return false;
@@ -63,6 +64,7 @@ impl Capacity {
     /// Returns the capacity of `pods` pods, of which `ready` are ready and the others are starting.
     pub(crate) fn new(pods: u32, ready: u32, spec: &ServiceSpec) -> Capacity {
         let max_pods = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
+        // A maximum of 0 is unlimited.
         let can_grow = max_pods == 0 || pods < max_pods;
         if spec.scale.metric != Metric::Concurrency || !can_grow {
             return Capacity { concurrency: f64::INFINITY };

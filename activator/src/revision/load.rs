@@ -1,4 +1,7 @@
 //! Counts a revision's requests, and turns the counts into the reports that [`crate::stats`] sends to the autoscaler.
+//!
+//! A regular report is made at each *tick*, once per second. A *poke* is an immediate report of the first request after
+//! idleness. A *quiet* connection has carried no data for the service's `quiet_after`.
 
 use crate::RevisionLoad;
 use crate::revision::Revision;
@@ -15,7 +18,7 @@ pub(crate) struct Entered {
     pub(crate) in_flight: InFlightGuard,
     /// Whether the request is the first after idleness, and so must be reported at once.
     pub(crate) needs_poke: bool,
-    /// Whether the request has begun `wake`.
+    /// Whether this request is the one that has begun the wake-up.
     pub(crate) starts_wake: bool,
     /// The wake-up that is under way.
     pub(crate) wake: Option<Arc<Wake>>,
@@ -41,17 +44,20 @@ impl Revision {
     pub(crate) fn enter(self: &Arc<Self>) -> Entered {
         let mut meter = self.meter.lock();
         let needs_poke = meter.enter(clock::now());
-        let in_flight = meter.in_progress();
+        let counted_requests = meter.in_progress();
         drop(meter);
-        let starts_burst = self.burst.begins(in_flight, self.state.read().capacity);
-        let (starts_wake, wake) = if self.is_without_pods() { self.join_wake() } else { (false, None) };
+        let starts_burst = self.burst.begins(counted_requests, self.state.read().capacity);
+        let joined = if self.has_no_ready_pod() { self.join_wake() } else { None };
+        let starts_wake = joined.as_ref().is_some_and(|joined| joined.is_new);
+        let wake = joined.map(|joined| joined.wake);
         Entered { in_flight: InFlightGuard { revision: self.clone() }, needs_poke, starts_wake, wake, starts_burst }
     }
 
-    /// Returns whether a burst has grown since its last report. If so, the caller must report it again.
+    /// Claims another report of a burst that has grown since its last report. If this returns true, the caller must
+    /// send that report.
     pub(crate) fn burst_begins(&self) -> bool {
-        let in_flight = self.meter.lock().in_progress();
-        self.burst.begins(in_flight, self.state.read().capacity)
+        let counted_requests = self.meter.lock().in_progress();
+        self.burst.begins(counted_requests, self.state.read().capacity)
     }
 
     /// Returns an early report of the requests in a burst that have not been reported yet.
@@ -61,7 +67,7 @@ impl Revision {
         meter.announce_beyond(self.reported(), clock::now())
     }
 
-    /// Returns the report for the past second, if there was activity.
+    /// Ends the current second, and returns its report if there was activity.
     pub(crate) fn tick(&self) -> Option<MeterReport> {
         if self.is_retired() {
             return None;
@@ -69,7 +75,8 @@ impl Revision {
         let mut meter = self.meter.lock();
         let mut report = meter.tick(clock::now())?;
         let is_quiet = self.update_quiet(meter.in_progress());
-        // Quiet connections still take slots, so they count in full as soon as anything else happens.
+        // Quiet connections count as no load only in a second without new requests. They still take slots, so they
+        // count in full beside any other request.
         if is_quiet && report.request_count == 0.0 {
             report.average_concurrency = 0.0;
         }
@@ -116,11 +123,11 @@ impl Revision {
         self.is_quiet.load(Ordering::Relaxed)
     }
 
-    /// Stores and returns whether all of the `in_flight` requests are quiet connections.
-    fn update_quiet(&self, in_flight: u32) -> bool {
+    /// Stores and returns whether all counted requests are quiet connections.
+    fn update_quiet(&self, counted_requests: u32) -> bool {
         let Some(streams) = self.streams.get() else { return false };
         let quiet_after = self.state.read().spec.quiet_after;
-        let is_quiet = quiet_after.is_some_and(|after| streams.check_quiet(in_flight, after, clock::now()));
+        let is_quiet = quiet_after.is_some_and(|after| streams.check_quiet(counted_requests, after, clock::now()));
         self.is_quiet.store(is_quiet, Ordering::Relaxed);
         is_quiet
     }

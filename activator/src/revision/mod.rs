@@ -1,7 +1,8 @@
 //! The state of one revision: its queue, its pods and its load.
 //!
-//! This file applies the platform's views to a [`Revision`]. [`load`] counts its requests, and [`waking`] follows its
-//! wake-ups. The tasks that act on a revision are in [`crate::probing`] and [`crate::stats`].
+//! A *view* is what the platform currently reports of a revision. This file applies views to a [`Revision`]. [`load`]
+//! counts the revision's requests, and [`waking`] follows its wake-ups. The tasks that act on a revision are in
+//! [`crate::probing`] and [`crate::stats`].
 
 pub(crate) mod budgets;
 mod burst;
@@ -107,9 +108,10 @@ pub(crate) struct Revision {
 
 /// What the revision keeps of the platform's latest view.
 struct State {
-    /// A copy from `spec`, like `progress_timeout`, because every request reads both.
+    /// This and `progress_timeout` are copied out of `spec`, because every request reads them.
     timeouts: Timeouts,
     progress_timeout: Option<Duration>,
+    /// Whether requests take the direct path or go through the queue.
     path: Path,
     /// Whether `--max-pods` keeps desired pods from starting.
     is_at_pod_limit: bool,
@@ -120,6 +122,7 @@ struct State {
     /// The names for telemetry, derived from `spec`.
     identity: Arc<Identity>,
     additional_ports: Vec<AdditionalPort>,
+    /// The services that this one depends on.
     needs: Arc<[Dependency]>,
 }
 
@@ -136,10 +139,11 @@ impl Revision {
         metrics: Arc<Metrics>,
     ) -> Revision {
         let bounds = Bounds { waiting_max: config.held_per_revision_max, places_max: usize::MAX };
-        let rule = Rule::in_mode(view.spec.container_concurrency, config.compat);
+        let balancing_rule = Rule::in_mode(view.spec.container_concurrency, config.compat);
         // The limiter calls back when the last request of a removed pod has ended.
         let limiter_retirement = retirement.clone();
-        let limiter = Limiter::new(bounds, rule, Some(Box::new(move |pod| limiter_retirement.end(number, pod))));
+        let limiter =
+            Limiter::new(bounds, balancing_rule, Some(Box::new(move |pod| limiter_retirement.end(number, pod))));
         let spec = view.spec.clone();
         let identity = identity(&id, &view.spec);
         let state = State {
@@ -193,14 +197,14 @@ impl Revision {
         self.watches_streams.store(view.spec.quiet_after.is_some(), Ordering::Relaxed);
         let was_paused = self.is_paused.swap(view.paused, Ordering::Relaxed);
         if view.paused && !was_paused {
-            // Clients never see this reason, because each refused request then finds the revision paused.
+            // Any reason will do: a refused request finds the revision paused, and tells its client that instead.
             self.refuse_queue(Refused::StartFailed);
         }
         if let Some(readiness) = &self.readiness {
-            readiness.apply(view, self.share_callback());
+            readiness.apply(view, self.share_applier());
             return;
         }
-        // The platform has probed these pods, and they all have Zeroscale's sidecar.
+        // Without `readiness`, the platform has probed the pods itself, and they all have Zeroscale's sidecar.
         let pods = view.ready_pods().map(|pod| {
             let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
             Pod::with_secret(pod.name.clone(), pod.address, Condition::with_zeroscale_sidecar(), secret)
@@ -227,8 +231,8 @@ impl Revision {
         state.needs.clone_from(&view.needs);
     }
 
-    /// Returns the callback through which [`Readiness`] sets this revision's pods.
-    pub(crate) fn share_callback(&self) -> impl ShareCallback {
+    /// Returns the callback through which [`Readiness`] applies a new [`Share`] of pods to this revision.
+    pub(crate) fn share_applier(&self) -> impl ShareCallback {
         |share, view: &ServiceView| self.apply_share(share, view)
     }
 
@@ -242,10 +246,12 @@ impl Revision {
         }
     }
 
+    /// Records whether pods can be started, and refuses the queued requests after a new failure.
     fn fail_queue_if_unstartable(&self, view: &ServiceView) {
         // A failed start matters only while no other pod serves.
         let failure = if self.pods.is_empty() { view.trouble.as_ref() } else { None };
         if view.ready_pods().next().is_some() {
+            // This call ends a series of failed starts.
             self.events.lock().starts.has_ready_pod();
         }
         if let Some(kind) = self.start_failures.update(failure) {
@@ -259,11 +265,12 @@ impl Revision {
         if let Some(readiness) = &self.readiness
             && let Some(pod) = self.pods.get(key)
         {
-            readiness.eject(&pod, self.share_callback());
+            readiness.eject(&pod, self.share_applier());
         }
     }
 
-    /// Returns whether `view` describes this revision, rather than a recreated one or one on another port.
+    /// Returns whether `view` can be applied to this revision. A view with another own port describes a revision that
+    /// was recreated or moved, and needs a new `Revision`.
     pub(crate) fn matches_view(&self, view: &ServiceView) -> bool {
         self.port == view.port
     }
@@ -300,7 +307,7 @@ impl Revision {
         }
     }
 
-    /// Empties the queue, whose requests then move to the revision's successor.
+    /// Empties the queue. Each request reacts to `RevisionRemoved` by moving to the revision's successor.
     pub(crate) fn hand_over_queue(&self) {
         self.refuse_queue(Refused::RevisionRemoved);
     }
@@ -331,7 +338,8 @@ impl Revision {
         self.start_failures.trial()
     }
 
-    /// Takes a slot without queueing, if the revision uses the direct path and has a pod.
+    /// Takes a slot without queueing, if the revision uses the direct path and has a pod. The concurrency limit is
+    /// ignored, because the sidecars enforce it on that path.
     pub(crate) fn direct_slot(&self) -> Option<Permit> {
         let is_direct = self.state.read().path == Path::Direct;
         if is_direct { self.limiter.take_beyond_limit() } else { None }

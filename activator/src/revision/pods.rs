@@ -20,6 +20,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+/// The concurrency limit of a pod that may take no request yet.
+const NO_SLOTS: Option<u32> = Some(0);
+
 /// A pod, or a cluster IP that stands for all pods.
 pub(crate) struct Pod {
     pub(crate) name: PodName,
@@ -88,13 +91,14 @@ impl Pod {
     }
 }
 
-/// A pod that gets no requests until it passes a probe.
+/// A pod that has just been ejected, and the schedule for restoring it.
 pub(crate) struct Ejected {
     pub(crate) key: PodKey,
     pub(crate) pod: Arc<Pod>,
     /// The delay before the first probe.
     pub(crate) backoff: Duration,
-    /// The time after which the pod is restored even without a probe. It is set if too many pods are ejected already.
+    /// The time after which the pod is restored even if it has passed no probe. Such a *pause* replaces the ejection
+    /// if too many pods are ejected already.
     pub(crate) max_pause: Option<Duration>,
 }
 
@@ -114,7 +118,7 @@ struct State {
     draining: BTreeMap<PodKey, Arc<Pod>>,
     /// The keys of the active pods, in order of preference.
     order: Vec<PodKey>,
-    /// The concurrency limit of each pod.
+    /// The concurrency limit of each pod; `None` is unlimited.
     limit: Option<u32>,
     /// Whether the revision is retired, and so takes no more pods.
     is_retired: bool,
@@ -131,11 +135,11 @@ struct ActivePod {
     is_polled: bool,
 }
 
-/// What the limiter has yet to learn of a new list of pods.
+/// The changes that a new list of pods still requires in the limiter.
 struct Changes {
     /// The keys of the listed pods, in order of preference.
     order: Vec<PodKey>,
-    /// The pods that need the concurrency limit set.
+    /// The pods whose number of slots must be set to the concurrency limit.
     to_resize: Vec<PodKey>,
     /// The active pods that are no longer listed.
     to_remove: Vec<PodKey>,
@@ -207,12 +211,13 @@ impl Pods {
             return None;
         }
         self.forget_drained(&mut state);
-        let mut unmatched = state.active_keys();
+        // Each listed pod is taken out of this map, which leaves the active pods that are no longer listed.
+        let mut unlisted = state.active_keys();
         let draining = state.draining_keys();
         let mut added = Vec::new();
         for pod in pods {
             let identity = pod.identity();
-            if let Some(key) = unmatched.remove(&identity) {
+            if let Some(key) = unlisted.remove(&identity) {
                 order.push(key);
                 continue;
             }
@@ -228,7 +233,7 @@ impl Pods {
         state.limit = limit;
         state.order.clone_from(&order);
         let to_resize = if limit_changed { order.clone() } else { added };
-        Some(Changes { order, to_resize, to_remove: unmatched.into_values().collect() })
+        Some(Changes { order, to_resize, to_remove: unlisted.into_values().collect() })
     }
 
     /// Activates a pod, under its `draining_key` if the limiter still has that key.
@@ -236,14 +241,14 @@ impl Pods {
     /// The pod starts without slots, so that no request is granted one before the pod's address is stored.
     fn add(&self, state: &mut State, pod: Arc<Pod>, draining_key: Option<PodKey>) -> PodKey {
         if let Some(key) = draining_key
-            && self.limiter.update(|admission, woken| admission.restore_pod(key, Some(0), woken))
+            && self.limiter.update(|admission, woken| admission.restore_pod(key, NO_SLOTS, woken))
         {
             state.draining.remove(&key);
             self.retirement.end(self.revision_number, key);
             state.insert(key, pod);
             return key;
         }
-        let key = self.limiter.update(|admission, woken| admission.add_pod(Some(0), woken));
+        let key = self.limiter.update(|admission, woken| admission.add_pod(NO_SLOTS, woken));
         state.insert(key, pod);
         key
     }
@@ -258,6 +263,7 @@ impl Pods {
     /// Removes an active pod, which then drains if it has requests in flight.
     fn remove(&self, key: PodKey) {
         let Some(pod) = self.get(key) else { return };
+        // The retirement begins first, because the limiter may end it as soon as the pod is removed there.
         self.retirement.begin(self.revision_number, key, pod.name.clone());
         let is_idle = self.limiter.update(|admission, _| admission.remove_pod(key));
         let mut state = self.state.write();
@@ -303,8 +309,8 @@ impl Pods {
         state.active.iter().find(|active| active.pod.address == address).map(|active| active.key)
     }
 
-    /// Suspends a failed pod as far as [`policy::admission::eject`] allows. Returns the pod if the caller must start
-    /// probing it.
+    /// Ejects or pauses a failed pod, if [`policy::admission::eject`] allows either. Returns the pod if the caller must
+    /// start probing it.
     ///
     /// `count_failures` returns the number of consecutive failures including this one. It is
     /// [`Condition::record_failure`] for a new failure, and [`Condition::failures`] for one that is counted already.
@@ -362,8 +368,8 @@ impl Pods {
         self.limiter.update(|admission, woken| admission.resume_pod(key, woken));
     }
 
-    /// Returns the full pods that queued requests wait for and that no task polls yet. The caller must poll them for
-    /// free slots.
+    /// Returns the pods that the caller must poll for free slots, and marks them as polled. A pod needs polling while
+    /// requests are queued and other activators have filled it.
     pub(crate) fn begin_polling(&self) -> Vec<(PodKey, Arc<Pod>)> {
         let full_pods: Vec<PodKey> = {
             let state = self.state.read();

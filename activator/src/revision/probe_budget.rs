@@ -6,10 +6,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The number of probes in flight that all revisions share.
 const PROBES_MAX: usize = 192;
-/// Further probes for revisions with fewer than [`FEW`] in flight, so that another revision's unresponsive pods cannot
-/// starve them.
-const RESERVED: usize = 64;
-const FEW: usize = 8;
+/// The number of further probes that are kept in reserve, so that one revision's unresponsive pods cannot starve the
+/// other revisions.
+const RESERVED_PROBES: usize = 64;
+/// A revision may use the reserve while it has fewer probes than this in flight.
+const RESERVED_PER_REVISION: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct ProbeBudget {
@@ -24,7 +25,7 @@ impl ProbeBudget {
         Arc::new(ProbeBudget {
             pods: AtomicUsize::new(0),
             permits: Arc::new(Semaphore::new(PROBES_MAX)),
-            reserved: Arc::new(Semaphore::new(RESERVED)),
+            reserved: Arc::new(Semaphore::new(RESERVED_PROBES)),
         })
     }
 
@@ -77,7 +78,7 @@ impl Member {
         Some(self.track(permit))
     }
 
-    /// Waits for a permit, first come first served.
+    /// Waits for a permit, first come first served. The semaphores are never closed, so the result is always `Some`.
     pub(crate) async fn acquire(&self) -> Option<ProbePermit> {
         let permit = if self.may_use_reserve() {
             tokio::select! {
@@ -91,7 +92,7 @@ impl Member {
     }
 
     fn may_use_reserve(&self) -> bool {
-        self.in_flight.load(Ordering::Relaxed) < FEW
+        self.in_flight.load(Ordering::Relaxed) < RESERVED_PER_REVISION
     }
 
     fn track(&self, permit: OwnedSemaphorePermit) -> ProbePermit {
@@ -129,9 +130,9 @@ mod tests {
         let few = budget.member();
         let late = budget.member();
         let mut permits: Vec<ProbePermit> = std::iter::from_fn(|| many.try_acquire()).collect();
-        assert_eq!(permits.len(), PROBES_MAX + FEW);
+        assert_eq!(permits.len(), PROBES_MAX + RESERVED_PER_REVISION);
         let of_few: Vec<ProbePermit> = std::iter::from_fn(|| few.try_acquire()).collect();
-        assert_eq!(of_few.len(), FEW);
+        assert_eq!(of_few.len(), RESERVED_PER_REVISION);
         let mut first = pin!(many.acquire());
         let pending = std::future::poll_fn(|cx| Poll::Ready(first.as_mut().poll(cx).is_pending())).await;
         assert!(pending && late.try_acquire().is_some());

@@ -2,7 +2,7 @@
 //!
 //! The platform's views and the results of probes go into a [`Watch`], which decides when to probe and which pods are
 //! healthy. The prober task asks [`Readiness::due_probes`] what to send. Whenever the healthy pods or this activator's
-//! position among the activators change, the share is computed again and passed to the caller's [`ShareCallback`].
+//! [`Place`] among the activators change, the share is computed again and passed to the caller's [`ShareCallback`].
 //!
 //! Locks are taken in this order: the readiness state, the pods, the limiter. No lock is held across an await.
 
@@ -60,6 +60,7 @@ pub(crate) struct Readiness {
     compat: Compat,
     /// The name of the private Service, which serves as the pod name while requests go to its cluster IP.
     service_name: PodName,
+    /// This revision's use of the process's budget of probes.
     pub(crate) budget: Member,
     state: Mutex<State>,
     /// Wakes the prober task.
@@ -69,17 +70,17 @@ pub(crate) struct Readiness {
 struct State {
     /// Schedules the probes, and decides which pods are healthy.
     watch: Watch,
-    /// Tracks this activator's position among the revision's activators.
-    position: Seat,
+    /// Tracks this activator's place among the revision's activators.
+    place_tracker: Seat,
     /// The platform's latest view.
     view: Option<Arc<ServiceView>>,
     /// The addresses of the pods in that view, by their readiness according to the platform.
     listed: Listed,
-    /// The same pods, by address.
+    /// The pods in that view, by address.
     known: KnownPods,
     /// The healthy backends from which the current share was computed.
     backends: Backends,
-    /// The position from which the current share was computed.
+    /// The place from which the current share was computed.
     place: Place,
     /// Whether the share must be computed again even if `backends` and `place` are unchanged.
     is_stale: bool,
@@ -100,7 +101,8 @@ pub(crate) struct DueProbes {
     /// The pods to probe only to identify their sidecar.
     pub(crate) unidentified: Vec<(Arc<Pod>, ProbePermit)>,
     pub(crate) next_check: Option<Moment>,
-    /// Whether more probes are due than the budget allows.
+    /// Whether more probes are due than the budget allows. The caller must then wait for a permit, and pass that permit
+    /// to the next call of [`Readiness::due_probes`].
     pub(crate) needs_permit: bool,
 }
 
@@ -109,7 +111,7 @@ impl Readiness {
         let now = clock::now();
         let state = State {
             watch: Watch::new(cluster.probing, compat, fastrand::u64(..), now),
-            position: Seat::new(cluster.address.clone(), compat),
+            place_tracker: Seat::new(cluster.address.clone(), compat),
             view: None,
             listed: Listed::default(),
             known: KnownPods::new(),
@@ -148,8 +150,9 @@ impl Readiness {
         self.update(on_share, |state, now| {
             state.view = Some(view.clone());
             state.is_stale = true;
+            // Only Zeroscale's own platform gives a revision its own port, and that platform lists each pod's sidecar.
             state.sidecars_known = view.port.is_some();
-            state.position.listed(view.network.activators.iter().map(|address| &**address), now);
+            state.place_tracker.listed(view.network.activators.iter().map(|address| &**address), now);
             state.watch.set_trust_probe(view.network.trust_probe);
             let service = view.network.private_service.map(|address| Destination::from(address.to_string()));
             state.watch.service(service, now);
@@ -211,7 +214,7 @@ impl Readiness {
     /// Computes the share and passes it to `on_share`, if it may have changed.
     fn publish_share(&self, on_share: impl ShareCallback, state: &mut State, now: Moment) {
         let new_backends = state.watch.update();
-        let place = state.position.place(now);
+        let place = state.place_tracker.place(now);
         if new_backends.is_none() && place == state.place && !state.is_stale {
             return;
         }
@@ -230,10 +233,13 @@ impl Readiness {
         on_share(share, view);
     }
 
-    /// Returns the probes to send now, or `None` once probing has stopped. The first probe uses `spare_permit`.
+    /// Returns the probes to send now, or `None` once probing has stopped. This also applies a share that has
+    /// changed with time.
+    ///
+    /// `awaited_permit` is a permit that the caller has waited for. The first probe uses it.
     pub(crate) fn due_probes(
         &self,
-        mut spare_permit: Option<ProbePermit>,
+        mut awaited_permit: Option<ProbePermit>,
         on_share: impl ShareCallback,
     ) -> Option<DueProbes> {
         let mut state = self.state.lock();
@@ -242,14 +248,15 @@ impl Readiness {
         }
         let now = clock::now();
         // Probing slows down with the number of pods that the whole process is probing.
-        let pods_in_process = self.budget.set_pods(state.watch.asked());
-        state.watch.set_crowd(pods_in_process);
+        let probed_in_revision = state.watch.asked();
+        let probed_in_process = self.budget.set_pods(probed_in_revision);
+        state.watch.set_crowd(probed_in_process);
         state.watch.wake(now);
         self.publish_share(on_share, &mut state, now);
 
         let mut due = DueProbes::default();
         while state.watch.has_probe() {
-            let Some(permit) = self.take_permit(&mut spare_permit) else {
+            let Some(permit) = self.take_permit(&mut awaited_permit) else {
                 due.needs_permit = true;
                 break;
             };
@@ -261,21 +268,21 @@ impl Readiness {
         // identify their sidecar.
         let skips_readiness_probes = self.settings.mesh == MeshMode::Disabled;
         if self.compat == Compat::Better && skips_readiness_probes && !state.sidecars_known {
-            self.add_unidentified(&mut state, &mut due, spare_permit);
+            self.add_unidentified(&mut state, &mut due, awaited_permit);
         }
-        // The share also changes when this activator gives up its position.
-        let leaves_at = state.position.leaves_at().filter(|at| *at > now);
+        // The share also changes when this activator gives up its place.
+        let leaves_at = state.place_tracker.leaves_at().filter(|at| *at > now);
         due.next_check = [state.watch.wake_at(), leaves_at].into_iter().flatten().min();
         Some(due)
     }
 
     /// Adds one probe for each healthy pod whose sidecar has not been identified yet.
-    fn add_unidentified(&self, state: &mut State, due: &mut DueProbes, mut spare_permit: Option<ProbePermit>) {
+    fn add_unidentified(&self, state: &mut State, due: &mut DueProbes, mut awaited_permit: Option<ProbePermit>) {
         let Backends::Pods(healthy) = &state.backends else { return };
         let unidentified: Vec<Destination> = healthy.difference(&state.identified).cloned().collect();
         for address in unidentified {
             let Some(pod) = state.known.get(&address) else { continue };
-            let Some(permit) = self.take_permit(&mut spare_permit) else {
+            let Some(permit) = self.take_permit(&mut awaited_permit) else {
                 due.needs_permit = true;
                 return;
             };
@@ -284,8 +291,8 @@ impl Readiness {
         }
     }
 
-    fn take_permit(&self, spare_permit: &mut Option<ProbePermit>) -> Option<ProbePermit> {
-        spare_permit.take().or_else(|| self.budget.try_acquire())
+    fn take_permit(&self, awaited_permit: &mut Option<ProbePermit>) -> Option<ProbePermit> {
+        awaited_permit.take().or_else(|| self.budget.try_acquire())
     }
 }
 
@@ -297,7 +304,7 @@ impl State {
             Compat::Better => reused_addresses(&self.known, &known),
             Compat::Strict => BTreeSet::new(),
         };
-        // A new pod at a reused address must pass its own probe, so the address is unlisted first.
+        // A new pod at a reused address must pass its own probe, so `watch` first gets a list without that address.
         if !reused.is_empty() {
             let ready = listed.ready.difference(&reused).cloned().collect();
             let not_ready = listed.not_ready.difference(&reused).cloned().collect();
@@ -361,7 +368,8 @@ fn list_pods(view: &ServiceView, previous: &KnownPods) -> (Listed, KnownPods) {
     (listed, known)
 }
 
-/// Returns the condition of a new pod. A platform that knows of a pod's sidecar has injected Zeroscale's.
+/// Returns the condition of a new pod. If the platform knows that the pod has a sidecar, the platform has injected
+/// that sidecar itself, so it is Zeroscale's.
 fn initial_condition(has_sidecar: Option<bool>) -> Condition {
     match has_sidecar {
         Some(true) => Condition::with_zeroscale_sidecar(),

@@ -40,7 +40,7 @@ impl Retirement {
         }
     }
 
-    /// Publishes the pods that are still in use after the snapshot `version` has been applied.
+    /// Records that the snapshot `version` has been applied, and publishes the removed pods that are still in use.
     pub(crate) fn applied(&self, version: u64) {
         let mut state = self.state.lock();
         state.version = version;

@@ -32,26 +32,27 @@ pub(crate) struct Share {
 
 /// Returns the share of the healthy `backends` for the activator at `place`.
 ///
-/// `limit` is the revision's concurrency limit per pod, where 0 is unlimited. `service_name` becomes the pod name of
-/// a cluster IP.
+/// `container_concurrency` is the limit per pod for all activators together, where 0 is unlimited. `service_name`
+/// becomes the pod name of a cluster IP.
 pub(crate) fn compute(
-    limit: u32,
+    container_concurrency: u32,
     backends: &Backends,
     place: Place,
     compat: Compat,
     known: &KnownPods,
     service_name: &PodName,
 ) -> Share {
-    let has_unenforced_limit = limit > 0 && known.values().any(|pod| !pod.condition.has_sidecar());
+    let has_unenforced_limit = container_concurrency > 0 && known.values().any(|pod| !pod.condition.has_sidecar());
     if has_unenforced_limit && let Backends::Pods(addresses) = backends {
-        return Share { pods: pods_at(addresses, known), limit: Some(divide_limit(limit, place)) };
+        return Share { pods: pods_at(addresses, known), limit: Some(divide_limit(container_concurrency, place)) };
     }
 
-    let Plan { to: target, capacity } = plan(limit, backends, place, |address| hands_back(address, known, compat));
+    let Plan { to: target, capacity } =
+        plan(container_concurrency, backends, place, |address| hands_back(address, known, compat));
     match target {
         Target::Pods { pods: mut addresses, limit: pod_limit } => {
             if compat == Compat::Better && place.activators > 1 {
-                addresses = assigned_first(addresses, limit, backends, place);
+                addresses = assigned_first(addresses, container_concurrency, backends, place);
             }
             Share { pods: pods_at(&addresses, known), limit: pod_limit }
         }
@@ -60,8 +61,8 @@ pub(crate) fn compute(
                 Ok(address) => vec![Pod::new(service_name.clone(), address, Condition::for_cluster_ip())],
                 Err(_) => Vec::new(),
             };
-            // Even without a concurrency limit, the capacity is 0 while no pod is ready.
-            let is_unlimited = limit == 0 && capacity >= CAPACITY_MAX;
+            // The capacity is checked too, because even without a concurrency limit it is 0 while no pod is ready.
+            let is_unlimited = container_concurrency == 0 && capacity >= CAPACITY_MAX;
             Share { pods, limit: if is_unlimited { None } else { Some(capacity) } }
         }
     }
@@ -87,8 +88,8 @@ fn divide_limit(limit: u32, place: Place) -> u32 {
     part.max(1)
 }
 
-/// Moves the pods to the front that would be assigned to this activator if no pod were shared. Activators then prefer
-/// different pods.
+/// Reorders `addresses` so that the activators prefer different pods. The pods that come first are those that this
+/// activator would get if no pod handed requests back, and so all pods had to be divided.
 fn assigned_first(addresses: Vec<Destination>, limit: u32, backends: &Backends, place: Place) -> Vec<Destination> {
     let plan_without_sharing = plan(limit, backends, place, |_| false);
     let Target::Pods { pods: assigned, .. } = plan_without_sharing.to else { return addresses };

@@ -23,7 +23,7 @@ const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 pub(crate) struct Wake {
     /// When the first request was counted.
     began: Instant,
-    /// When the autoscaler was poked.
+    /// When that request was reported to the autoscaler.
     signalled: OnceLock<Instant>,
     /// When the platform first listed a starting pod.
     ordered: OnceLock<Instant>,
@@ -54,7 +54,7 @@ impl Wake {
         self.began.elapsed()
     }
 
-    /// Records that the autoscaler has been poked.
+    /// Records that the first request has been reported to the autoscaler.
     pub(crate) fn mark_signalled(&self) {
         let _ = self.signalled.set(Instant::now());
     }
@@ -66,6 +66,7 @@ impl Wake {
 
     /// Records that a pod is ready, and how long its app took to start.
     pub(crate) fn mark_ready(&self, app_start: Option<Duration>) {
+        // The pod may never have been listed as starting.
         self.mark_ordered();
         let _ = self.ready.set(Instant::now());
         if let Some(app_start) = app_start {
@@ -75,8 +76,8 @@ impl Wake {
 
     /// Returns when the pod began to start.
     ///
-    /// A busy activator may learn of a starting pod late, or only once the pod is ready. The time that follows from
-    /// the app's own start time is therefore used if it is earlier.
+    /// A busy activator may learn of a starting pod late, or only once the pod is ready. The ready time minus the
+    /// app's start duration is therefore used if it is earlier.
     fn start_began(&self) -> Option<Instant> {
         let app_began = self.app_began();
         let ordered = self.ordered.get().copied();

@@ -1,7 +1,10 @@
 //! Begins and ends a revision's wake-ups.
 //!
-//! The first request that finds no pod begins a wake-up, and later requests join it. The wake-up ends when a pod takes
-//! requests, or when the platform gives up after a failed start.
+//! The first request that finds no ready pod begins a wake-up, and later requests join it. The wake-up ends when a pod
+//! becomes active, or when the platform gives up after a failed start.
+//!
+//! A pod is *ready* when the platform says so. It is *active* once this activator sends it requests, which in a cluster
+//! may take a probe by the activator first.
 
 use crate::revision::Revision;
 use crate::revision::wake::Wake;
@@ -20,15 +23,22 @@ pub(super) struct Wakes {
     history: WakeHistory,
 }
 
+/// The wake-up that a request waits for.
+pub(super) struct JoinedWake {
+    pub(super) wake: Arc<Wake>,
+    /// Whether this request has begun the wake-up.
+    pub(super) is_new: bool,
+}
+
 impl Revision {
-    /// Returns whether the revision has no active pod, and no ready pod that merely waits for the activator's probe.
-    pub(crate) fn is_without_pods(&self) -> bool {
+    /// Returns whether no pod is ready or active.
+    pub(crate) fn has_no_ready_pod(&self) -> bool {
         self.pods.is_empty() && !self.state.read().has_ready_pod
     }
 
     /// Returns whether the next request would begin a wake-up.
     pub(crate) fn is_asleep(&self) -> bool {
-        self.is_without_pods() && self.wakes.lock().current.is_none()
+        self.has_no_ready_pod() && self.wakes.lock().current.is_none()
     }
 
     /// Returns how long the current wake-up has lasted.
@@ -47,30 +57,31 @@ impl Revision {
         retry_while_busy(longest_wait)
     }
 
-    /// Joins the current wake-up or begins one. Returns whether this call began it, and the wake-up.
-    pub(super) fn join_wake(&self) -> (bool, Option<Arc<Wake>>) {
+    /// Joins the current wake-up or begins one. Returns `None` if a pod is ready.
+    pub(super) fn join_wake(&self) -> Option<JoinedWake> {
         let mut wakes = self.wakes.lock();
         // A pod may have become ready since the caller checked, and then nothing would end a new wake-up.
-        if !self.is_without_pods() {
-            return (false, None);
+        if !self.has_no_ready_pod() {
+            return None;
         }
         let is_new = wakes.current.is_none();
         let wake = wakes.current.get_or_insert_with(|| Arc::new(Wake::begin()));
-        (is_new, Some(wake.clone()))
+        Some(JoinedWake { wake: wake.clone(), is_new })
     }
 
-    /// Updates the current wake-up after the pods have changed. Returns the wake-up if a pod has completed it.
+    /// Updates the current wake-up after the pods have changed. Returns the wake-up if an active pod has ended it.
     pub(super) fn advance_wake(&self, view: &ServiceView) -> Option<Arc<Wake>> {
         let mut wakes = self.wakes.lock();
         let wake = wakes.current.as_ref()?;
-        if self.pods.is_empty() {
+        let has_active_pod = !self.pods.is_empty();
+        if !has_active_pod {
             if view.pods.iter().any(|pod| pod.is_starting()) {
                 wake.mark_ordered();
             }
             if view.trouble.is_some() {
                 wakes.has_failed = true;
-            } else if wakes.has_failed && view.pods.iter().all(|pod| pod.is_leaving()) {
-                // The platform has given up, so the next request begins another wake-up.
+            } else if wakes.has_failed && has_given_up(view) {
+                // The next request begins another wake-up.
                 wakes.has_failed = false;
                 wakes.current = None;
             }
@@ -83,4 +94,10 @@ impl Revision {
         wakes.history.note(wake.took());
         Some(wake)
     }
+}
+
+/// Returns whether a platform that no longer reports a failed start has given up. If it were trying again, it would
+/// list a pod that is starting or ready.
+fn has_given_up(view: &ServiceView) -> bool {
+    view.pods.iter().all(|pod| pod.is_leaving())
 }
