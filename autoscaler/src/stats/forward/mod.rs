@@ -50,7 +50,7 @@ struct BucketBatch {
 /// Sends every stat to its owner, until `shutdown` drains or an input channel closes.
 pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: Shutdown) {
     let Links { mut direct, mut forwarded, local } = links;
-    let mut queues: BTreeMap<Arc<str>, mpsc::Sender<BucketBatch>> = BTreeMap::new();
+    let mut queue_senders: BTreeMap<Arc<str>, mpsc::Sender<BucketBatch>> = BTreeMap::new();
     loop {
         // The senders get backpressure while the scaler's queue is full.
         while !local.has_room() && !shutdown.is_draining() {
@@ -69,13 +69,13 @@ pub async fn run(links: Links, owners: watch::Receiver<Arc<Owners>>, shutdown: S
             if was_forwarded {
                 drop_expired(&mut stats);
             }
-            let queue = queues.entry(bucket).or_insert_with_key(|bucket| {
+            let queue_sender = queue_senders.entry(bucket).or_insert_with_key(|bucket| {
                 let (sender, receiver) = mpsc::channel(BATCHES_MAX);
                 let queue = BucketQueue { bucket: bucket.clone(), owners: owners.clone(), local: local.clone() };
                 shutdown.spawn(queue.run(receiver, shutdown.clone()));
                 sender
             });
-            if let Err(error) = queue.try_send(BucketBatch { stats, was_forwarded }) {
+            if let Err(error) = queue_sender.try_send(BucketBatch { stats, was_forwarded }) {
                 count_drops("full", error.into_inner().stats.len());
             }
         }

@@ -33,8 +33,9 @@ impl Owners {
         if self.buckets.len() < 2 {
             return self.buckets.keys().next();
         }
-        let bucket = own::bucket_of(revision, self.buckets.keys().map(|bucket| &**bucket))?;
-        self.buckets.get_key_value(bucket).map(|(bucket, _)| bucket)
+        let name = own::bucket_of(revision, self.buckets.keys().map(Arc::as_ref))?;
+        let (shared_name, _owner) = self.buckets.get_key_value(name)?;
+        Some(shared_name)
     }
 
     /// Returns the owner of a bucket, or `None` if the bucket is unknown or has no owner.

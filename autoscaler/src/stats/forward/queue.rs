@@ -1,4 +1,7 @@
 //! Queues one bucket's stats and delivers them to its owner, with retries.
+//!
+//! The stats wait in an [`Outbox`], which decides when each is due and when to give up on it. A [`Parcel`] is a
+//! queued stat with its retry state.
 
 use super::link::{self, Link};
 use super::{BucketBatch, Owner, Owners};
@@ -49,18 +52,19 @@ impl BucketQueue {
         // The connection to `owner` is opened by the first delivery that needs it.
         let mut link: Option<Link> = None;
         loop {
-            let due = take_due(&mut outbox, clock::now());
-            if !due.is_empty() {
-                if let Err(why) = self.deliver(&due, owner.as_ref(), &mut link).await {
-                    tracing::debug!(bucket = %self.bucket, why, stats = due.len(), "stats could not be forwarded");
+            let parcels = take_due(&mut outbox, clock::now());
+            if !parcels.is_empty() {
+                if let Err(why) = self.deliver(&parcels, owner.as_ref(), &mut link).await {
+                    tracing::debug!(bucket = %self.bucket, why, stats = parcels.len(), "stats could not be forwarded");
                     link = None;
-                    schedule_retries(&mut outbox, due);
+                    schedule_retries(&mut outbox, parcels);
                 }
+                // More stats may be due. During a drain the `select!` must run instead, because it ends the loop.
                 if !shutdown.is_draining() {
                     continue;
                 }
             }
-            let until_due = outbox.due().map(|due| due.since(clock::now()));
+            let until_due = outbox.due().map(|due_at| due_at.since(clock::now()));
             tokio::select! {
                 // Stats that are already in the channel are received before a shutdown ends the loop.
                 biased;
@@ -160,7 +164,8 @@ pub(super) fn count_drops(why: &'static str, stats: usize) {
 }
 
 fn wire_message(timed: &TimedStat) -> WireStatMessage {
-    let mut stat = proto::stats::Stat::of(&timed.stat, Duration::ZERO);
+    let process_uptime = Duration::ZERO;
+    let mut stat = proto::stats::Stat::of(&timed.stat, process_uptime);
     // Without a timestamp, the receiver would count the stat in the second of its arrival.
     stat.timestamp = clock::to_wall(timed.at).unix_seconds();
     let RevisionId { namespace, name } = &timed.revision;

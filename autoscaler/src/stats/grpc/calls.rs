@@ -1,6 +1,7 @@
 //! The server's tower layers, and the `Push` and `Report` handlers.
 //!
-//! Each call passes [`check_reserve`], [`authorize`] and [`dispatch`], in that order.
+//! Each call passes [`check_reserve`], [`authorize`] and [`dispatch`], in that order. The reserve is the connections
+//! beyond the connection limit, which only activators may use.
 
 use super::Slot;
 use super::access::Scope;
@@ -49,6 +50,7 @@ pub(super) fn check_reserve(mut request: Request<Body>) -> Result<(Arc<Peer>, Re
 pub(super) async fn authorize((peer, request): (Arc<Peer>, Request<Body>)) -> Result<(Caller, Request<Body>), Status> {
     let is_stream = request.uri().path() == REPORT;
     let scope = peer.shared.access.authorize(request.headers(), peer.address, is_stream).await?;
+    // This stops the timeout that closes a connection without an authorized call.
     peer.authorized.cancel();
     Ok((Caller { peer, scope }, request))
 }
@@ -60,7 +62,7 @@ pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Resu
     let cache = RowCache::default();
     let response = match request.uri().path() {
         PUSH => {
-            let codec = StatCodec::<PushReply>::new(MessageType::Messages, &shared.names, &cache);
+            let codec = StatCodec::<PushReply>::new(MessageType::Push, &shared.names, &cache);
             Grpc::new(codec).max_decoding_message_size(limit).unary(Push { caller }, request).await
         }
         REPORT => {
@@ -73,7 +75,8 @@ pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Resu
 }
 
 impl Caller {
-    /// Checks a message against the rate limit and the caller's scope, and passes it to the scaler.
+    /// Checks a message against the rate limit and the caller's scope, and passes it to the scaler. `cache` holds the
+    /// previous batch of a `Report` stream; a `Push` has none.
     fn accept(&self, message: Decoded, cache: Option<&RowCache>) -> Result<(), Status> {
         let shared = &self.peer.shared;
         if shared.shutdown.is_draining() {
@@ -98,6 +101,7 @@ impl Caller {
         let intake = &self.peer.shared.intake;
         let age = Duration::from_millis(head.age_millis).min(AGE_MAX);
         let made_at = clock::now() - age;
+        // A poke is an urgent batch that is sent between the regular reports, so its time is not aligned with theirs.
         let at = if head.poke { made_at } else { report_time(made_at) };
         match stats {
             Stats::List(stats) => {

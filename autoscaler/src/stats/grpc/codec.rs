@@ -16,7 +16,8 @@ use tonic_prost::ProstEncoder;
 
 /// A decoded request message.
 pub(super) struct Decoded {
-    /// The number, the age and the poke flag of a batch. A pushed message has the defaults.
+    /// The number and the age of a batch, and whether it is a poke (an urgent batch between the regular ones). A
+    /// pushed message has the defaults.
     pub(super) head: Head,
     pub(super) stats: Stats,
     /// The response counts that our sidecars add to a pushed message.
@@ -40,7 +41,7 @@ pub(super) enum MessageType {
     /// A [`proto::report::Batch`], as `Report` receives.
     Batch,
     /// A [`proto::stats::WireStatMessages`], as `Push` receives.
-    Messages,
+    Push,
 }
 
 /// Decodes stats, and encodes responses of type `R`.
@@ -95,7 +96,7 @@ impl StatDecoder {
         Ok(Decoded { head, stats, responses: None })
     }
 
-    fn decode_messages(&self, bytes: &[u8]) -> Result<Decoded, proto::Malformed> {
+    fn decode_push(&self, bytes: &[u8]) -> Result<Decoded, proto::Malformed> {
         let mut stats = Vec::new();
         let mut interner = self.names.lock();
         borrowed::messages(bytes, |entry| stats.extend(interner.convert(&entry)))?;
@@ -113,7 +114,7 @@ impl Decoder for StatDecoder {
         let bytes = source.copy_to_bytes(source.remaining());
         let decoded = match self.message_type {
             MessageType::Batch => self.decode_batch(&bytes),
-            MessageType::Messages => self.decode_messages(&bytes),
+            MessageType::Push => self.decode_push(&bytes),
         };
         decoded.map(Some).map_err(|error| Status::internal(error.to_string()))
     }

@@ -34,7 +34,7 @@ pub(super) struct Peer {
     pub(super) rate: RateLimiter,
     /// Whether the connection comes from the reserve for activators.
     pub(super) uses_reserve: bool,
-    /// Cancelled by the first authorized call.
+    /// Cancelled by the first authorized call, which stops [`FIRST_CALL_TIMEOUT`].
     pub(super) authorized: CancellationToken,
 }
 
@@ -63,7 +63,8 @@ impl Connection {
         if shared.access.expects(address) {
             permit = Some(known_peers.acquire(address)?);
         } else if let Some(in_use) = reserve_in_use(shared, already_open) {
-            if in_use >= shared.limits.streams {
+            let reserve_size = shared.limits.streams;
+            if in_use >= reserve_size {
                 return None;
             }
             uses_reserve = true;
@@ -92,8 +93,8 @@ impl Connection {
 /// Returns how many of the `open` connections count against the activators' reserve, or `None` if a new connection
 /// does not need the reserve. Each known pod raises the connection limit by one.
 fn reserve_in_use(shared: &Shared, open: usize) -> Option<usize> {
-    let beyond_limit = open.checked_sub(shared.limits.connections)?;
-    beyond_limit.checked_sub(shared.intake.pod_count())
+    let beyond_configured_limit = open.checked_sub(shared.limits.connections)?;
+    beyond_configured_limit.checked_sub(shared.intake.pod_count())
 }
 
 /// Resolves if the peer makes no authorized call in time, or when the drain has run out of time.

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 pub enum Intake {
     /// A channel, from which stats are forwarded to the replica that owns them.
     Link(StatSink),
-    /// This process's autoscaler, with the channel for the orders that pokes cause.
+    /// This process's autoscaler, with the channel for the urgent orders that a stat may cause between two ticks.
     Decisions(Autoscaler, mpsc::Sender<Order>),
 }
 

@@ -45,7 +45,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 const RESETS_MAX: usize = 1024;
 /// The most connections from one reporter whose address the platform knows. These connections count towards
 /// [`Limits::connections`], but that limit never rejects them, so other peers cannot lock the reporter out.
-const CONNECTIONS_PER_POD: usize = 4;
+const CONNECTIONS_PER_KNOWN_PEER: usize = 4;
 
 /// Accepted stats messages. The label `call` is `push`, `report` or `websocket`.
 pub(crate) const MESSAGES: &str = "zeroscale_autoscaler_stat_messages_total";
@@ -94,10 +94,10 @@ struct MessageCounters {
 }
 
 /// Serves stats until `shutdown` drains, then closes the listener and sends GOAWAY. `shutdown` tracks the
-/// connections, and its second stage drops them.
+/// connections, which are dropped when it stops.
 pub async fn accept(listener: TcpListener, intake: intake::Intake, limits: Limits, access: Access, shutdown: Shutdown) {
     crate::metrics::register();
-    let known_peers = Quota::new(CONNECTIONS_PER_POD);
+    let known_peers = Quota::new(CONNECTIONS_PER_KNOWN_PEER);
     let shared = Arc::new(Shared {
         intake,
         access,

@@ -7,7 +7,7 @@ use proto::borrowed::Entry;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// The number of names that may be added before the next eviction, beyond a doubling of the names in use.
+/// Unused names are evicted when the interner holds this many names, plus twice as many as the last eviction kept.
 const UNUSED_MAX: usize = 8192;
 
 /// The interner that all connections share.

@@ -13,7 +13,7 @@ use proto::borrowed::Entry;
 
 /// The number of rows that are searched for an entry, starting at its position.
 const LOOKAHEAD: usize = 8;
-/// The most rows inserted per batch. Further new entries overwrite rows, because insertions take quadratic time.
+/// The most rows inserted per batch. Each insertion shifts all later rows, so further new entries overwrite a row.
 const INSERTIONS_MAX: usize = 32;
 
 /// One entry of a batch.
@@ -22,7 +22,7 @@ pub(crate) struct Row {
     pub(crate) revision: RevisionId,
     /// The latest stat.
     pub(crate) stat: Stat,
-    /// The cached position of the revision's decider.
+    /// The index at which the scaler last found the revision's decider.
     pub(crate) found: CachedIndex,
     /// The reporter's cached index in the revision's decider.
     pub(crate) reporter: Option<u32>,
@@ -40,7 +40,7 @@ pub(crate) struct Rows {
 
 /// Decodes a batch into the previous batch's rows.
 pub(crate) struct BatchReader {
-    rows: Rows,
+    cache: Rows,
     /// The index of the row for the next entry.
     position: usize,
     /// The number of entries that have matched no row.
@@ -54,7 +54,7 @@ impl Rows {
         &mut self.rows
     }
 
-    /// Frees excess capacity and the names of removed rows.
+    /// Shrinks `rows` if it is less than a quarter full, and rebuilds `names` if more than half of it is unused.
     fn compact(&mut self) {
         if self.rows.capacity() > 4 * self.rows.len() {
             self.rows.shrink_to(2 * self.rows.len());
@@ -74,15 +74,15 @@ impl Rows {
 }
 
 impl BatchReader {
-    pub(crate) fn new(rows: Rows) -> BatchReader {
-        BatchReader { rows, position: 0, new_entries: 0, has_changed: false }
+    pub(crate) fn new(cache: Rows) -> BatchReader {
+        BatchReader { cache, position: 0, new_entries: 0, has_changed: false }
     }
 
     /// Copies the batch's next entry into its row. An entry without a stat is skipped.
     pub(crate) fn read(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
         let Some(numbers) = entry.stat else { return };
         self.align(entry, interner);
-        let stat = &mut self.rows.rows[self.position].stat;
+        let stat = &mut self.cache.rows[self.position].stat;
         stat.average_concurrency = numbers.average_concurrency;
         stat.average_proxied_concurrency = numbers.average_proxied_concurrency;
         stat.request_count = numbers.request_count;
@@ -92,25 +92,25 @@ impl BatchReader {
 
     /// Returns the rows of this batch, without the old rows that it did not list.
     pub(crate) fn finish(self) -> Rows {
-        let BatchReader { mut rows, position, has_changed, .. } = self;
-        if has_changed || rows.rows.len() > position {
-            rows.rows.truncate(position);
-            rows.compact();
+        let BatchReader { mut cache, position, has_changed, .. } = self;
+        if has_changed || cache.rows.len() > position {
+            cache.rows.truncate(position);
+            cache.compact();
         }
-        rows
+        cache
     }
 
     /// Removes or adds rows so that the entry's row is at the current position.
     fn align(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
-        let Rows { rows, names } = &mut self.rows;
-        let distance = rows[self.position..].iter().take(LOOKAHEAD).position(|row| row.matches(entry, names));
-        if distance == Some(0) {
+        let Rows { rows, names } = &mut self.cache;
+        let rows_to_skip = rows[self.position..].iter().take(LOOKAHEAD).position(|row| row.matches(entry, names));
+        if rows_to_skip == Some(0) {
             return;
         }
         self.has_changed = true;
-        match distance {
-            Some(skipped) => {
-                rows.drain(self.position..self.position + skipped);
+        match rows_to_skip {
+            Some(count) => {
+                rows.drain(self.position..self.position + count);
             }
             None => self.add_row(entry, interner),
         }
@@ -118,7 +118,7 @@ impl BatchReader {
 
     /// Puts a new row for `entry` at the current position.
     fn add_row(&mut self, entry: &Entry<'_>, interner: &mut Interner) {
-        let Rows { rows, names } = &mut self.rows;
+        let Rows { rows, names } = &mut self.cache;
         let Some((revision, stat)) = interner.convert(entry) else { return };
         let row = Row { revision, stat, found: CachedIndex::default(), reporter: None, names_offset: names.len() };
         for name in [entry.namespace, entry.name, entry.pod_name] {

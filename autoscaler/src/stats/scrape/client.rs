@@ -1,6 +1,6 @@
 //! Sends one scrape request to a pod or a Service.
 
-use super::answer::{BODY_BYTES_MAX, CONTENT_TYPE, Fault, check_head, read_body};
+use super::answer::{BODY_BYTES_MAX, CONTENT_TYPE, Fault, check_head, read_body as decode_body};
 use bytes::Bytes;
 use http::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue};
 use http::{Method, Request, Uri};
@@ -89,11 +89,12 @@ impl Client {
         let mut received = response.into_body();
         // The body of a rejected response is read too, so that the connection can be reused.
         let (body, is_complete) = read_limited(&mut received).await?;
+        // The connection returns to the pool only if the process has file descriptors to spare.
         if is_complete && self.worker.fds().room() == Room::Free {
             received.put_back();
         }
         head_result?;
-        let stat = read_body(&body, self.compat)?;
+        let stat = decode_body(&body, self.compat)?;
         Ok(Scraped { stat, responses: proto::responses::find(&body) })
     }
 

@@ -1,8 +1,8 @@
 //! Scrapes the pods' load every second.
 //!
 //! Every second, each revision starts a round. `policy::load::scrape` selects the round's pods and combines their
-//! responses into one stat for the scaler. One task with one connection pool serves all revisions, within the
-//! concurrency limits of `queues`.
+//! responses into one stat for the scaler. The policy identifies each request by an [`Ask`]. One task with one
+//! connection pool serves all revisions, within the concurrency limits of `queues`.
 //!
 //! In the default mode a round has a deadline, so it ends before the next round begins. Pods that have not responded
 //! by then are assumed to carry the average load. In strict mode a round lasts until all its requests have finished.
@@ -26,10 +26,10 @@ use model::stat::Stat;
 use model::world::PodName;
 use policy::discovery::mesh::MeshMode;
 use policy::discovery::names;
-use policy::load::scrape::news::{News, Told};
+use policy::load::scrape::news::{News as LastError, Told as RoundError};
 use policy::load::scrape::way::Way;
 use policy::load::scrape::{self, Ask, Candidate, Outcome, PodStat, Scrape, ScrapeError};
-use queues::{Kind, Queues, Request};
+use queues::{QueueKind, Queues, Request};
 use runtime::clock;
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
@@ -85,7 +85,7 @@ struct RevisionState {
     /// Whether the pods are scraped directly or through their Service.
     way: Way,
     /// The last error that was logged.
-    last_logged: News,
+    last_logged: LastError,
     last_stats: HashMap<PodName, LastStat>,
     /// The latest round in which the scaler listed this revision.
     last_round: u64,
@@ -100,9 +100,10 @@ struct LastStat {
 /// The running round of one revision.
 struct Round {
     number: u64,
+    /// The revision and its pods, as of the start of the round.
     target: Target,
     /// The policy's state, which selects the requests and collects their results.
-    scrape: Scrape,
+    policy: Scrape,
     started_at: Instant,
 }
 
@@ -134,7 +135,7 @@ impl Target {
 struct Completed {
     request: Request,
     /// The queue whose slot the request holds.
-    kind: Kind,
+    kind: QueueKind,
     result: Result<Scraped, Fault>,
 }
 
@@ -146,7 +147,7 @@ struct Scraper {
     queues: Queues,
     rounds: HashMap<RevisionId, Round>,
     revisions: HashMap<RevisionId, RevisionState>,
-    /// The number of the latest round. It grows by one every second.
+    /// The number of the latest round, which all revisions share. It grows by one every second.
     round_number: u64,
     metrics: Metrics,
 }
@@ -221,14 +222,15 @@ pub async fn run(autoscaler: Autoscaler, settings: Settings, fds: Budget, shutdo
 }
 
 impl Scraper {
-    /// Starts a round for each revision that has none running.
+    /// Starts a round for each revision that has none running, and forgets revisions and pods that are no longer
+    /// scraped.
     fn start_rounds(&mut self) {
         self.round_number += 1;
         let now = clock::now();
         for target in self.autoscaler.targets(now) {
             let state = self.revisions.entry(target.revision.clone()).or_insert_with(|| RevisionState {
                 way: Way::new(self.settings.mesh, self.settings.passthrough),
-                last_logged: News::default(),
+                last_logged: LastError::default(),
                 last_stats: HashMap::new(),
                 last_round: 0,
             });
@@ -239,9 +241,9 @@ impl Scraper {
             }
             let candidates = target.candidates();
             let window = target.view.spec.windows.stable;
-            let scrape = Scrape::new(state.way, &candidates, window, now, self.settings.compat, &mut random_below);
+            let policy = Scrape::new(state.way, &candidates, window, now, self.settings.compat, &mut random_below);
             let revision = target.revision.clone();
-            let round = Round { number: self.round_number, target, scrape, started_at: Instant::now() };
+            let round = Round { number: self.round_number, target, policy, started_at: Instant::now() };
             self.rounds.insert(revision.clone(), round);
             self.advance_round(&revision);
         }
@@ -252,15 +254,16 @@ impl Scraper {
     /// Queues a round's next requests, and ends the round if it needs no more responses.
     fn advance_round(&mut self, revision: &RevisionId) {
         let Some(round) = self.rounds.get_mut(revision) else { return };
-        while let Some(ask) = round.scrape.ask() {
+        while let Some(ask) = round.policy.ask() {
             let pod = round.pod(ask).map(|pod| SocketAddr::new(pod.address.ip(), self.settings.port));
             let request = Request { revision: revision.clone(), round: round.number, ask, pod };
-            if !self.queues.put(request) {
+            let is_queued = self.queues.try_push(request);
+            if !is_queued {
                 self.metrics.count_faults(Fault::Hung, 1);
-                round.scrape.answer(ask, Err(Fault::Hung.missed()));
+                round.policy.answer(ask, Err(Fault::Hung.missed()));
             }
         }
-        if round.scrape.is_over() {
+        if round.policy.is_over() {
             self.end_round(revision);
         }
     }
@@ -269,7 +272,7 @@ impl Scraper {
     fn send_queued(&mut self) {
         let mut late = 0;
         while let Some((kind, request)) =
-            self.queues.next(|request| running_round(&self.rounds, request).is_some(), &mut late)
+            self.queues.start_next(|request| running_round(&self.rounds, request).is_some(), &mut late)
         {
             let destination = self.destination(&request);
             let client = self.client.clone();
@@ -300,11 +303,11 @@ impl Scraper {
         let pod = running_round(&self.rounds, &request).and_then(|round| round.pod(request.ask));
         let pod_name = pod.map(|pod| pod.name.clone());
         let result = match result {
-            Ok(scraped) => self.accept(revision, pod_name, scraped),
+            Ok(scraped) => self.validate_and_record(revision, pod_name, scraped),
             Err(fault) => Err(fault),
         };
         let fault = result.as_ref().err().copied();
-        self.queues.done(kind, &request, fault);
+        self.queues.finish(kind, &request, fault);
         if let Some(fault) = fault {
             self.metrics.count_faults(fault, 1);
             tracing::debug!(%revision, pod = ?request.pod, why = fault.as_str(), "scrape request failed");
@@ -312,14 +315,19 @@ impl Scraper {
         if let Some(round) = self.rounds.get_mut(revision)
             && round.number == request.round
         {
-            round.scrape.answer(request.ask, result.map_err(Fault::missed));
+            round.policy.answer(request.ask, result.map_err(Fault::missed));
             self.advance_round(revision);
         }
     }
 
     /// Validates a response. If it is valid, passes its response counts to the scaler and keeps it as the pod's latest
     /// stat. `pod_name` is `None` if the Service was scraped or the round has ended.
-    fn accept(&mut self, revision: &RevisionId, pod_name: Option<PodName>, scraped: Scraped) -> Result<PodStat, Fault> {
+    fn validate_and_record(
+        &mut self,
+        revision: &RevisionId,
+        pod_name: Option<PodName>,
+        scraped: Scraped,
+    ) -> Result<PodStat, Fault> {
         let valid = answer::judge(&scraped.stat, pod_name.as_deref(), self.settings.compat)?;
         if let Some(responses) = scraped.responses {
             self.autoscaler.record_responses(revision, responses, clock::now());
@@ -344,9 +352,10 @@ impl Scraper {
         let Some(round) = self.rounds.remove(revision) else { return };
         let Some(state) = self.revisions.get_mut(revision) else { return };
         let duration = round.started_at.elapsed();
+        // The scaler knows which pods push their stats, so it runs the conclusion and records the outcome.
         let outcome = self.autoscaler.scraped(revision, clock::now(), duration, |pushes| {
             let pods = PodInfo { target: &round.target, last_stats: &state.last_stats, pushes };
-            round.scrape.conclude(&mut state.way, &pods)
+            round.policy.conclude(&mut state.way, &pods)
         });
         state.forget_removed_pods(&round.target.view.pods);
         let Some(outcome) = outcome else { return };
@@ -374,7 +383,7 @@ impl RevisionState {
 
     /// Logs a round's error unless it repeats the previous error, and logs the first success after an error.
     fn log_if_changed(&mut self, revision: &RevisionId, outcome: &Outcome, compat: Compat) {
-        let failure = outcome.stat.as_ref().err().map(|error| Told {
+        let failure = outcome.stat.as_ref().err().map(|error| RoundError {
             error: *error,
             // Knative wraps this error anew in each round, so strict mode never takes it for a repeat.
             wrapped: *error == ScrapeError::DidNotReceiveStat,

@@ -1,7 +1,7 @@
 //! Limits concurrent scrapes, per pod and in total.
 //!
 //! A pod whose last scrape failed in a costly way, such as a timeout, counts as slow. Slow pods have a separate queue
-//! with an eighth as many slots, so they cannot delay the healthy pods.
+//! with an eighth as many slots, so they cannot delay the healthy pods. A slot allows one request in flight.
 
 use super::answer::Fault;
 use model::revision::RevisionId;
@@ -36,7 +36,8 @@ struct Queue {
 /// The state of a scraped pod or Service.
 #[derive(Clone, Copy, Default)]
 struct Upstream {
-    /// Whether a request to this pod is queued or in flight. A Service is never busy, because it may have several.
+    /// Whether a request to this pod is queued or in flight. A Service is never busy, because it may get several
+    /// requests at once.
     is_busy: bool,
     /// Whether the last request failed in a costly way.
     is_slow: bool,
@@ -46,7 +47,7 @@ struct Upstream {
 
 /// The queue that a request counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum QueueKind {
     Healthy,
     Slow,
 }
@@ -74,7 +75,7 @@ impl Queues {
     }
 
     /// Queues a request. Returns false, and drops the request, if its pod is still busy with an earlier request.
-    pub(super) fn put(&mut self, request: Request) -> bool {
+    pub(super) fn try_push(&mut self, request: Request) -> bool {
         let upstream = match request.pod {
             Some(address) => self.pods.entry(address).or_default(),
             None => self.services.entry(request.revision.clone()).or_default(),
@@ -83,7 +84,8 @@ impl Queues {
         if upstream.is_busy {
             return false;
         }
-        upstream.is_busy = request.pod.is_some();
+        let is_pod = request.pod.is_some();
+        upstream.is_busy = is_pod;
         let queue = if upstream.is_slow { &mut self.slow } else { &mut self.healthy };
         queue.waiting.push_back(request);
         true
@@ -91,12 +93,12 @@ impl Queues {
 
     /// Dequeues the next request for which a slot is free, and takes that slot. Requests whose round has ended are
     /// dropped on the way, and counted in `late`.
-    pub(super) fn next(
+    pub(super) fn start_next(
         &mut self,
         is_round_running: impl Fn(&Request) -> bool,
         late: &mut usize,
-    ) -> Option<(Kind, Request)> {
-        for kind in [Kind::Healthy, Kind::Slow] {
+    ) -> Option<(QueueKind, Request)> {
+        for kind in [QueueKind::Healthy, QueueKind::Slow] {
             while let Some(request) = self.queue(kind).pop_if_slot_is_free() {
                 if is_round_running(&request) {
                     self.queue(kind).in_flight += 1;
@@ -112,7 +114,7 @@ impl Queues {
     }
 
     /// Frees the slot of a finished request, and records whether its upstream is slow.
-    pub(super) fn done(&mut self, kind: Kind, request: &Request, fault: Option<Fault>) {
+    pub(super) fn finish(&mut self, kind: QueueKind, request: &Request, fault: Option<Fault>) {
         let queue = self.queue(kind);
         queue.in_flight = queue.in_flight.saturating_sub(1);
         if let Some(upstream) = self.upstream(request) {
@@ -138,10 +140,10 @@ impl Queues {
         }
     }
 
-    fn queue(&mut self, kind: Kind) -> &mut Queue {
+    fn queue(&mut self, kind: QueueKind) -> &mut Queue {
         match kind {
-            Kind::Healthy => &mut self.healthy,
-            Kind::Slow => &mut self.slow,
+            QueueKind::Healthy => &mut self.healthy,
+            QueueKind::Slow => &mut self.slow,
         }
     }
 }
@@ -155,41 +157,41 @@ mod tests {
         Request { revision, round: 1, ask: Ask::Pod(0), pod: Some(([10, 0, 0, 1], pod).into()) }
     }
 
-    fn sent(queues: &mut Queues) -> Vec<(Kind, u16)> {
+    fn sent(queues: &mut Queues) -> Vec<(QueueKind, u16)> {
         let mut late = 0;
-        let next = std::iter::from_fn(|| queues.next(|_| true, &mut late));
+        let next = std::iter::from_fn(|| queues.start_next(|_| true, &mut late));
         next.map(|(kind, waiting)| (kind, waiting.pod.unwrap().port())).collect()
     }
 
     #[test]
     fn requests_are_limited_in_total_and_to_one_per_pod() {
         let mut queues = Queues::new(8);
-        assert!((0..20).all(|pod| queues.put(to(pod))));
-        assert!((0..20).all(|pod| !queues.put(to(pod))));
+        assert!((0..20).all(|pod| queues.try_push(to(pod))));
+        assert!((0..20).all(|pod| !queues.try_push(to(pod))));
         assert_eq!((sent(&mut queues).len(), queues.in_flight()), (8, 8));
-        queues.done(Kind::Healthy, &to(0), None);
-        assert!(queues.put(to(0)));
-        assert_eq!(sent(&mut queues), [(Kind::Healthy, 8)]);
+        queues.finish(QueueKind::Healthy, &to(0), None);
+        assert!(queues.try_push(to(0)));
+        assert_eq!(sent(&mut queues), [(QueueKind::Healthy, 8)]);
     }
 
     #[test]
     fn a_slow_pod_queues_separately_until_it_recovers() {
         let mut queues = Queues::new(16);
         for pod in 0..5 {
-            queues.put(to(pod));
+            queues.try_push(to(pod));
         }
         sent(&mut queues);
         for pod in 0..5 {
-            queues.done(Kind::Healthy, &to(pod), (pod < 4).then_some(Fault::Timeout));
+            queues.finish(QueueKind::Healthy, &to(pod), (pod < 4).then_some(Fault::Timeout));
         }
         for pod in 0..5 {
-            queues.put(to(pod));
+            queues.try_push(to(pod));
         }
         // Slow pods share 2 slots.
-        assert_eq!(sent(&mut queues), [(Kind::Healthy, 4), (Kind::Slow, 0), (Kind::Slow, 1)]);
-        queues.done(Kind::Slow, &to(0), None);
-        queues.put(to(0));
-        assert_eq!(sent(&mut queues), [(Kind::Healthy, 0), (Kind::Slow, 2)]);
+        assert_eq!(sent(&mut queues), [(QueueKind::Healthy, 4), (QueueKind::Slow, 0), (QueueKind::Slow, 1)]);
+        queues.finish(QueueKind::Slow, &to(0), None);
+        queues.try_push(to(0));
+        assert_eq!(sent(&mut queues), [(QueueKind::Healthy, 0), (QueueKind::Slow, 2)]);
     }
 
     #[test]
@@ -197,33 +199,33 @@ mod tests {
         let mut queues = Queues::new(16);
         let service = |name: &str| Request { revision: RevisionId::new("ns", name), pod: None, ..to(0) };
         for _ in 0..3 {
-            assert!(queues.put(service("bad")));
+            assert!(queues.try_push(service("bad")));
         }
         let mut late = 0;
-        assert_eq!(std::iter::from_fn(|| queues.next(|_| true, &mut late)).count(), 3);
+        assert_eq!(std::iter::from_fn(|| queues.start_next(|_| true, &mut late)).count(), 3);
         for _ in 0..3 {
-            queues.done(Kind::Healthy, &service("bad"), Some(Fault::Connect));
+            queues.finish(QueueKind::Healthy, &service("bad"), Some(Fault::Connect));
         }
         for _ in 0..20 {
-            queues.put(service("bad"));
-            queues.put(service("good"));
+            queues.try_push(service("bad"));
+            queues.try_push(service("good"));
         }
-        let next = std::iter::from_fn(|| queues.next(|_| true, &mut late)).map(|(kind, _)| kind);
-        let kinds: Vec<Kind> = next.collect();
-        assert_eq!(kinds.iter().filter(|kind| **kind == Kind::Slow).count(), 2);
+        let next = std::iter::from_fn(|| queues.start_next(|_| true, &mut late)).map(|(kind, _)| kind);
+        let kinds: Vec<QueueKind> = next.collect();
+        assert_eq!(kinds.iter().filter(|kind| **kind == QueueKind::Slow).count(), 2);
         assert_eq!(kinds.len(), 18);
     }
 
     #[test]
     fn a_late_request_is_dropped_and_frees_its_pod() {
         let mut queues = Queues::new(8);
-        queues.put(to(1));
+        queues.try_push(to(1));
         let mut late = 0;
-        assert!(queues.next(|_| false, &mut late).is_none());
+        assert!(queues.start_next(|_| false, &mut late).is_none());
         assert_eq!((late, queues.in_flight()), (1, 0));
-        assert!(queues.put(to(1)));
+        assert!(queues.try_push(to(1)));
         assert_eq!(sent(&mut queues).len(), 1);
-        queues.done(Kind::Healthy, &to(1), None);
+        queues.finish(QueueKind::Healthy, &to(1), None);
         queues.forget_before(2);
         assert!(queues.pods.is_empty());
     }

@@ -109,7 +109,7 @@ impl Connection<'_> {
         WebSocketStream::from_raw_socket(transport, Role::Server, Some(config)).await
     }
 
-    /// Handles the next data message and the control frames before it.
+    /// Handles the next data message and the control frames before it. A text message is counted and ignored.
     async fn receive(&self, mut socket: Socket<'_>) -> Result<(), End> {
         loop {
             match self.read(&mut socket).await? {
@@ -123,7 +123,7 @@ impl Connection<'_> {
                     return Err(End::Disconnected);
                 }
                 Ok(Message::Text(_) | Message::Frame(_)) => break,
-                // Text is ignored even if it is not UTF-8.
+                // Text is ignored even if it is not UTF-8, provided that the next socket starts at a frame boundary.
                 Err(Error::Utf8(_)) if socket.get_ref().reader().frames.at_boundary() => break,
                 Err(error) => return Err(reject(&error)),
             }
@@ -133,12 +133,12 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// Returns the next message, or tungstenite's error. Ends the connection instead on a drain, at the end of the
-    /// stream, or after the idle timeout. Any received byte restarts that timeout.
+    /// Returns the next message or tungstenite's error, as the inner result. The outer result is an error on a drain,
+    /// at the end of the stream, and after the idle timeout. Any received byte restarts that timeout.
     async fn read(&self, socket: &mut Socket<'_>) -> Result<Result<Message, Error>, End> {
         loop {
-            let last_read = socket.get_ref().reader().last_read;
-            let idle_deadline = last_read + self.shared.settings.limits.silence;
+            let idle_since = socket.get_ref().reader().last_read;
+            let idle_deadline = idle_since + self.shared.settings.limits.silence;
             let result = tokio::select! {
                 result = timeout_at(idle_deadline, socket.next()) => result,
                 () = self.shared.shutdown.draining() => return Err(RESTARTING),
@@ -146,7 +146,8 @@ impl Connection<'_> {
             if let Ok(message) = result {
                 return message.ok_or(End::Disconnected);
             }
-            let is_idle = socket.get_ref().reader().last_read == last_read;
+            // Part of a message may have arrived during the wait.
+            let is_idle = socket.get_ref().reader().last_read == idle_since;
             if is_idle {
                 count_refusal("silence");
                 return Err(End::Close(CloseCode::Away, "idle timeout"));
@@ -154,27 +155,27 @@ impl Connection<'_> {
         }
     }
 
-    /// Passes a message to the scaler. Waiting for the rate limit or the queue applies
+    /// Decodes a message and passes its stats to the scaler. Waiting for the rate limit or the queue applies
     /// backpressure, because nothing is read meanwhile.
-    async fn deliver(&self, message: &Bytes) -> Result<(), End> {
+    async fn deliver(&self, payload: &Bytes) -> Result<(), End> {
         let shared = self.shared;
         while !self.rate.try_acquire() {
             count_refusal("rate");
             self.pause(self.rate.time_until_token().max(Duration::from_millis(1))).await?;
         }
         let limits = shared.settings.limits;
-        let messages: WireStatMessages = match proto::decode(message, limits.message_bytes) {
-            Ok(messages) => messages,
+        let decoded: WireStatMessages = match proto::decode(payload, limits.message_bytes) {
+            Ok(decoded) => decoded,
             Err(error) => {
                 count_refusal("malformed");
                 tracing::debug!(%error, "ignoring a malformed message");
                 return Ok(());
             }
         };
-        shared.messages.increment(1);
+        shared.accepted_messages.increment(1);
         let Sinks { direct, forwarded } = &shared.sinks;
         let sink = if self.is_from_replica { forwarded } else { direct };
-        for (at, stats) in group_by_time(messages, clock::now(), shared.settings.compat) {
+        for (at, stats) in group_by_time(decoded, clock::now(), shared.settings.compat) {
             while !sink.has_room() {
                 self.pause(BACKPRESSURE_PAUSE).await?;
             }
@@ -200,7 +201,7 @@ async fn flush_reply(socket: &mut Socket<'_>) -> Result<(), End> {
     }
 }
 
-/// Counts a read error and chooses its close frame.
+/// Counts a read error under the limit or check (`bound`) that caused it, and chooses how the connection ends.
 fn reject(error: &Error) -> End {
     let (bound, code, reason) = match error {
         Error::Io(error) if error.kind() == io::ErrorKind::QuotaExceeded => {
@@ -219,9 +220,9 @@ fn reject(error: &Error) -> End {
 ///
 /// In the default mode, a stat from the future also counts for the current second. Otherwise its window would ignore
 /// all other stats until that time.
-fn group_by_time(messages: WireStatMessages, now: Moment, compat: Compat) -> BTreeMap<Moment, Vec<(RevisionId, Stat)>> {
+fn group_by_time(decoded: WireStatMessages, now: Moment, compat: Compat) -> BTreeMap<Moment, Vec<(RevisionId, Stat)>> {
     let mut batches: BTreeMap<Moment, Vec<_>> = BTreeMap::new();
-    for message in messages.messages {
+    for message in decoded.messages {
         let Some(stat) = &message.stat else { continue };
         // A timestamp is on the system clock, whereas `now` is already on the monotonic clock.
         let measured_at = if stat.timestamp == 0 { stat.at(now) } else { clock::from_wall(stat.at(now)) };

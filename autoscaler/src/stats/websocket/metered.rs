@@ -22,7 +22,7 @@ pub(super) struct MeteredReader {
     socket: OwnedReadHalf,
     /// The bytes that were read from the socket and not yet passed to tungstenite.
     unread: Bytes,
-    /// The position in the current frame.
+    /// The parser that tracks where the current frame ends.
     pub(super) frames: Frames,
     /// The time of the last read from the socket.
     pub(super) last_read: Instant,
@@ -99,8 +99,10 @@ impl AsyncRead for MeteredReader {
         }
         let mut length = this.unread.len().min(out.remaining());
         if let Some(left_in_frame) = this.frames.before_boundary() {
-            // At a boundary nothing is left, and the read continues with the first byte of the next frame.
-            length = left_in_frame.max(1).min(length as u64) as usize;
+            // Between two frames `left_in_frame` is 0. An empty read would mean the end of the stream, so the first
+            // byte of the next frame is passed on.
+            let length_max = left_in_frame.max(1);
+            length = length_max.min(length as u64) as usize;
         }
         out.put_slice(&this.unread[..length]);
         this.frames.pass(&this.unread[..length]);

@@ -75,7 +75,7 @@ pub struct Settings {
     pub limits: Limits,
     /// The compatibility mode. Strict mode keeps a stat's timestamp even if it is in the future.
     pub compat: Compat,
-    /// The owner of each bucket. A request for another replica's bucket is not upgraded.
+    /// The owner of each bucket (a share of the revisions). A request for another replica's bucket is not upgraded.
     pub owners: watch::Receiver<Arc<Owners>>,
 }
 
@@ -97,8 +97,7 @@ struct Shared {
     /// The bytes that are charged to the budget [`Limits::bytes`].
     buffered_bytes: AtomicUsize,
     connections_gauge: Gauge,
-    /// The counter of accepted messages.
-    messages: Counter,
+    accepted_messages: Counter,
 }
 
 /// Counts one connection until it is dropped.
@@ -127,7 +126,7 @@ impl Drop for Slot {
 /// Serves until `shutdown` drains, then closes the listener and sends every client
 /// a restart close frame. Connections are tracked by `shutdown`.
 pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shutdown: Shutdown) {
-    let messages = counter!(crate::stats::grpc::MESSAGES, "call" => "websocket");
+    let accepted_messages = counter!(crate::stats::grpc::MESSAGES, "call" => "websocket");
     let shared = Arc::new(Shared {
         settings,
         sinks,
@@ -135,24 +134,24 @@ pub async fn serve(listener: TcpListener, sinks: Sinks, settings: Settings, shut
         connections: AtomicUsize::new(0),
         buffered_bytes: AtomicUsize::new(0),
         connections_gauge: gauge!(CONNECTIONS),
-        messages,
+        accepted_messages,
     });
     let probes = Quota::new(PROBES_MAX);
     while let Some((stream, _)) = accept::next(&shutdown, || listener.accept()).await {
         if let Some(slot) = Slot::try_acquire(&shared) {
-            shutdown.spawn(handshake(stream, slot));
+            shutdown.spawn(serve_http(stream, slot));
             continue;
         }
         count_refusal("connections");
         if let Some(permit) = probes.acquire(()) {
-            shutdown.spawn(probe_only(stream, permit));
+            shutdown.spawn(serve_probe(stream, permit));
         }
     }
 }
 
 /// Serves the kubelet beyond the connection limit: a failed liveness probe would
 /// restart a replica that is merely full. Any other request closes the connection.
-async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
+async fn serve_probe(stream: TcpStream, _permit: Permit<()>) {
     let service = service_fn(async |request: Request<Incoming>| {
         if request::is_kubelet_probe(request.headers()) { Ok(Response::new(Body::empty())) } else { Err("not a probe") }
     });
@@ -164,7 +163,7 @@ async fn probe_only(stream: TcpStream, _permit: Permit<()>) {
 }
 
 /// Serves HTTP until the connection ends or is upgraded.
-async fn handshake(stream: TcpStream, slot: Slot) {
+async fn serve_http(stream: TcpStream, slot: Slot) {
     let _ = stream.set_nodelay(true);
     let shared = slot.shared.clone();
     let slot = Arc::new(slot);
