@@ -3,7 +3,7 @@
 
 use super::record::answer::{self as recording, Body};
 use super::report::RevisionReport;
-use super::why::api;
+use super::why::api as why_api;
 use crate::Autoscaler;
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderValue};
@@ -55,7 +55,7 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
     let query = uri.query().unwrap_or_default();
     let path = uri.path();
     let is_shared_route =
-        matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) || path.starts_with(api::PREFIX);
+        matches!(path, "/status" | "/metrics" | "/healthz" | recording::PATH) || path.starts_with(why_api::PREFIX);
     if !is_shared_route {
         return None;
     }
@@ -67,6 +67,7 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
         "/status" => reports.status(query).await,
         "/metrics" => reports.metrics().await,
         "/healthz" => reports.health(),
+        // The only other shared routes are those under `/why/`.
         _ => why(reports.autoscaler().clone(), uri.clone()).await,
     };
     Some(page.map(Either::Left))
@@ -75,7 +76,7 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
 async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
     let now = clock::now();
     in_background(move || {
-        let Some(answer) = api::answer(&autoscaler, uri.path(), uri.query(), now) else {
+        let Some(answer) = why_api::answer(&autoscaler, uri.path(), uri.query(), now) else {
             return plain(StatusCode::NOT_FOUND, "not found\n");
         };
         let code = StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -79,13 +79,14 @@ impl Autoscaler {
         for id in self.revisions_named(name)? {
             let deciders = self.deciders.lock();
             let Some(decider) = deciders.get(&id) else { continue };
+            // The inquiry is a copy of the decider's state, so the explanation is computed without the lock.
             let inquiry = Inquiry::new(decider, &deciders, now);
-            let beat = deciders.beat(self.config.tick, now);
+            let tick_schedule = deciders.beat(self.config.tick, now);
             drop(deciders);
 
             let result = match at {
-                Some(at) => inquiry.explain_past(at, beat, now),
-                None => Ok(inquiry.explain_present(beat, now)),
+                Some(at) => inquiry.explain_past(at, tick_schedule, now),
+                None => Ok(inquiry.explain_present(tick_schedule, now)),
             };
             match result {
                 Ok(explanation) => explanations.push(explanation),
@@ -99,7 +100,8 @@ impl Autoscaler {
         }
     }
 
-    /// Returns the revisions that a service name, a revision name or `namespace/name` refers to.
+    /// Returns the revisions that a service name, a revision name or `namespace/name` refers to, up to
+    /// [`why::REVISIONS_MAX`].
     fn revisions_named(&self, name: &str) -> Result<Vec<RevisionId>, why::Refused> {
         let deciders = self.deciders.lock();
         if let Some((namespace, revision)) = name.split_once('/') {

@@ -30,8 +30,9 @@ pub struct NeedsReport {
 impl NeedsReport {
     /// Returns `None` unless the revision has dependencies, or a service needs it now.
     pub(crate) fn of(decider: &Decider, deciders: &Deciders) -> Option<NeedsReport> {
-        let need = &decider.needs.need;
-        if decider.view.needs.is_empty() && !need.is_current() {
+        let dependencies = &decider.view.needs;
+        let dependant_need = &decider.needs.need;
+        if dependencies.is_empty() && !dependant_need.is_current() {
             return None;
         }
         let should_run = decider.wanted().is_some_and(|wanted| wanted > 0) || decider.view.is_kept_awake;
@@ -43,7 +44,7 @@ impl NeedsReport {
 
         let mut services = Vec::new();
         let mut starting = Vec::new();
-        for dependency in decider.view.needs.iter() {
+        for dependency in dependencies.iter() {
             let Some(Progress { name, is_ready, .. }) = deciders.get(&dependency.revision).map(progress) else {
                 continue;
             };
@@ -56,8 +57,11 @@ impl NeedsReport {
             services: without_repeats(services),
             waiting_for: without_repeats(waiting_for),
             starting: without_repeats(starting),
-            needed_by: need.by().cloned(),
-            needed_by_state: if let Need::By { state, .. } = need { Some(state.as_str().to_owned()) } else { None },
+            needed_by: dependant_need.by().cloned(),
+            needed_by_state: match dependant_need {
+                Need::By { state, .. } => Some(state.as_str().to_owned()),
+                _ => None,
+            },
         })
     }
 

@@ -101,8 +101,8 @@ impl Autoscaler {
         let now = clock::now();
         let deciders = self.deciders.lock();
         let reports = deciders.sorted().into_iter().map(|(id, decider)| {
-            let shows_log = !is_brief || logged_services.contains(&*decider.view.spec.service);
-            let decisions_max = if shows_log { DECISIONS_SHOWN } else { 1 };
+            let shows_all_decisions = !is_brief || logged_services.contains(&*decider.view.spec.service);
+            let decisions_max = if shows_all_decisions { DECISIONS_SHOWN } else { 1 };
             RevisionReport::of(id, decider, &deciders, decisions_max, now)
         });
         reports.collect()
@@ -112,7 +112,8 @@ impl Autoscaler {
     #[doc(hidden)]
     pub fn report_of(&self, id: &RevisionId) -> Option<RevisionReport> {
         let deciders = self.deciders.lock();
-        Some(RevisionReport::of(id, deciders.get(id)?, &deciders, 1, clock::now()))
+        let decisions_max = 1;
+        Some(RevisionReport::of(id, deciders.get(id)?, &deciders, decisions_max, clock::now()))
     }
 }
 
@@ -133,7 +134,8 @@ fn recent_traffic(decider: &Decider, now: Moment) -> Option<Traffic> {
     if newest.summary.is_err() {
         return None;
     }
-    // Reading flushes pending stats into the windows. Only a decision may do that, so this reads a copy.
+    // Reading a collection flushes its pending stats into the windows. Only a decision may change the windows, so a
+    // copy is read.
     let mut collection = decider.collection.clone();
     let mut concurrency_sum = 0.0;
     let mut request_sum = 0.0;

@@ -1,4 +1,4 @@
-//! Formats the signals' part of a decision as text.
+//! Formats what the signals (CPU usage, memory usage and triggers) contributed to a decision.
 
 use super::text;
 pub use crate::scaler::demand::{SignalReport, SignalsReport};
@@ -25,7 +25,7 @@ impl SignalsReport {
     }
 
     /// Returns the phrase to show in place of the calculation of the request load, or `None` if that calculation
-    /// applies.
+    /// applies. With [`Requests::Wake`], requests only keep one pod, and the signals set the pod count.
     pub(super) fn note_instead_of_load(&self) -> Option<&'static str> {
         match (Requests::parse(&self.requests), self.request_pods) {
             (Some(Requests::Never), _) => Some("a worker receives no requests"),
@@ -43,7 +43,10 @@ pub(super) fn describe_inputs(load_calculation: String, signals: Option<&Signals
     let mut parts = Vec::new();
     // A worker's sentence mentions requests only if it would otherwise be empty.
     if !signals.is_worker() || signals.sources.is_empty() {
-        parts.push(signals.note_instead_of_load().map_or(load_calculation, str::to_owned));
+        match signals.note_instead_of_load() {
+            Some(note) => parts.push(note.to_owned()),
+            None => parts.push(load_calculation),
+        }
     }
     parts.extend(signals.sources.iter().map(SignalReport::to_string));
     parts.join("; ")

@@ -56,6 +56,7 @@ impl SleepReport {
 /// Names what keeps the revision from scaling to zero, if anything does.
 fn kept_by(decider: &Decider) -> Option<&'static str> {
     let bounds = &decider.view.spec.bounds;
+    // With scale-to-zero disabled, the last pod stays as if `min-scale` were 1.
     let keeps_last_pod = !bounds.scale_to_zero && !decider.view.pods.is_empty();
     if bounds.min_scale > 0 || keeps_last_pod {
         Some("min-scale")
@@ -75,6 +76,7 @@ fn sleeps_in(decider: &Decider, now: Moment) -> Option<Duration> {
     let running_since = decider.view.pods.iter().filter(|pod| !pod.is_leaving()).map(|pod| pod.since).min()?;
     let signals = decider.signals_report();
 
+    // A worker receives no requests, so it has no idle time.
     let is_worker = signals.is_some_and(|signals| signals.is_worker());
     let doze_time = if doze::is_enabled(spec) { spec.doze } else { Duration::ZERO };
     let idle_limit = if is_worker { Duration::ZERO } else { idle_time(spec) + doze_time };

@@ -150,9 +150,9 @@ fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> Decision
     let summary = record.summary.as_ref().ok();
     let mut limits = applied_limits(record, spec);
     let mut why = describe_decision(record, spec.scale.metric, &limits);
-    if let Some(kept) = record.kept() {
-        limits.push(kept.limit());
-        why = format!("{why}, {}", kept.phrase());
+    if let Some(dependant) = record.kept() {
+        limits.push(dependant.limit());
+        why = format!("{why}, {}", dependant.phrase());
     }
     DecisionStatus {
         since_seconds: now.since(record.at).as_secs_f64(),
@@ -171,7 +171,7 @@ fn decision_status(record: &Record, spec: &ServiceSpec, now: Moment) -> Decision
 }
 
 /// Returns a decision's limits in the order in which they applied: the limits of the request load, of the signals and
-/// of the scale bounds. Another service's need is not among them.
+/// of the scale bounds. A dependant that keeps the revision awake ([`Record::kept`]) is not among them.
 pub(super) fn applied_limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitStatus> {
     // `LimitKind` lists the limits in the order in which they apply, and `Override` is the last before the bounds.
     let first_bound = record.steps().partition_point(|step| step.limit as u8 <= LimitKind::Override as u8);
@@ -187,7 +187,8 @@ pub(super) fn applied_limits(record: &Record, spec: &ServiceSpec) -> Vec<LimitSt
 }
 
 fn limit_status(step: &Step, record: &Record, spec: &ServiceSpec) -> LimitStatus {
-    // A doze extends the retention period and ends last, so the limit is named after the doze.
+    // If the revision may doze, the retention period includes the doze and ends with it. The limit is then named
+    // after the doze.
     let is_doze = step.limit == LimitKind::Retention && doze::is_enabled(spec);
     let name = if is_doze { DOZE.name } else { limit_name(step.limit, record.is_by_capacity()) };
     LimitStatus { limit: name.to_owned(), from: step.from, to: step.to }
@@ -216,7 +217,7 @@ fn calculation(summary: &Summary, metric: Metric) -> Calculation<'static> {
     }
 }
 
-/// Rounds tiny averages to zero, so that floating-point error never prints as `-0.00`.
+/// Returns zero for a load that rounds to zero at two decimals, so that floating-point error never prints as `-0.00`.
 pub(crate) fn snap_to_zero(load: f64) -> f64 {
     if load.abs() < 0.005 { 0.0 } else { load }
 }

@@ -30,6 +30,7 @@ impl Rows {
             while !remaining.is_empty() {
                 let (head, tail) = split_line(remaining, COLUMNS.saturating_sub(column));
                 let _ = writeln!(self.text, "{label:column$}{head}");
+                // Only the first line shows the label.
                 label.clear();
                 remaining = tail;
             }
@@ -45,11 +46,17 @@ impl Rows {
 /// Splits off a line of at most `width` characters: after a comma in the line's second half, or else at its last space.
 /// A longer word gets a line of its own.
 fn split_line(text: &str, width: usize) -> (&str, &str) {
-    let Some((overflow, character)) = text.char_indices().nth(width) else { return (text, "") };
-    let line = &text[..overflow + character.len_utf8()];
-    let after_comma = line.rfind(", ").map(|comma| comma + 1).filter(|space| *space > overflow / 2);
-    let space = after_comma.or_else(|| line.rfind(' ')).or_else(|| text.find(' '));
-    space.map_or((text, ""), |space| (&text[..space], &text[space + 1..]))
+    let Some((limit_offset, first_excess)) = text.char_indices().nth(width) else { return (text, "") };
+    // The search includes the first character that does not fit, because a space there ends a full line.
+    let searched = &text[..limit_offset + first_excess.len_utf8()];
+    let space_offset = match searched.rfind(", ").map(|comma_offset| comma_offset + 1) {
+        Some(offset) if offset > limit_offset / 2 => Some(offset),
+        _ => searched.rfind(' ').or_else(|| text.find(' ')),
+    };
+    match space_offset {
+        Some(offset) => (&text[..offset], &text[offset + 1..]),
+        None => (text, ""),
+    }
 }
 
 /// Formats a count as `1 pod` or `2 pods`.
@@ -62,12 +69,16 @@ pub fn path(direct: bool) -> &'static str {
     if direct { "direct" } else { "through the activator" }
 }
 
-/// Describes a limit's effect on the number of pods, such as `max-scale 7 -> 5`. A negative `from` or `to` means that
-/// the number is not set.
+/// Describes a limit's effect on the number of pods, such as `max-scale 7 -> 5`.
+///
+/// A negative `from` or `to` means that the number is not set. A limit that only postpones a change, such as the grace
+/// period, is recorded with the postponed number as both `from` and `to`.
 pub fn limit(name: &str, from: i32, to: i32) -> String {
+    // A start timeout is recorded as 0 -> 0 too, but it scales to zero at once.
+    let is_start_timeout = name == LimitKind::StartTimedOut.as_str();
     if to < 0 {
         format!("{name} leaves the scale unchanged")
-    } else if from < 0 || name == LimitKind::StartTimedOut.as_str() {
+    } else if from < 0 || is_start_timeout {
         format!("{name} sets {to}")
     } else if from == to {
         format!("{name} delays scaling to {to}")
@@ -124,6 +135,7 @@ pub(crate) fn knative_name(setting: &Setting) -> &'static str {
 /// Formats with at most two decimals and no trailing zeros.
 pub(crate) fn number(number: f64) -> String {
     let rounded = (number * 100.0).round() / 100.0;
+    // This comparison also catches -0.0, which would print with its sign.
     if rounded == 0.0 { "0".to_owned() } else { rounded.to_string() }
 }
 

@@ -16,7 +16,7 @@ pub struct Changes {
     /// The mode to replay in, or `None` for the recorded mode.
     pub compat: Option<Compat>,
     /// The overrides of the service's settings, including `total`.
-    given: Given,
+    service: Given,
     /// The value of the key `target`.
     target: Option<Value>,
     pub(super) signals: SignalChanges,
@@ -56,8 +56,8 @@ impl Changes {
     }
 
     fn set_key(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let is_signal_setting = self.signals.set(key, value)?;
-        if is_signal_setting {
+        let is_only_for_signals = self.signals.set(key, value)?;
+        if is_only_for_signals {
             return Ok(());
         }
         let setting = find_setting(key)?;
@@ -69,14 +69,14 @@ impl Changes {
         if key == "target" {
             self.target = parsed.get(setting).cloned();
         } else {
-            self.given.extend(&parsed);
+            self.service.extend(&parsed);
         }
         Ok(())
     }
 
     /// Whether no setting is overridden. The mode may still be.
     pub fn is_none(&self) -> bool {
-        self.target.is_none() && self.given == Given::default() && self.signals == SignalChanges::default()
+        self.target.is_none() && self.service == Given::default() && self.signals == SignalChanges::default()
     }
 
     /// Returns a recorded view with the overrides applied to its settings.
@@ -88,10 +88,11 @@ impl Changes {
     /// Returns the recorded settings with the overrides applied.
     #[doc(hidden)]
     pub fn spec(&self, recorded: &ServiceSpec) -> ServiceSpec {
-        let mut spec = settings::change(recorded, &self.given);
-        // `settings::change` derives a new target from a new capacity, but `total` must change only the capacity.
-        let has_total = self.given.get(&TARGET).is_some();
-        let has_utilization = self.given.get(&UTILIZATION).is_some();
+        let mut spec = settings::change(recorded, &self.service);
+        // The key `total` is stored as the service's setting `TARGET`, from which `settings::change` also derives a new
+        // target load. `total` alone must change only the capacity, so the recorded target load is restored.
+        let has_total = self.service.get(&TARGET).is_some();
+        let has_utilization = self.service.get(&UTILIZATION).is_some();
         if has_total && !has_utilization {
             spec.scale.target = recorded.scale.target;
         }

@@ -42,7 +42,8 @@ pub struct Replay {
 
 struct ReplayedRevision {
     decider: Decider,
-    /// The latest view without the overrides. A recording stores each view as its changes to the previous one.
+    /// The revision's latest settings and pods, without the overrides. A recording stores each view as its changes to
+    /// the previous view.
     recorded_view: ServiceView,
 }
 
@@ -183,8 +184,8 @@ impl Replay {
         };
         let now = checked_time("now", now)?;
         let effect = match input {
-            RecordedInput::View(view) => {
-                *recorded_view = view.after(recorded_view);
+            RecordedInput::View(view_changes) => {
+                *recorded_view = view_changes.after(recorded_view);
                 decider.apply(&Input::View(&self.changes.apply_to_view(recorded_view)), now)
             }
             RecordedInput::Stat(pushed) => {
@@ -244,7 +245,8 @@ impl ReplayedRevision {
         // The checkpoint's windows have the recorded lengths, so the overrides apply only after it is restored.
         let mut decider = Decider::new(id, Arc::new(recorded_view.clone()), config, now);
         decider.restore_checkpoint(checkpoint).map_err(|error| format!("`state`: {error}"))?;
-        if !changes.is_none() {
+        let has_overrides = !changes.is_none();
+        if has_overrides {
             decider.apply(&Input::View(&changed_view), now);
         }
         if let Some(signals) = &mut decider.signals {
@@ -264,6 +266,7 @@ fn signal_names(spec: &SignalSpec) -> impl Iterator<Item = String> {
 fn difference(recorded: Option<&Decided>, replayed: Option<&Decided>) -> Option<Difference> {
     match (recorded, replayed) {
         (Some(recorded), Some(replayed)) => recorded.difference(replayed),
+        // In a `Difference`, the field `now` holds the replayed value.
         (Some(_), None) => Some(Difference { what: "decided", recorded: "yes".to_owned(), now: "no".to_owned() }),
         (None, Some(_)) => Some(Difference { what: "decided", recorded: "no".to_owned(), now: "yes".to_owned() }),
         (None, None) => None,

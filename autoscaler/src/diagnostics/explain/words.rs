@@ -19,8 +19,9 @@ impl Step {
 /// Describes a decision in one line: its outcome, its inputs, and then its limits.
 fn describe_decision(decision: Option<&Decided>, metric: Metric) -> String {
     let Some(decision) = decision else { return "no decision".to_owned() };
+    // `wish` is the part of the decision that the request load made.
     let load_calculation = match &decision.wish {
-        Some(load) => calculation(load, metric).to_string(),
+        Some(load_decision) => calculation(load_decision, metric).to_string(),
         None => text::no_decision(decision.undecided.as_deref().unwrap_or("unknown")),
     };
     let mut reasons = vec![describe_inputs(load_calculation, decision.signals.as_deref())];
@@ -33,8 +34,8 @@ fn describe_decision(decision: Option<&Decided>, metric: Metric) -> String {
 /// Describes each limit of a decision, in the order in which the limits applied.
 fn describe_limits(decision: &Decided) -> Vec<String> {
     let mut phrases = Vec::new();
-    if let Some(load) = &decision.wish {
-        for (name, from, to) in &load.limits {
+    if let Some(load_decision) = &decision.wish {
+        for (name, from, to) in &load_decision.limits {
             phrases.push(text::limit(name, *from, *to));
         }
     }
@@ -55,16 +56,16 @@ fn describe_limits(decision: &Decided) -> Vec<String> {
 /// Returns the arithmetic of the window that the decision followed.
 fn calculation(decision: &LoadDecision, metric: Metric) -> Calculation<'static> {
     let (window, load, needed_pods) = if decision.by_panic_window {
-        ("panic", decision.panic, decision.wish_panic)
+        ("panic", decision.panic.0, decision.wish_panic.0)
     } else {
-        ("stable", decision.stable, decision.wish_stable)
+        ("stable", decision.stable.0, decision.wish_stable.0)
     };
     Calculation {
         metric: metric_name(metric),
         window,
-        load: snap_to_zero(load.0),
+        load: snap_to_zero(load),
         target: decision.target.0,
-        needed_pods: needed_pods.0,
+        needed_pods,
         in_panic: decision.in_panic,
     }
 }

@@ -65,13 +65,15 @@ pub fn answer(autoscaler: &Autoscaler, path: &str, query: Option<&str>, now: Mom
     // If a parameter repeats, its last value applies.
     let parameters: HashMap<String, String> = query.unwrap_or_default().split('&').map(parse_parameter).collect();
     let zone = time::zone();
+    // The user's time is on the system clock, whereas the history and `now` are on the monotonic clock.
     let at = match parameters.get("at").map(|text| time::parse(text, clock::to_wall(now), &zone)) {
         None => None,
         Some(Ok(at)) => Some(at),
         Some(Err(error)) => return Some(json(400, &Fault::new("bad_time", error))),
     };
     if name.len() > NAME_MAX {
-        return Some(refuse(&name, at, Refused::Unknown(Vec::new())));
+        let no_suggestions = Vec::new();
+        return Some(refuse(&name, at, Refused::Unknown(no_suggestions)));
     }
     let revisions = match autoscaler.explanations(&name, at.map(clock::from_wall), now) {
         Ok(revisions) => revisions,

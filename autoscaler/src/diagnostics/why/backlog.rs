@@ -1,4 +1,7 @@
-//! Shows how a revision was sized for its backlog. [`policy::scaling::backlog`] explains the sum and the cases.
+//! Shows how a revision was sized for its backlog of waiting requests.
+//!
+//! The *sum* adds the slots that serve new arrivals to the slots that drain the queue; a slot serves one request at a
+//! time. The *case* says whether the decision followed that sum, or why not. See [`policy::scaling::backlog`].
 
 use crate::diagnostics::text::{number, pods};
 use policy::scaling::backlog::{Case, Sizing};
@@ -19,7 +22,7 @@ pub(crate) struct BacklogReport {
     most: i32,
 }
 
-/// The terms of the sum: the slots that serve new arrivals, plus the slots that drain the queue.
+/// The terms of the sum.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct SumReport {
     /// Arrivals per second.

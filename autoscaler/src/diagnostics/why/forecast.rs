@@ -49,8 +49,8 @@ fn describe_condition(change: &forecast::Change, metric: &str) -> String {
     }
 }
 
-/// Describes the loads above a threshold. A threshold lies between a load that causes the change and a load that does
-/// not, and the phrase uses the one with fewer digits: `above 14.0` rather than `of 14.01 or more`.
+/// Describes the loads above a threshold. A threshold lies between a load that causes the change (`does`) and a load
+/// that does not (`does_not`). The phrase uses the load with fewer digits: `above 14.0` rather than `of 14.01 or more`.
 fn describe_above(threshold: Edge) -> String {
     if threshold.does_not == 0.0 {
         return "above 0".to_owned();

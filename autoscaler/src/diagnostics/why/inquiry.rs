@@ -37,8 +37,8 @@ use std::time::Duration;
 /// longer.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
 const DOWN_AFTER_TICKS: u32 = 3;
-/// The number of seconds whose load counts as the present load. The newest seconds may still lack reports, so one is
-/// not enough.
+/// The number of seconds whose load counts as the present load. The newest seconds may still lack reports, so a single
+/// second is not enough.
 const RECENT_SECONDS: usize = 3;
 
 /// A copy of the parts of a [`Decider`] that an explanation needs.
@@ -47,11 +47,15 @@ pub(crate) struct Inquiry {
     id: RevisionId,
     view: Arc<ServiceView>,
     compat: Compat,
+    /// The load windows.
     collection: Collection,
     backlog: Backlog,
+    /// The state that carries over between decisions, such as panic mode.
     memory: Memory,
     status: Status,
+    /// The state of scaling to zero.
     zero: ZeroState,
+    /// The pod count of the last order; `None` before the first.
     ordered: Option<u32>,
     schedules: Vec<Schedule>,
     history: History,
@@ -88,14 +92,15 @@ impl Inquiry {
     }
 
     /// Explains the current decision, with a forecast where one is possible.
-    pub(crate) fn explain_present(&self, beat: Beat, now: Moment) -> Explanation {
+    pub(crate) fn explain_present(&self, tick_schedule: Beat, now: Moment) -> Explanation {
         let mut records = self.history.newest_first();
         let newest = records.next();
         let before = records.next();
+        let after = None;
         let why = Why {
-            changes: if self.is_predictable(newest, now) { self.forecast(beat, now) } else { None },
+            changes: if self.is_predictable(newest, now) { self.forecast(tick_schedule, now) } else { None },
             inputs: Some(self.inputs(now)),
-            undecided: newest.is_some_and(|newest| was_down(newest, now, beat)),
+            undecided: newest.is_some_and(|newest| was_down(newest, now, tick_schedule)),
             ..self.blank_why(now, now)
         };
         let profile = self.backlog.profile().to_string();
@@ -107,7 +112,7 @@ impl Inquiry {
             needs: self.needs.clone(),
             woken: self.wake_before(now, now),
             has_only_open_requests: self.has_only_open_requests(now),
-            ..self.with_decisions(why, before, newest, None)
+            ..self.with_decisions(why, before, newest, after)
         }
     }
 
@@ -116,11 +121,11 @@ impl Inquiry {
     ///
     /// # Errors
     /// If the history starts later.
-    pub(crate) fn explain_past(&self, at: Moment, beat: Beat, now: Moment) -> Result<Explanation, Refused> {
+    pub(crate) fn explain_past(&self, at: Moment, tick_schedule: Beat, now: Moment) -> Result<Explanation, Refused> {
         let Some((before, current, after)) = self.history.at(at) else {
             return Err(Refused::TooEarly { revision: self.id.to_string(), since: self.history.since() });
         };
-        let why = Why { undecided: was_down(current, at, beat), ..self.blank_why(at, now) };
+        let why = Why { undecided: was_down(current, at, tick_schedule), ..self.blank_why(at, now) };
         Ok(Explanation { woken: self.wake_before(at, now), ..self.with_decisions(why, before, Some(current), after) })
     }
 
@@ -195,6 +200,7 @@ impl Inquiry {
         self.has_recent_load(Metric::Concurrency, now) && !self.has_recent_load(Metric::Rps, now)
     }
 
+    /// Whether any of the last [`RECENT_SECONDS`] had a load that rounds to at least one request.
     fn has_recent_load(&self, metric: Metric, now: Moment) -> bool {
         let (stable, _) = self.collection.windows_of(metric);
         let recent = stable.seconds(now).into_iter().rev().take(RECENT_SECONDS);
@@ -250,16 +256,17 @@ impl Inquiry {
         if has_signals || is_needed || has_learned_capacity {
             return false;
         }
-        // A queue is no constant load, but at `max-scale` it cannot change the pod count.
+        // The forecast cannot predict a queue either. But at `max-scale`, a queue cannot change the pod count.
         let max_scale = self.view.spec.bounds.max_scale;
-        let is_at_max = max_scale > 0 && self.ordered == Some(max_scale.unsigned_abs());
+        let has_max_scale = max_scale > 0;
+        let is_at_max = has_max_scale && self.ordered == Some(max_scale.unsigned_abs());
         is_at_max || !has_queue(&self.view.spec, ready(&self.view), &self.collection, now)
     }
 
     /// Predicts which loads would change the pod count. Returns `None` before the first order.
-    fn forecast(&self, beat: Beat, now: Moment) -> Option<Changes> {
+    fn forecast(&self, tick_schedule: Beat, now: Moment) -> Option<Changes> {
         let view = &self.view;
-        let course = Course {
+        let forecast_start = Course {
             spec: &view.spec,
             compat: self.compat,
             collection: self.collection.clone(),
@@ -271,9 +278,10 @@ impl Inquiry {
             ready: ready(view),
             starting: starting(view),
             pods: !view.pods.is_empty(),
-            in_path_since: (view.path == Path::Activator).then_some(view.path_since),
+            in_path_since: if view.path == Path::Activator { Some(view.path_since) } else { None },
         };
-        let predicted = policy::scaling::forecast::forecast(&course, beat, self.scheduled_minimum(), now);
+        let predicted =
+            policy::scaling::forecast::forecast(&forecast_start, tick_schedule, self.scheduled_minimum(), now);
         Some(forecast::describe(&predicted, metric_name(view.spec.scale.metric)))
     }
 }
@@ -297,7 +305,7 @@ fn load_of(summary: &Summary) -> Load {
     }
 }
 
-/// Presents another service's need, which has raised the pod count, as one more limit.
+/// Presents a dependant's need for this revision, which has raised the pod count, as one more limit.
 fn need_as_limit(need: &KeptReport) -> Limit {
     let LimitStatus { limit, from, to } = need.limit();
     Limit { limit, from, to, what: need.phrase(), setting: None }
@@ -312,8 +320,8 @@ fn activity_name(active: Active) -> &'static str {
 }
 
 /// Whether the autoscaler was down at the time `at`, judging by the `latest` decision before that time.
-fn was_down(latest: &Record, at: Moment, beat: Beat) -> bool {
-    at.since(latest.last) > DOWN_AFTER.max(beat.every * DOWN_AFTER_TICKS)
+fn was_down(latest: &Record, at: Moment, tick_schedule: Beat) -> bool {
+    at.since(latest.last) > DOWN_AFTER.max(tick_schedule.every * DOWN_AFTER_TICKS)
 }
 
 /// Converts a time to Unix seconds on the system clock.

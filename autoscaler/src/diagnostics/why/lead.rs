@@ -10,6 +10,7 @@ pub(super) fn sentence(explanation: &Explanation) -> String {
     let name = &why.service;
     let Some(decision) = &why.decision else { return format!("{name} has only just been added.") };
     let wanted = pods(decision.wanted.unwrap_or(0).into());
+    // Only an explanation of the present has inputs.
     let Some(inputs) = &why.inputs else { return format!("At that time, {name} was meant to have {wanted}.") };
     let state = if inputs.ready == 0 {
         state_without_ready_pods(explanation, inputs)

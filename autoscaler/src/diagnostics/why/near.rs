@@ -10,6 +10,7 @@ pub(crate) fn similar_names<'a>(input: &str, names: impl Iterator<Item = &'a str
         return Vec::new();
     }
     let input = input.to_lowercase();
+    // A third of the characters may differ, or two in a short name.
     let distance_max = (input.chars().count() / 3).max(2);
     let mut candidates = Vec::new();
     for name in names.filter(|name| !name.is_empty() && name.len() <= LENGTH_MAX) {
@@ -23,7 +24,8 @@ pub(crate) fn similar_names<'a>(input: &str, names: impl Iterator<Item = &'a str
     candidates.into_iter().take(SUGGESTIONS_MAX).map(|(_, name)| name.to_owned()).collect()
 }
 
-/// Returns the edit distance. If one text contains the other, the distance is 1, unless the input is very short.
+/// Returns the edit distance. If the input has at least three bytes and one text contains the other, the distance
+/// counts as 1, so that a part of a name finds the whole name.
 fn distance(input: &str, name: &str) -> usize {
     let is_substring = name.contains(input) || input.contains(name);
     if input.len() > 2 && is_substring { 1 } else { strsim::levenshtein(input, name) }

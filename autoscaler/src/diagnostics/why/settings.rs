@@ -132,15 +132,17 @@ fn describe_policy(policy: &Policy) -> String {
 
 /// Describes a row of the settings table: its value in `spec`, and its spelling on each platform.
 fn setting_from_table(row: &table::Setting, spec: &ServiceSpec) -> Setting {
-    // `run` and a ScaledService have no initial scale, and start with their minimum scale instead.
-    let native_row = if *row == table::INITIAL_SCALE { &table::MIN_SCALE } else { row };
-    let has_flag = !native_row.heading.is_empty();
+    // `zeroscale run` and a ScaledService have no initial scale, and start with their minimum scale instead.
+    let zeroscale_row = if *row == table::INITIAL_SCALE { &table::MIN_SCALE } else { row };
+    // Only a setting with a flag has a heading in `--help`.
+    let has_flag = !zeroscale_row.heading.is_empty();
+    // Each entry is a prefix and a key. An empty key means that the setting does not exist in that place.
     let spellings = [
         ("annotation ", row.annotation),
         ("config-autoscaler ", row.config),
-        ("--", if has_flag { native_row.name } else { "" }),
+        ("--", if has_flag { zeroscale_row.name } else { "" }),
         ("", row.file),
-        ("ScaledService spec.", native_row.resource),
+        ("ScaledService spec.", zeroscale_row.resource),
     ];
     let places = spellings.iter().filter(|(_, key)| !key.is_empty()).map(|(prefix, key)| format!("{prefix}{key}"));
     Setting { name: knative_name(row).to_owned(), value: row.text(&row.of(spec)), places: places.collect() }

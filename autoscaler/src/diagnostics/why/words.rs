@@ -1,5 +1,7 @@
 //! Formats explanations as text, one block per revision. A block is a heading and labelled rows, as the first test
 //! below shows.
+//!
+//! An explanation of a past time has no [`Why::inputs`], so its block leaves out what only the inputs can tell.
 
 use super::lead;
 use super::time::format_local;
@@ -66,7 +68,7 @@ impl<'a> Block<'a> {
         let why = self.why;
         if let Some(decision) = &why.decision {
             self.add_decision_time(decision);
-            self.add_inputs(decision);
+            self.add_load_and_signals(decision);
             self.add_details();
             self.add_result(decision);
         }
@@ -108,8 +110,7 @@ impl<'a> Block<'a> {
         }
     }
 
-    /// Adds what the decision was based on: the request load and the signals.
-    fn add_inputs(&mut self, decision: &Decision) {
+    fn add_load_and_signals(&mut self, decision: &Decision) {
         let signals = self.explanation.signals.as_deref();
         if let Some(load) = &decision.load {
             if let Some(note) = signals.and_then(SignalsReport::note_instead_of_load) {
@@ -211,10 +212,13 @@ impl<'a> Block<'a> {
 
     /// Describes the pod count, and the request path where that is of interest.
     fn outcome(&self, decision: &Decision) -> String {
-        match decision.wanted {
-            Some(wanted) if !self.shows_path(decision) => pods(wanted.into()),
-            wanted => text::outcome(wanted, decision.path == "direct"),
+        if let Some(wanted) = decision.wanted
+            && !self.shows_path(decision)
+        {
+            return pods(wanted.into());
         }
+        let is_direct = decision.path == "direct";
+        text::outcome(decision.wanted, is_direct)
     }
 
     fn shows_path(&self, decision: &Decision) -> bool {
@@ -263,6 +267,7 @@ impl WindowLoad {
         let needed = pods(self.needed_pods as i64);
         let line = format!("average {:.2}{length} / {} = {needed}", self.average, number(target));
         let (low, high) = self.range;
+        // A narrower range would not show in two decimals.
         if high - low < 0.01 {
             return line;
         }
@@ -291,8 +296,9 @@ fn bar(sample: Option<f64>, peak: f64) -> char {
     if load < 1e-6 {
         return BARS[0];
     }
-    let height = (load / peak * 7.0).round() as usize;
-    BARS[height.clamp(1, 7)]
+    let tallest = BARS.len() - 1;
+    let height = (load / peak * tallest as f64).round() as usize;
+    BARS[height.clamp(1, tallest)]
 }
 
 /// Lists the pods at the time of the decision, and the `current` pods where they differ.
@@ -325,13 +331,13 @@ fn describe_profile(profile: Profile) -> String {
 
 /// Returns one line for the current load, and one for each load that would change the pod count.
 fn describe_forecast(changes: &Changes, metric: &str) -> String {
-    let steady = format!("{metric} stays at {}", number(changes.as_now));
+    let condition = format!("{metric} stays at {}", number(changes.as_now));
     let at_current_load = match changes.then {
-        None => format!("{steady}: no change"),
+        None => format!("{condition}: no change"),
         Some(Change { seconds: 0, pods: count, .. }) => {
-            format!("{steady}: {} at the next decision", pods(count.into()))
+            format!("{condition}: {} at the next decision", pods(count.into()))
         }
-        Some(Change { seconds, pods: count, .. }) => format!("{steady} for {seconds} s: {}", pods(count.into())),
+        Some(Change { seconds, pods: count, .. }) => format!("{condition} for {seconds} s: {}", pods(count.into())),
     };
     let mut lines = vec![at_current_load];
     if let Some(limit) = &changes.more_held {
