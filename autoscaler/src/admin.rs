@@ -1,4 +1,4 @@
-//! Serves `/livez` and the routes of [`admin`] on the admin port and the diagnostics port.
+//! Serves `/livez` and the routes of [`autoscaler::diagnostics::admin`] on the admin port and the diagnostics port.
 
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports, SnapshotStatus, Status};
@@ -30,6 +30,7 @@ const FILE_GOOD: &str = "zeroscale_file_good";
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) autoscaler: Autoscaler,
+    /// The platform's latest snapshot. Its version is 0 until the first snapshot arrives.
     pub(crate) world: watch::Receiver<Arc<Snapshot>>,
     /// The snapshot file's health, on the file platform.
     pub(crate) file: Option<watch::Receiver<Health>>,
@@ -112,16 +113,19 @@ impl Source {
 
     /// Renders all metrics in the Prometheus text format.
     fn exposition(&self) -> String {
-        if let Some(Health { fault, good, bad }) = self.file_health() {
-            metrics::counter!(FILE_CHANGES).absolute(good);
-            metrics::counter!(FILE_FAULTS).absolute(bad);
+        if let Some(Health { fault, good: valid_changes, bad: invalid_changes }) = self.file_health() {
+            metrics::counter!(FILE_CHANGES).absolute(valid_changes);
+            metrics::counter!(FILE_FAULTS).absolute(invalid_changes);
             metrics::gauge!(FILE_GOOD).set(if fault.is_none() { 1.0 } else { 0.0 });
         }
-        self.recorder.render()
-            + &log_writer::exposition()
-            + &self.autoscaler.own_exposition()
-            + &self.autoscaler.exposition()
-            + &self.platform_metrics.as_ref().map(|render| render()).unwrap_or_default()
+        let mut text = self.recorder.render();
+        text += &log_writer::exposition();
+        text += &self.autoscaler.own_exposition();
+        text += &self.autoscaler.exposition();
+        if let Some(render) = &self.platform_metrics {
+            text += &render();
+        }
+        text
     }
 }
 

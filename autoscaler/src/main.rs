@@ -95,6 +95,7 @@ fn startup_failed(error: &str) -> ExitCode {
 /// An autoscaler that is wired to its platform.
 struct Running {
     autoscaler: Autoscaler,
+    /// The platform's latest snapshot of revisions and pods.
     world: watch::Receiver<Arc<Snapshot>>,
     /// The platform's task, which ends after its last write.
     platform: JoinHandle<()>,
@@ -105,22 +106,23 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
     // Install the recorder first: metric handles created before it are no-ops.
     let recorder = metrics::install()?;
-    let budget = match fds::raise() {
-        Ok((_, budget)) => budget,
+    let fd_budget = match fds::raise() {
+        Ok((_previous_limit, fd_budget)) => fd_budget,
         Err(_) => Budget::unlimited(),
     };
 
     let shutdown = Shutdown::new();
+    // The platform stops only after the servers have drained, so it has a token of its own.
     let platform_stop = CancellationToken::new();
     let stop = platform_stop.clone();
     tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
     let Running { autoscaler, world, platform } = match &settings.platform {
-        Platform::Files(options) => on_files::start(&settings, options, recorder, budget, &shutdown, stop)?,
+        Platform::Files(options) => on_files::start(&settings, options, recorder, fd_budget, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Knative(options) => tokio::select! {
-            running = on_knative::start(&settings, options, recorder, budget, &shutdown) => running?,
+            running = on_knative::start(&settings, options, recorder, fd_budget, &shutdown) => running?,
             _ = signals.next() => return Ok(ExitCode::SUCCESS),
         },
     };
@@ -148,6 +150,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     tracing::info!("shutting down");
     tokio::select! {
         () = shut_down(&autoscaler, &shutdown, &platform_stop, platform_task, state_task) => Ok(ExitCode::SUCCESS),
+        // A second signal cuts the shutdown short.
         _ = signals.next() => Ok(ExitCode::FAILURE),
     }
 }

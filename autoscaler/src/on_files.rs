@@ -32,7 +32,7 @@ pub(crate) fn start(
     settings: &Settings,
     options: &Options,
     recorder: PrometheusHandle,
-    budget: Budget,
+    fd_budget: Budget,
     shutdown: &Shutdown,
     platform_stop: CancellationToken,
 ) -> Result<Running, String> {
@@ -47,10 +47,11 @@ pub(crate) fn start(
     };
 
     let file = snapshot_file::Source { path: options.snapshots.clone(), now: clock::now };
-    // Dropping the receiver of routes keeps the file's routes and certificates from being read.
+    // The second result would receive the file's routes. Dropping it keeps routes and certificates from being read.
     let (snapshots, _) = follow(file, platform_stop.clone().cancelled_owned());
     let (orders, order_writer) = write_orders(options.orders.clone(), snapshots.world.clone(), platform_stop);
 
+    // With buckets, several replicas share the revisions, so every stat must pass through the forwarder.
     let has_buckets = transports.owners != Owners::default();
     let owners = fixed_owners(transports.owners.clone(), shutdown);
     let (sinks, stats) = if has_buckets { start_forwarder(&owners, shutdown) } else { without_forwarder() };
@@ -64,7 +65,7 @@ pub(crate) fn start(
     let links = Links { world: snapshots.world.clone(), orders, stats };
     critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = transports.scrape {
-        critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
+        critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, fd_budget, shutdown.clone()));
     }
     let grpc_server = grpc::accept(grpc_port, intake, settings.limits, grpc::Access::Open, shutdown.clone());
     critical::spawn("stats port", grpc_server);

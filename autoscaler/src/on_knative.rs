@@ -22,7 +22,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
-/// The capacity of the order channel. Under Knative no orders are sent, because the reconciler takes the decisions.
+/// The capacity of the order channel. Under Knative no orders are sent, because the decisions go to the reconciler.
 /// The capacity still limits how many revisions the decision loop evaluates in one step.
 const ORDERS_MAX: usize = 256;
 
@@ -41,6 +41,7 @@ impl Options {
         if !env.text("STATEFUL_CONTROLLER_ORDINAL").is_empty() {
             env.fault("STATEFUL_CONTROLLER_ORDINAL: under Knative, replicas share buckets by Lease; unset it");
         }
+        // `required` reports a missing variable, and `own_form` below reports a malformed one.
         env.required("POD_IP");
         Options {
             pod: env.required("POD_NAME"),
@@ -68,7 +69,7 @@ pub(crate) async fn start(
     settings: &Settings,
     options: &Options,
     recorder: PrometheusHandle,
-    budget: Budget,
+    fd_budget: Budget,
     shutdown: &Shutdown,
 ) -> Result<Running, String> {
     let websocket_port = open("websockets", flags::WEBSOCKET, settings.transports.websocket)?;
@@ -79,9 +80,10 @@ pub(crate) async fn start(
 
     let compat = settings.config.compat;
     let config = knative_platform::Config { pod: options.pod.clone(), ip: options.ip, compat };
-    // No stats arrive during the drain, so the buckets are handed over as it begins.
-    let draining = shutdown.clone();
-    let stop = Box::pin(async move { draining.draining().await });
+    // No stats arrive during the drain, so this replica hands over its buckets (its shares of the revisions) as the
+    // drain begins.
+    let platform_shutdown = shutdown.clone();
+    let stop = Box::pin(async move { platform_shutdown.draining().await });
     let platform = kube_controller::knative::start::start(config, stop).await?;
 
     let autoscaler = Autoscaler::new(settings.config.clone()).with_reconciler(platform.reconciler);
@@ -99,7 +101,7 @@ pub(crate) async fn start(
     });
     if let Some(scrape) = settings.transports.scrape {
         let scrape = options.with_mesh(scrape, platform.mesh);
-        critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, budget, shutdown.clone()));
+        critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, fd_budget, shutdown.clone()));
     }
     let websocket_settings = websocket::Settings { limits: settings.transports.limits, compat, owners };
     critical::spawn("websocket port", websocket::serve(websocket_port, sinks, websocket_settings, shutdown.clone()));

@@ -32,7 +32,9 @@ use tokio_util::sync::CancellationToken;
 
 #[derive(Debug)]
 pub(crate) struct Options {
+    /// The name of this replica's pod.
     pod: String,
+    /// The settings with which the webhook injects sidecars.
     injector: Injector,
     controller: ControllerOptions,
     ingress: bool,
@@ -98,6 +100,7 @@ pub(crate) fn start(
     let admin_port = open("admin", flags::ADMIN, settings.admin)?;
     let loopback = (Ipv4Addr::LOCALHOST, DIAGNOSTICS_PORT).into();
     let diagnostics_port = open("diagnostics", flags::DIAGNOSTICS, settings.diagnostics.unwrap_or(loopback))?;
+    // The webhook listens on the admin port's IP address, so an error names the admin flag.
     let webhook = open("webhook", flags::ADMIN, SocketAddr::new(settings.admin.ip(), WEBHOOK_PORT))?;
     let access = Access::Tokens(Authenticator::start(cluster.clone(), &mut tasks));
     let ready = CancellationToken::new();

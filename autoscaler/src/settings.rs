@@ -110,6 +110,9 @@ pub(crate) fn read(
 }
 
 /// Reads all settings. An invalid setting is recorded in `env` and replaced by its default, so that reading goes on.
+///
+/// `env.own` parses a variable with the given function, and `env.own_form` with `FromStr`. Both return `None` if the
+/// variable is unset, empty or invalid.
 fn read_settings(env: &mut Env) -> Settings {
     let mut config = Config::default();
     if let Some(compat) = env.own(COMPAT, str::parse) {

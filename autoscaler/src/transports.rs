@@ -1,5 +1,8 @@
 //! Settings for Knative's stats transports: the WebSocket server, scraping, and forwarding
 //! between replicas.
+//!
+//! `env.own` parses a variable with the given function, and `env.own_form` with `FromStr`. Both return `None` if the
+//! variable is unset, empty or invalid, and record an invalid value as an error.
 
 use crate::flags::{BUCKETS, MESH, SCRAPE, SCRAPE_MAX, SILENCE, WEBSOCKET, WEBSOCKET_MESSAGE_BYTES};
 use autoscaler::stats::forward::{Owner, Owners};
@@ -29,6 +32,7 @@ pub(crate) struct Transports {
     pub(crate) profiling: SocketAddr,
     /// The scraper's settings, or `None` if scraping is disabled.
     pub(crate) scrape: Option<scrape::Settings>,
+    /// The replica that owns each bucket, which is a share of the revisions.
     pub(crate) owners: Owners,
 }
 
@@ -66,7 +70,7 @@ fn read_scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
     if let Some(port) = env.own_form(SCRAPE, "port") {
         settings.port = port;
     }
-    (settings.port > 0).then_some(settings)
+    if settings.port == 0 { None } else { Some(settings) }
 }
 
 /// Reads the owners of the buckets. Each replica of a StatefulSet owns the bucket with its ordinal. Outside a
@@ -85,9 +89,9 @@ fn read_owners(env: &mut Env, compat: Compat) -> Owners {
     if service.is_empty() {
         return Owners::default();
     }
-    let buckets = env.own(BUCKETS, parse_bucket_count).unwrap_or(1);
-    if ordinal >= buckets {
-        env.fault(format!("STATEFUL_CONTROLLER_ORDINAL: {ordinal} is not below {BUCKETS} ({buckets})"));
+    let bucket_count = env.own(BUCKETS, parse_bucket_count).unwrap_or(1);
+    if ordinal >= bucket_count {
+        env.fault(format!("STATEFUL_CONTROLLER_ORDINAL: {ordinal} is not below {BUCKETS} ({bucket_count})"));
     }
     let pod = env.text("POD_NAME");
     let Some(stateful_set) = pod.strip_suffix(&format!("-{ordinal}")).filter(|name| !name.is_empty()) else {
@@ -98,10 +102,10 @@ fn read_owners(env: &mut Env, compat: Compat) -> Owners {
     let domain = text_or(env, "CLUSTER_DOMAIN", "cluster.local");
     let protocol = text_or(env, "STATEFUL_SERVICE_PROTOCOL", "http");
     let port = env.own_form::<u16>("STATEFUL_SERVICE_PORT", "port").unwrap_or(80);
-    // A bucket's name contains the protocol and the port, but nothing listens at their defaults, `http` and 80. The
-    // default mode therefore connects to the WebSocket port instead.
+    // A bucket's name is a URL with this protocol and port, which default to `http` and 80. Nothing listens there, so
+    // for `http` the default mode connects to the WebSocket port instead.
     let connect_port = if protocol == "http" && !is_strict { WEBSOCKET_PORT } else { port };
-    Owners::new((0..buckets).map(|bucket| {
+    Owners::new((0..bucket_count).map(|bucket| {
         let host = format!("{stateful_set}-{bucket}.{service}.{namespace}.svc.{domain}");
         let name = Arc::from(format!("{protocol}://{host}:{port}"));
         let owner = if bucket == ordinal { Owner::Here } else { Owner::At(vec![format!("{host}:{connect_port}")]) };

@@ -22,12 +22,12 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Reads the load from a revision's decider. `panic_window` selects the panic window instead of the stable one.
-    pub(super) fn of(decider: &mut Decider, panic_window: bool, now: Moment) -> Load {
-        let concurrency = average(decider, Metric::Concurrency, panic_window, now);
-        let rps = average(decider, Metric::Rps, panic_window, now);
-        // An idle activator sends no stats, so an empty window is normal on its path. On the direct path, every
-        // sidecar should report each second.
+    /// Reads the load from a revision's decider. It is averaged over the panic or the stable window.
+    pub(super) fn of(decider: &mut Decider, uses_panic_window: bool, now: Moment) -> Load {
+        let concurrency = average(decider, Metric::Concurrency, uses_panic_window, now);
+        let rps = average(decider, Metric::Rps, uses_panic_window, now);
+        // An idle activator sends no stats, so an empty window is normal while requests go through the activator. On
+        // the direct path, every sidecar should report each second.
         let (stable_window, _) = decider.collection.windows_of(Metric::Concurrency);
         let sidecars_are_silent = stable_window.is_empty(now) && decider.view.path == Path::Direct;
         let reports_are_missing = concurrency.is_none() || sidecars_are_silent;
@@ -49,9 +49,9 @@ impl Load {
 }
 
 /// Returns a metric's average over the panic or the stable window, or `None` if there is no data.
-fn average(decider: &mut Decider, metric: Metric, panic_window: bool, now: Moment) -> Option<f64> {
+fn average(decider: &mut Decider, metric: Metric, uses_panic_window: bool, now: Moment) -> Option<f64> {
     match decider.collection.load(metric, now) {
-        collect::Load::Average { stable, panic } => Some(if panic_window { panic } else { stable }),
+        collect::Load::Average { stable, panic } => Some(if uses_panic_window { panic } else { stable }),
         collect::Load::NoData | collect::Load::NotCollecting => None,
     }
 }

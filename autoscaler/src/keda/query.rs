@@ -21,13 +21,13 @@ pub(super) struct Query {
     /// The target per pod, if the trigger overrides the service's.
     target: Option<f64>,
     /// Whether to average over the panic window instead of the stable one.
-    pub(super) panic_window: bool,
+    pub(super) uses_panic_window: bool,
 }
 
 impl Query {
     pub(super) fn parse(object: &ScaledObjectRef) -> Result<Query, Status> {
         let revision = RevisionId::new(object.namespace.as_str(), object.name.as_str());
-        let mut query = Query { revision, metric: None, target: None, panic_window: false };
+        let mut query = Query { revision, metric: None, target: None, uses_panic_window: false };
         for (key, value) in &object.scaler_metadata {
             let value = value.trim();
             if value.is_empty() || KEDA_KEYS.contains(&key.as_str()) {
@@ -52,7 +52,7 @@ impl Query {
             },
             "window" => {
                 if value.eq_ignore_ascii_case("panic") {
-                    self.panic_window = true;
+                    self.uses_panic_window = true;
                 } else if !value.eq_ignore_ascii_case("stable") {
                     return Err(invalid_value(key, value, "stable or panic"));
                 }

@@ -23,8 +23,8 @@ use triggers::grpc::external_scaler_server::ExternalScalerServer;
 
 /// The connection limits. KEDA's operator uses one connection for all ScaledObjects with the same TLS settings.
 const LIMITS: Limits = Limits { connections: 512, per_peer: 256, lifetime: Duration::MAX };
-/// Concurrent unary calls per connection, in addition to the streaming calls.
-const CALLS_MAX: usize = 1024;
+/// The most concurrent unary calls per connection, in addition to the streaming calls.
+const UNARY_CALLS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: u32 = 16 << 10;
 /// The size limit of a message. It leaves room for certificates in a trigger's metadata.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -35,15 +35,15 @@ const PING: Duration = Duration::from_secs(10);
 /// Time allowed for a connection to close once the drain has begun.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Serves until `shutdown` drains. `autoscaler` must get the stats of all revisions in `world`.
+/// Serves until `shutdown` drains. `autoscaler` must get the stats of all revisions in `snapshots`.
 pub async fn serve(
     listener: TcpListener,
     autoscaler: Autoscaler,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     settings: Settings,
     shutdown: Shutdown,
 ) {
-    let service = Service::start(autoscaler, world, settings.streams_max, shutdown.clone());
+    let service = Service::start(autoscaler, snapshots, settings.streams_max, shutdown.clone());
     accept::serve(listener, LIMITS, &shutdown, |stream, peer| {
         let connection =
             Connection { service: service.clone(), settings: settings.clone(), first_call: CancellationToken::new() };
@@ -88,7 +88,7 @@ impl Connection {
             first_call.cancel();
             request
         });
-        let calls_max = self.settings.streams_max.saturating_add(CALLS_MAX);
+        let calls_max = self.settings.streams_max.saturating_add(UNARY_CALLS_MAX);
         let connection = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .keep_alive_interval(PING)

@@ -40,7 +40,7 @@ pub(super) struct Service {
 
 struct Shared {
     autoscaler: Autoscaler,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     /// Cancelled [`WARM_UP`] after the first snapshot.
     warmed_up: CancellationToken,
     /// One permit for each stream that may be opened.
@@ -52,14 +52,14 @@ impl Service {
     /// Creates the service and starts its warm-up.
     pub(super) fn start(
         autoscaler: Autoscaler,
-        world: watch::Receiver<Arc<Snapshot>>,
+        snapshots: watch::Receiver<Arc<Snapshot>>,
         streams_max: usize,
         shutdown: Shutdown,
     ) -> Service {
         let warmed_up = CancellationToken::new();
-        tokio::spawn(warm_up(world.clone(), warmed_up.clone()));
+        tokio::spawn(warm_up(snapshots.clone(), warmed_up.clone()));
         let streams = Arc::new(Semaphore::new(streams_max.min(Semaphore::MAX_PERMITS)));
-        Service { shared: Arc::new(Shared { autoscaler, world, warmed_up, streams, shutdown }) }
+        Service { shared: Arc::new(Shared { autoscaler, snapshots, warmed_up, streams, shutdown }) }
     }
 
     fn is_warming_up(&self) -> bool {
@@ -68,10 +68,11 @@ impl Service {
 
     /// Returns the scaling settings of the queried revision, or an error if the revision is unknown.
     fn scale_spec(&self, query: &Query) -> Result<ScaleSpec, Status> {
-        let world = self.shared.world.borrow();
-        match world.revisions.get(&query.revision) {
+        let snapshot = self.shared.snapshots.borrow();
+        let is_before_first_snapshot = snapshot.version == 0;
+        match snapshot.revisions.get(&query.revision) {
             Some(view) => Ok(view.spec.scale),
-            None if world.version == 0 => Err(still_starting()),
+            None if is_before_first_snapshot => Err(still_starting()),
             None => Err(Status::not_found(format!(
                 "there is no service {:.320}; name one of the ScaledObject's namespace in metadata.service",
                 query.revision.to_string()
@@ -89,10 +90,11 @@ impl Service {
 
     /// Returns the load of the queried revision. Fails if the revision looks idle but its stats may be missing.
     fn load(&self, query: &Query) -> Result<Load, Status> {
+        // This call only checks that the revision exists.
         self.scale_spec(query)?;
         let mut deciders = self.shared.autoscaler.deciders.lock();
         let decider = deciders.get_mut(&query.revision).ok_or_else(still_starting)?;
-        let load = Load::of(decider, query.panic_window, clock::now());
+        let load = Load::of(decider, query.uses_panic_window, clock::now());
         if load.is_active() {
             return Ok(load);
         }
@@ -112,6 +114,7 @@ impl Service {
         query: Query,
         produce: impl FnMut(&Service, &Query) -> Result<Option<T>, Status> + Send + 'static,
     ) -> Result<Response<ResponseStream<T>>, Status> {
+        // An unknown revision is refused. Before the first snapshot, the stream opens and waits.
         if let Err(status) = self.scale_spec(&query)
             && status.code() == Code::NotFound
         {
@@ -137,8 +140,8 @@ impl Service {
 }
 
 /// Cancels `warmed_up` once [`WARM_UP`] has passed since the first snapshot.
-async fn warm_up(mut world: watch::Receiver<Arc<Snapshot>>, warmed_up: CancellationToken) {
-    if world.wait_for(|snapshot| snapshot.version > 0).await.is_ok() {
+async fn warm_up(mut snapshots: watch::Receiver<Arc<Snapshot>>, warmed_up: CancellationToken) {
+    if snapshots.wait_for(|snapshot| snapshot.version > 0).await.is_ok() {
         sleep(WARM_UP).await;
         warmed_up.cancel();
     }
@@ -273,14 +276,14 @@ impl ExternalScaler for Service {
             Metric::Concurrency => load.concurrency,
             Metric::Rps => load.rps,
         };
-        // KEDA's own precision is thousandths. Rounding to it drops the few millionths of load that an activator
-        // reports to repeat a wake-up.
+        // An activator repeats a wake-up by reporting a few millionths of load. Rounding to thousandths, which is
+        // KEDA's own precision, drops that load.
         let value = (value * 1e3).round() / 1e3;
         if value == 0.0 && self.is_warming_up() {
             return Err(still_starting());
         }
         let metric_name = query::name_of(metric).to_owned();
-        let value = MetricValue { metric_name, metric_value: value.ceil() as i64, metric_value_float: value };
-        Ok(Response::new(GetMetricsResponse { metric_values: vec![value] }))
+        let metric_value = MetricValue { metric_name, metric_value: value.ceil() as i64, metric_value_float: value };
+        Ok(Response::new(GetMetricsResponse { metric_values: vec![metric_value] }))
     }
 }

@@ -64,10 +64,10 @@ impl Tls {
 
 impl TlsFiles {
     fn load(&self) -> Result<Arc<ServerConfig>, String> {
-        let pair = certified_key(&read(&self.certificate)?, &read(&self.key)?)
+        let certified_key = certified_key(&read(&self.certificate)?, &read(&self.key)?)
             .map_err(|error| format!("{} and {}", self.certificate.display(), in_file(&self.key, error)))?;
         let provider = Arc::new(ring::default_provider());
-        let clients = match &self.client_ca {
+        let client_verifier = match &self.client_ca {
             Some(path) => WebPkiClientVerifier::builder_with_provider(Arc::new(roots(path)?), provider.clone())
                 .build()
                 .map_err(|error| in_file(path, error))?,
@@ -76,8 +76,8 @@ impl TlsFiles {
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
-            .with_client_cert_verifier(clients)
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(pair)));
+            .with_client_cert_verifier(client_verifier)
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified_key)));
         config.alpn_protocols = vec![b"h2".to_vec()];
         // A resumed session would skip the check against a changed authority.
         config.session_storage = Arc::new(NoServerSessionStorage {});
