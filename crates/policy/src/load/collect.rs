@@ -1,5 +1,6 @@
 //! A revision's load over time: stable and panic windows for concurrency and for request rate.
-//! Stats fill the windows, and the scale decision reads them.
+//! The windows are filled by *reports*, each a [`Stat`] with one second of load from a pod or an
+//! activator. The scale decision reads their averages.
 
 use crate::load::window::{SavedWindow, Window};
 use model::compat::Compat;
@@ -10,14 +11,14 @@ use model::stat::Stat;
 /// The highest valid concurrency or rate. A higher value is treated as a bug in the reporter.
 const VALUE_MAX: f64 = 1e9;
 
-/// The lowest valid request count. After a poke, Knative's activator subtracts the poke's request from its next report,
-/// which may not have counted that request yet.
+/// The lowest valid request count. Knative's activator reports an idle revision's first request at once, and subtracts
+/// that request from its next report. If that report has not counted the request yet, the result is -1.
 const COUNT_MIN: f64 = -1.0;
 
 /// The most reports that are buffered before they are written to the windows.
 const BUFFER_MAX: usize = 8;
 
-/// The smallest average that survives the windows' rounding.
+/// The smallest positive average, given that windows round to six decimals.
 const LOAD_MIN: f64 = 1e-6;
 
 /// Load as the scale decision sees it.
@@ -77,8 +78,8 @@ impl Dropped {
 #[repr(C)]
 pub struct Collection {
     buffer: Buffer,
-    concurrency: Pair,
-    rps: Pair,
+    concurrency: MetricWindows,
+    rps: MetricWindows,
     silence: Silence,
     compat: Compat,
 }
@@ -102,7 +103,7 @@ struct BufferedReport {
 
 /// The stable and the panic window of one metric.
 #[derive(Clone, Debug, PartialEq)]
-struct Pair {
+struct MetricWindows {
     stable: Window,
     panic: Window,
 }
@@ -120,7 +121,7 @@ impl Collection {
     /// Creates empty windows. Their aggregation is fixed: [`Collection::resize`] does not change it.
     pub fn new(spec: &WindowSpec, silence: Silence, compat: Compat) -> Collection {
         let buffer = Buffer::default();
-        Collection { buffer, concurrency: Pair::new(spec), rps: Pair::new(spec), silence, compat }
+        Collection { buffer, concurrency: MetricWindows::new(spec), rps: MetricWindows::new(spec), silence, compat }
     }
 
     /// Exports the state, including buffered reports, for [`Collection::restore`].
@@ -135,8 +136,8 @@ impl Collection {
     /// Restores saved state into windows of the lengths in `spec`.
     pub fn restore(spec: &WindowSpec, silence: Silence, compat: Compat, saved: &SavedCollection) -> Collection {
         let [stable, panic, rps_stable, rps_panic] = &saved.windows;
-        let concurrency = Pair::restore(spec, saved.aggregation, stable, panic);
-        let rps = Pair::restore(spec, saved.aggregation, rps_stable, rps_panic);
+        let concurrency = MetricWindows::restore(spec, saved.aggregation, stable, panic);
+        let rps = MetricWindows::restore(spec, saved.aggregation, rps_stable, rps_panic);
         Collection { buffer: Buffer::default(), concurrency, rps, silence, compat }
     }
 
@@ -171,10 +172,11 @@ impl Collection {
     /// Prefetches the memory that a report for the second of `at` will write, by reading it. The result has no meaning.
     pub fn touch(&self, at: Moment) -> u64 {
         let Buffer { second, count, .. } = self.buffer;
-        if second == at.unix_seconds() && count < BUFFER_MAX {
+        let fits_in_buffer = second == at.unix_seconds() && count < BUFFER_MAX;
+        if fits_in_buffer {
             return second.cast_unsigned();
         }
-        // The report will flush the buffer into the buckets of the buffer's second.
+        // The report will not fit in the buffer, so `add` will first flush it into the buckets of the buffered second.
         self.concurrency.touch(second) ^ self.rps.touch(second)
     }
 
@@ -192,27 +194,27 @@ impl Collection {
     /// Returns the averages of `metric` at `now`. The result is never [`Load::NotCollecting`].
     pub fn load(&mut self, metric: Metric, now: Moment) -> Load {
         self.settle();
-        let pair = self.pair(metric);
-        if self.silence == Silence::Unknown && pair.stable.is_empty(now) {
+        let windows = self.metric_windows(metric);
+        if self.silence == Silence::Unknown && windows.stable.is_empty(now) {
             return Load::NoData;
         }
-        let mut stable = pair.stable.average(now);
-        // A fast request in a long window rounds to no concurrency, but must
-        // still postpone scale-to-zero.
+        let mut stable = windows.stable.average(now);
+        // One fast request in a long window rounds to a concurrency of zero, but must still postpone scale-to-zero.
+        // The window of the request rate shows whether there was such a request.
         if self.compat == Compat::Better && stable <= 0.0 && self.rps.stable.average(now) > 0.0 {
             stable = LOAD_MIN;
         }
-        Load::Average { stable, panic: pair.panic.average(now) }
+        Load::Average { stable, panic: windows.panic.average(now) }
     }
 
     /// Returns the stable and the panic window of `metric`, without the reports that are still buffered.
     pub fn windows_of(&self, metric: Metric) -> (&Window, &Window) {
-        let pair = self.pair(metric);
-        (&pair.stable, &pair.panic)
+        let windows = self.metric_windows(metric);
+        (&windows.stable, &windows.panic)
     }
 
-    /// Returns the concurrency and the arrivals in the Unix second `index`, or `None` if that second is unrecorded or
-    /// outside the window.
+    /// Returns the concurrency and the request rate in the Unix second `index`, or `None` if that second is unrecorded
+    /// or outside the window.
     pub fn second(&mut self, index: i64) -> Option<(f64, f64)> {
         self.settle();
         Some((self.concurrency.stable.second(index)?, self.rps.stable.second(index)?))
@@ -221,18 +223,18 @@ impl Collection {
     /// Changes the lengths of the windows, and keeps what they hold.
     pub fn resize(&mut self, spec: &WindowSpec, now: Moment) {
         self.settle();
-        for pair in [&mut self.concurrency, &mut self.rps] {
-            pair.stable.resize(spec.stable, now, self.compat);
-            pair.panic.resize(spec.panic, now, self.compat);
+        for windows in [&mut self.concurrency, &mut self.rps] {
+            windows.stable.resize(spec.stable, now, self.compat);
+            windows.panic.resize(spec.panic, now, self.compat);
         }
     }
 
     /// Frees the buckets of windows that are empty at `now`.
     pub fn release(&mut self, now: Moment) {
         self.settle();
-        for pair in [&mut self.concurrency, &mut self.rps] {
-            pair.stable.release(now);
-            pair.panic.release(now);
+        for windows in [&mut self.concurrency, &mut self.rps] {
+            windows.stable.release(now);
+            windows.panic.release(now);
         }
     }
 
@@ -244,7 +246,7 @@ impl Collection {
         self.silence = silence;
     }
 
-    fn pair(&self, metric: Metric) -> &Pair {
+    fn metric_windows(&self, metric: Metric) -> &MetricWindows {
         match metric {
             Metric::Concurrency => &self.concurrency,
             Metric::Rps => &self.rps,
@@ -252,13 +254,21 @@ impl Collection {
     }
 }
 
-impl Pair {
-    fn new(spec: &WindowSpec) -> Pair {
-        Pair { stable: Window::new(spec.stable, spec.aggregation), panic: Window::new(spec.panic, spec.aggregation) }
+impl MetricWindows {
+    fn new(spec: &WindowSpec) -> MetricWindows {
+        MetricWindows {
+            stable: Window::new(spec.stable, spec.aggregation),
+            panic: Window::new(spec.panic, spec.aggregation),
+        }
     }
 
-    fn restore(spec: &WindowSpec, aggregation: Aggregation, stable: &SavedWindow, panic: &SavedWindow) -> Pair {
-        Pair {
+    fn restore(
+        spec: &WindowSpec,
+        aggregation: Aggregation,
+        stable: &SavedWindow,
+        panic: &SavedWindow,
+    ) -> MetricWindows {
+        MetricWindows {
             stable: Window::restore(spec.stable, aggregation, stable),
             panic: Window::restore(spec.panic, aggregation, panic),
         }
@@ -306,6 +316,7 @@ pub fn sample_size(population: f64) -> u32 {
     /// The sample size for an infinite population: 1.96² (95 % confidence) × 100 (variance) ÷ 25 (error squared).
     const SIZE_LIMIT: f64 = 15.3664;
     let size = if population > 3.0 {
+        // This is the standard correction for a finite population.
         // The cap avoids dividing infinity by infinity.
         let n = population.min(1e12);
         n * SIZE_LIMIT / (n + SIZE_LIMIT - 1.0)

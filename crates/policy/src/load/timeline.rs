@@ -2,7 +2,7 @@
 //!
 //! Whenever a request arrives or ends, the requests in flight are multiplied by the time since the
 //! last change, and added to a sum. A report divides that sum by the elapsed time, which gives the
-//! average concurrency.
+//! average concurrency. The *receiver* of the reports is the autoscaler.
 
 use model::moment::Moment;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use std::time::Duration;
 /// rather than by the time that really passed.
 pub const REPORT_PERIOD: Duration = Duration::from_secs(1);
 
-/// The largest shift of one report towards the start of a second. It is well within [`LATENESS_MAX`].
+/// The largest shift of one report towards the start of a second. A shifted report must still count as on time, so
+/// this is well below [`LATENESS_MAX`] of a period.
 const SHIFT_MAX: Duration = Duration::from_millis(20);
 
 /// How far a reporter's clock may be ahead of the autoscaler's.
@@ -35,13 +36,15 @@ pub fn next_report(previous: Moment) -> Moment {
     }
 }
 
-/// Returns the time at which to record a periodic report. `made_at` is by the receiver's clock.
+/// Returns the time at which the receiver records a periodic report. `made_at` is the report's time by
+/// the receiver's clock.
 ///
 /// A report from just before the start of a second is moved to that second. Reporters send as their
 /// own second begins. Without the move, a reporter whose clock is slightly ahead would always fill
 /// the previous bucket, and every decision would miss its load in the current bucket.
 pub fn report_time(made_at: Moment) -> Moment {
-    made_at.max((made_at + CLOCK_SKEW_MAX).truncated_to_second())
+    let second_start = (made_at + CLOCK_SKEW_MAX).truncated_to_second();
+    made_at.max(second_start)
 }
 
 /// The route by which a request reached the pod.
@@ -66,14 +69,14 @@ pub struct Report {
     pub proxied_request_count: f64,
 }
 
-/// What an activator reports of a revision at a tick.
+/// An activator's report of one revision's load. [`Meter`] explains ticks, announcements and pokes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct MeterReport {
     /// Average requests in flight, less those already announced.
     pub average_concurrency: f64,
     /// Arrivals, less those already announced.
     pub request_count: f64,
-    /// The revision was idle: reports stop, and its next request triggers a poke.
+    /// Whether the revision was idle. Its reports then stop until its next request.
     pub drop: bool,
 }
 
@@ -92,6 +95,7 @@ pub struct Timeline {
     /// The end of the app's busy lease.
     busy_until: Option<Moment>,
     all: Counter,
+    /// The part of `all` that came through an activator.
     proxied: Counter,
 }
 
@@ -101,8 +105,8 @@ struct Counter {
     in_flight: u32,
     /// Arrivals since the previous report.
     arrived: u64,
-    /// The time that all requests have spent in flight since the previous report. It has 128 bits because a report may
-    /// be hours late.
+    /// The time that all requests have spent in flight since the previous report. The sum has 128 bits because a
+    /// report may be hours late.
     request_nanos: u128,
 }
 
@@ -249,7 +253,8 @@ impl Meter {
         Meter::default()
     }
 
-    /// Counts an arriving request. Returns true if the autoscaler must be poked.
+    /// Counts an arriving request. Returns true if the revision was idle. The request then counts as announced, and the
+    /// caller must poke the autoscaler with [`MeterReport::ANNOUNCEMENT`].
     #[must_use = "true means that the autoscaler must be poked now"]
     pub fn enter(&mut self, now: Moment) -> bool {
         let was_idle = self.tracked.is_none();
@@ -277,8 +282,8 @@ impl Meter {
         self.tracked.as_ref().map_or(0, |tracked| tracked.timeline.in_progress())
     }
 
-    /// Returns an early report of the requests in flight that have not been announced since the last tick, or `None` if
-    /// there are no such requests.
+    /// Returns an early report of the requests in flight that have not been announced since the last tick, and marks
+    /// them as announced. Returns `None` if there are no such requests.
     pub fn announce(&mut self, now: Moment) -> Option<MeterReport> {
         self.announce_beyond(0.0, now)
     }
@@ -288,16 +293,16 @@ impl Meter {
     pub fn announce_beyond(&mut self, reported: f64, now: Moment) -> Option<MeterReport> {
         let tracked = self.tracked.as_mut()?;
         tracked.timeline.advance(now);
-        let in_flight = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
+        let unreported = tracked.timeline.in_progress().saturating_sub(reported.round() as u32);
         let arrived = tracked.timeline.all.arrived;
-        let before = tracked.announced;
-        if in_flight <= before.in_flight {
+        let already_announced = tracked.announced;
+        if unreported <= already_announced.in_flight {
             return None;
         }
-        tracked.announced = Announced { in_flight, arrived };
+        tracked.announced = Announced { in_flight: unreported, arrived };
         Some(MeterReport {
-            average_concurrency: f64::from(in_flight - before.in_flight),
-            request_count: arrived.saturating_sub(before.arrived) as f64,
+            average_concurrency: f64::from(unreported - already_announced.in_flight),
+            request_count: arrived.saturating_sub(already_announced.arrived) as f64,
             drop: false,
         })
     }

@@ -10,14 +10,16 @@ use crate::load::collect::Collection;
 use model::moment::Moment;
 use std::time::Duration;
 
-/// How long after its last report a reporter is late. Reports come once a second.
+/// How long after its last report a reporter is late: the report interval of 1 s, plus 0.5 s of delay.
 const LATE_AFTER: Duration = Duration::from_millis(1500);
 /// How long a late reporter's last report is carried forward: Knative's default stable window.
 pub const COUNTS_ON: Duration = Duration::from_secs(60);
 
 /// What [`Reporters::fill`] does with one reporter.
 enum Action {
+    /// The reporter stays, and needs no estimate.
     Keep,
+    /// The reporter stays, and its last report stands in for the missing reports.
     FillIn,
     Remove,
 }
@@ -56,7 +58,8 @@ impl Reporter {
         if silent_for < LATE_AFTER {
             return Action::Keep;
         }
-        if silent_for <= COUNTS_ON {
+        let may_carry_forward = silent_for <= COUNTS_ON;
+        if may_carry_forward {
             if is_scraped(&self.name) {
                 return Action::Keep;
             }
@@ -65,7 +68,8 @@ impl Reporter {
                 return Action::FillIn;
             }
         }
-        // Removing a pod that still pushes would cause it to be scraped.
+        // A pod can be pushing although none of its reports is recorded, for example because they are invalid.
+        // Removing such a pod would cause it to be scraped.
         if self.last_push.is_recent(now) { Action::Keep } else { Action::Remove }
     }
 

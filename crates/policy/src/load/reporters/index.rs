@@ -6,7 +6,8 @@ use super::Reporters;
 use super::reporter::Reporter;
 use model::world::PodName;
 
-/// The number of reporters above which the map is built. It is dropped again at half this number.
+/// The number of reporters above which the map is built. The map is dropped only at half this number, so that
+/// a list near the threshold does not rebuild it again and again.
 const INDEX_THRESHOLD: usize = 16;
 
 impl Reporters {
@@ -61,7 +62,7 @@ impl Reporters {
         removed
     }
 
-    /// Frees the list's spare capacity if most of it is unused.
+    /// Frees the list's spare capacity if the list is empty, or is large and less than a quarter full.
     pub(super) fn shrink_list(&mut self) {
         if self.list.is_empty() {
             self.list = Vec::new();

@@ -3,6 +3,8 @@
 //! For each report, the caller finds the sender with [`Reporters::hear`] and then calls
 //! [`Reporters::record`]. That adds the load to the revision's windows, and keeps it as the sender's
 //! last report. [`Reporters::fill`] uses the last reports to estimate the load of late reporters.
+//!
+//! A pod that sends its reports unasked is said to *push*. The other pods are scraped.
 
 mod fill;
 mod index;
@@ -25,8 +27,8 @@ use reporter::{Adjustments, LastPush, Reporter};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-/// The most reporters tracked per revision. Beyond it only known pods are added, although every
-/// report still counts as load.
+/// The most reporters tracked per revision. Beyond this number, a new sender is tracked only if it is in the revision's
+/// pod list. The report of an untracked sender still counts as load.
 const REPORTERS_MAX: usize = 20_000;
 /// The most removed pods that are remembered.
 const REMOVED_MAX: usize = 64;
@@ -58,6 +60,7 @@ struct RemovedPod {
 pub struct Heard {
     /// The sender's index in the list; `None` if it is not tracked.
     index: Option<usize>,
+    /// Whether the sender is a pod that has recently left the revision.
     is_removed: bool,
     /// Whether the sender is a pod that begins to push with this report. Such a pod may also have been scraped.
     pub begins: bool,
@@ -74,8 +77,8 @@ impl Reporters {
     /// Finds the sender of a report that arrived at `now`, and records the push if the sender is a pod.
     ///
     /// `hint` is the sender's previous index, if known. For a new sender, `find_pod` returns the
-    /// name from the revision's pod list. A pod that is not listed yet is recognised when a later
-    /// pod list arrives.
+    /// name from the revision's pod list, and a listed pod is tracked from now on. An unlisted sender
+    /// is left for [`Reporters::record`] to track, and counts as an activator until a pod list names it.
     pub fn hear(
         &mut self,
         name: &PodName,
@@ -114,8 +117,13 @@ impl Reporters {
         load.record(at, stat)?;
         let index = match sender.index {
             Some(index) => index,
-            None if sender.is_removed || self.list.len() >= REPORTERS_MAX => return Ok(()),
-            None => self.insert(Reporter::new(&stat.pod_name)),
+            None => {
+                if sender.is_removed || self.list.len() >= REPORTERS_MAX {
+                    // The load counts, but the sender is not tracked.
+                    return Ok(());
+                }
+                self.insert(Reporter::new(&stat.pod_name))
+            }
         };
         let reporter = &mut self.list[index];
         if urgent {
@@ -135,6 +143,7 @@ impl Reporters {
             return;
         }
         let current_names: HashSet<&str> = current.iter().map(|pod| &*pod.name).collect();
+        // A pod that is listed again no longer counts as removed.
         self.removed.retain(|pod| !current_names.contains(&*pod.name));
         for pod in before.iter().filter(|pod| !current_names.contains(&*pod.name)) {
             self.remove_pod(&pod.name, now);
@@ -164,7 +173,8 @@ impl Reporters {
         self.get(sender).map(|reporter| &reporter.name)
     }
 
-    /// Returns the requests in flight, including held requests, according to each reporter's last report.
+    /// Returns the requests in flight, including held requests, according to each reporter's last report. The sum is
+    /// over `concurrency`, because a pod's `in_flight` repeats requests that an activator also reports.
     pub fn in_flight(&self) -> f64 {
         self.list.iter().map(|reporter| reporter.concurrency).sum::<f64>().max(0.0)
     }
@@ -187,13 +197,13 @@ impl Reporters {
 
     /// Returns the approximate heap usage, without the shared names.
     pub fn heap_bytes(&self) -> usize {
-        let list = self.list.capacity() * size_of::<Reporter>();
-        let adjusted = self.list.iter().filter(|reporter| reporter.adjustments.is_some()).count();
-        let removed = self.removed.capacity() * size_of::<RemovedPod>();
+        let list_bytes = self.list.capacity() * size_of::<Reporter>();
+        let adjustments = self.list.iter().filter(|reporter| reporter.adjustments.is_some()).count();
+        let removed_bytes = self.removed.capacity() * size_of::<RemovedPod>();
         // A hash table has one control byte per bucket and is at most 7/8 full.
         let entries = self.by_name.as_ref().map_or(0, HashMap::capacity);
-        let by_name = entries * (size_of::<(PodName, usize)>() + 1) * 8 / 7;
-        list + adjusted * size_of::<Adjustments>() + by_name + removed
+        let map_bytes = entries * (size_of::<(PodName, usize)>() + 1) * 8 / 7;
+        list_bytes + adjustments * size_of::<Adjustments>() + map_bytes + removed_bytes
     }
 
     fn get(&self, sender: &Heard) -> Option<&Reporter> {

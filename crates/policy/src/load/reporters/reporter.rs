@@ -1,4 +1,4 @@
-//! The state of one pod or activator: its last report, and when it last pushed.
+//! The state of one pod or activator: its last report, and when it last pushed (sent a report unasked).
 
 use model::moment::Moment;
 use model::stat::Stat;
@@ -18,11 +18,11 @@ pub(super) struct Reporter {
     pub(super) name: PodName,
     /// The time of the last report; `Moment::MIN` before the first.
     pub(super) reported_at: Moment,
-    /// Requests in flight, without those that an activator proxied.
+    /// Requests in flight, without those that an activator proxied. This is the reporter's part of the revision's load.
     pub(super) concurrency: f64,
     /// Requests per second, without those that an activator proxied.
     pub(super) rps: f64,
-    /// All requests in flight, including proxied requests.
+    /// All requests in flight, including proxied requests. This tells how busy a pod is.
     pub(super) in_flight: f64,
     pub(super) last_push: LastPush,
     /// Boxed to fit the cache line, because few reporters have adjustments.
@@ -36,8 +36,8 @@ pub(super) struct Adjustments {
     pub(super) estimate: Option<Estimate>,
 }
 
-/// The requests announced since the last regular report. The next regular report omits them, so it
-/// may show no load while they are in flight.
+/// The requests that urgent reports have announced since the last regular report. The next regular
+/// report omits these requests, and so may show no load while they are still in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Announced {
     pub(super) concurrency: f64,
@@ -69,6 +69,7 @@ impl Reporter {
 
     /// Records an urgent report, which announces requests ahead of the next regular report.
     pub(super) fn record_announcement(&mut self, at: Moment, stat: &Stat) {
+        // A new reporter would otherwise count as silent since `Moment::MIN`, and be removed.
         if self.reported_at == Moment::MIN {
             self.reported_at = at;
         }
@@ -90,7 +91,7 @@ impl Reporter {
         let mut announced = Announced::default();
         if let Some(adjustments) = &mut self.adjustments {
             announced = std::mem::take(&mut adjustments.announced);
-            // The estimate is needed until the reports have caught up with it.
+            // Each late report retracts the estimate for its second, so the estimate stays until the last of them.
             if adjustments.estimate.is_some_and(|estimate| at.unix_seconds() >= estimate.last_second) {
                 adjustments.estimate = None;
             }

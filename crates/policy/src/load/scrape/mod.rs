@@ -4,8 +4,9 @@
 //! the results, and takes the [`Outcome`]. The algorithm is Knative's, except that with
 //! [`Compat::Better`] one failing pod does not void the round.
 //!
-//! [`way`] selects direct scraping (`pods`) or scraping through a mesh (`service`). Pods that push
-//! their stats are tracked by [`crate::load::reporters`].
+//! Pods are scraped at their own addresses (`pods`), or through their Service if a mesh prevents
+//! that (`service`); [`way`] chooses between the two. Pods that *push*, which means that they send
+//! their stats unasked, are tracked by [`crate::load::reporters`] instead.
 
 pub mod news;
 mod pods;
@@ -177,6 +178,7 @@ impl Scrape {
         match (&mut self.stage, target) {
             (Stage::Pods(pods), Ask::Pod(index)) => {
                 pods.record(index, result);
+                // Whether to fall back depends only on the failures, so knowledge of the pods is left out.
                 if pods.is_over()
                     && let Err(error) = pods.conclude(self.compat, &Nothing).stat
                     && self.way.falls_back_after(error)
@@ -205,6 +207,7 @@ impl Scrape {
             Stage::Pods(pods) => pods.conclude(self.compat, known),
             Stage::Service(service) => {
                 let outcome = service.conclude();
+                // `self.way` is a copy from the start of the round, so it tells whether the round began with the pods.
                 let fell_back = self.way.asks_pods();
                 if fell_back && outcome.is_recorded() {
                     way.mark_unaddressable();

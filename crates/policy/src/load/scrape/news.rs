@@ -21,12 +21,15 @@ pub struct News {
 
 impl News {
     /// Records a round's error, or `None` for a success. Returns true if the result differs from the last one, and so
-    /// should be logged. In strict mode, every result differs from a wrapped error.
+    /// should be logged. Strict mode follows Knative, and logs whatever comes after a wrapped error.
     pub fn note(&mut self, current: Option<Told>, compat: Compat) -> bool {
         let has_changed = match (self.last, current) {
             (None, None) => false,
             (None, Some(_)) | (Some(_), None) => true,
-            (Some(last), Some(current)) => last.error != current.error || (compat == Compat::Strict && last.wrapped),
+            (Some(last), Some(current)) => {
+                let always_differs = compat == Compat::Strict && last.wrapped;
+                last.error != current.error || always_differs
+            }
         };
         if has_changed {
             self.last = current;

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(super) struct PodSample {
     /// All candidates, in the order in which they are scraped.
     order: Vec<usize>,
-    /// How many pods of `order` have been handed out as targets.
+    /// How many scrapes have started. Their targets are the first pods of `order`.
     started: usize,
     in_flight: usize,
     /// How many responses complete the sample.
@@ -33,8 +33,8 @@ impl PodSample {
         let size = sample_size(pods.len() as f64) as usize;
         let (mut old, mut young): (Vec<usize>, Vec<usize>) =
             (0..pods.len()).partition(|&pod| now.since(pods[pod].since) >= stable_window);
-        // Old pods are scraped first. If there are too few, the sample takes them all, so only the choice among the
-        // young pods needs to be random.
+        // Pods older than the stable window are scraped first. Only the group in which the sample ends needs a random
+        // order: the young pods if the sample takes all old pods, and otherwise the old pods.
         if old.len() < size {
             shuffle(&mut young, draw);
         } else {
@@ -137,6 +137,7 @@ fn direct_concurrency(stat: &Stat) -> f64 {
     stat.average_concurrency - stat.average_proxied_concurrency
 }
 
+/// Applies a Fisher-Yates shuffle. `draw(n)` returns a random number below `n`.
 fn shuffle(pods: &mut [usize], draw: &mut dyn FnMut(usize) -> usize) {
     for last in (1..pods.len()).rev() {
         pods.swap(last, draw(last + 1).min(last));

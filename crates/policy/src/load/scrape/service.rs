@@ -1,8 +1,9 @@
 //! Scrapes through the Service address until enough distinct pods have responded.
 //!
 //! The Service chooses the pod for each scrape, so a scrape may reach a pod that has already responded.
-//! Each slot of the sample is therefore retried until it reaches a new pod that is older than the
-//! stable window. The stats of younger pods are kept in reserve, in case old pods are too few.
+//! The sample has one *slot* for each stat that it needs. A slot is retried until it reaches a pod
+//! that has not responded yet and is *old*, which means older than the stable window. The stats of
+//! *young* pods are kept in reserve, in case old pods are too few.
 
 use super::{Missed, Outcome, PodStat, ScrapeError, Sum};
 use crate::load::collect::sample_size;
@@ -74,8 +75,13 @@ impl ServiceSample {
         let can_retry = slot.attempts < ATTEMPTS_MAX;
         let state = match result {
             Ok(response) => self.add_response(response, can_retry),
-            Err(_) if can_retry => SlotState::Open,
-            Err(_) => SlotState::Failed(ScrapeError::Other),
+            Err(_) => {
+                if can_retry {
+                    SlotState::Open
+                } else {
+                    SlotState::Failed(ScrapeError::Other)
+                }
+            }
         };
         self.slots[index].state = state;
     }
@@ -95,6 +101,7 @@ impl ServiceSample {
             return SlotState::Done;
         }
         self.young_stats.push(response.stat);
+        // A slot that runs out of attempts has not failed, because the reserve now holds a stat for it.
         if can_retry { SlotState::Open } else { SlotState::Done }
     }
 
@@ -113,6 +120,7 @@ impl ServiceSample {
         if self.population == 0 {
             return Ok(None);
         }
+        // A slot that only met repeated pods is not fatal here, because the reserve may still fill the sample.
         if self.slots.iter().any(|slot| slot.state == SlotState::Failed(ScrapeError::Other)) {
             return Err(ScrapeError::Other);
         }

@@ -16,7 +16,7 @@ pub struct DelayWindow {
     /// The candidates for the maximum, oldest first.
     candidates: VecDeque<Candidate>,
     /// The number of buckets in the span.
-    length: i64,
+    span_buckets: i64,
     /// The duration of one bucket.
     granularity: Duration,
 }
@@ -32,7 +32,7 @@ impl DelayWindow {
     /// Creates an empty window over `span`. `granularity` is truncated to whole seconds, and is at least one second.
     pub fn new(span: Duration, granularity: Duration) -> DelayWindow {
         let granularity = Duration::from_secs(granularity.as_secs().max(1));
-        DelayWindow { candidates: VecDeque::new(), length: bucket_count(span, granularity), granularity }
+        DelayWindow { candidates: VecDeque::new(), span_buckets: bucket_count(span, granularity), granularity }
     }
 
     /// Records `value` and returns the window's maximum.
@@ -51,7 +51,7 @@ impl DelayWindow {
 
     /// Changes the span, and keeps the recorded values.
     pub fn resize(&mut self, span: Duration) {
-        self.length = bucket_count(span, self.granularity);
+        self.span_buckets = bucket_count(span, self.granularity);
     }
 
     /// Returns the bucket and the value of each candidate for the maximum, oldest first.
@@ -80,7 +80,7 @@ impl DelayWindow {
         self.candidates.capacity() * size_of::<Candidate>()
     }
 
-    /// Adds a candidate, and returns the bucket in which it counts.
+    /// Adds a value, and removes the candidates that it displaces. Returns the bucket in which the value counts.
     fn push(&mut self, bucket: i64, value: i32) -> i64 {
         // If time goes back, the value joins the newest bucket, which keeps the candidates sorted.
         let bucket = self.candidates.back().map_or(bucket, |newest| newest.bucket.max(bucket));
@@ -100,7 +100,7 @@ impl DelayWindow {
     }
 
     fn has_expired(&self, candidate: &Candidate, current_bucket: i64) -> bool {
-        current_bucket.saturating_sub(candidate.bucket) >= self.length
+        current_bucket.saturating_sub(candidate.bucket) >= self.span_buckets
     }
 }
 

@@ -30,14 +30,15 @@ pub struct Window {
     buckets: Vec<f64>,
     /// The number of buckets when allocated.
     length: usize,
-    /// Seconds in one bucket.
-    granularity: i64,
-    /// Nanoseconds in the window.
-    span: i64,
-    /// The index of the earliest written bucket that counts; `None` if there is none, or it is unknown.
-    first: Option<i64>,
+    /// The duration of one bucket.
+    bucket_seconds: i64,
+    /// The duration of the window.
+    span_nanos: i64,
+    /// The index of the bucket at which the current run of writes began, which may have left the window since. `None`
+    /// if it is unknown, or there was no write.
+    first_written: Option<i64>,
     /// The index of the latest written bucket; `None` before the first write.
-    last: Option<i64>,
+    last_written: Option<i64>,
     total: f64,
     aggregation: Aggregation,
 }
@@ -63,32 +64,43 @@ impl Window {
 
     /// Creates an empty window whose buckets are `seconds` long, and at least one second.
     pub fn with_granularity(span: Duration, seconds: u32, aggregation: Aggregation) -> Window {
-        let granularity = i64::from(seconds.max(1));
-        let (length, span) = layout(span, granularity);
-        Window { buckets: Vec::new(), length, granularity, span, first: None, last: None, total: 0.0, aggregation }
+        let bucket_seconds = i64::from(seconds.max(1));
+        let (length, span_nanos) = layout(span, bucket_seconds);
+        Window {
+            buckets: Vec::new(),
+            length,
+            bucket_seconds,
+            span_nanos,
+            first_written: None,
+            last_written: None,
+            total: 0.0,
+            aggregation,
+        }
     }
 
     /// Exports the state for [`Window::restore`].
     pub fn save(&self) -> SavedWindow {
-        let last = self.last.unwrap_or_default();
-        let oldest_first = (0..as_index(self.buckets.len())).rev().map(|age| self.bucket(last - age));
+        let last = self.last_written.unwrap_or_default();
+        let oldest_first = (0..to_i64(self.buckets.len())).rev().map(|age| self.bucket(last - age));
         let buckets = oldest_first.skip_while(|&value| is_positive_zero(value)).collect();
-        SavedWindow { first: self.first, last: self.last, total: self.total, buckets }
+        SavedWindow { first: self.first_written, last: self.last_written, total: self.total, buckets }
     }
 
-    /// Restores saved state into a window of length `span`, dropping buckets that do not fit.
+    /// Restores saved state into a window over `span`, dropping buckets that do not fit.
     pub fn restore(span: Duration, aggregation: Aggregation, saved: &SavedWindow) -> Window {
         let mut window = Window::new(span, aggregation);
-        window.first = saved.first.min(saved.last);
-        window.last = saved.last;
+        // The first write cannot be after the last. If either is `None`, so is the minimum.
+        window.first_written = saved.first.min(saved.last);
+        window.last_written = saved.last;
         window.total = saved.total;
         let Some(last) = saved.last else { return window };
+        // A window of only zeros needs no ring.
         if saved.buckets.is_empty() && is_positive_zero(saved.total) {
             return window;
         }
         window.buckets = vec![0.0; window.length];
         for (age, value) in saved.buckets.iter().rev().take(window.length).enumerate() {
-            let slot = window.slot(last.saturating_sub(as_index(age)));
+            let slot = window.slot(last.saturating_sub(to_i64(age)));
             window.buckets[slot] = *value;
         }
         window
@@ -100,12 +112,12 @@ impl Window {
 
     /// Adds `value` to the bucket of `at`. Drops the value if `at` is a whole window before the latest write.
     pub fn record(&mut self, at: Moment, value: f64) {
-        self.record_all(self.index(at), [value]);
+        self.record_all(self.index_at(at), [value]);
     }
 
     /// Adds values to the bucket `index`, one after the other.
     pub(crate) fn record_all(&mut self, index: i64, values: impl IntoIterator<Item = f64>) {
-        if self.last != Some(index) {
+        if self.last_written != Some(index) {
             if self.is_too_old(index) {
                 return;
             }
@@ -144,33 +156,33 @@ impl Window {
     /// between writes therefore count as zero, but silence since the last write does not.
     pub fn average(&self, now: Moment) -> f64 {
         match self.aggregation {
-            Aggregation::Linear => self.flat_average(self.index(now)),
-            Aggregation::WeightedExponential => self.weighted_average(self.index(now)),
+            Aggregation::Linear => self.flat_average(self.index_at(now)),
+            Aggregation::WeightedExponential => self.weighted_average(self.index_at(now)),
         }
     }
 
     /// Returns the value of the Unix second `index`. Returns `None` outside the recorded range, or if buckets are
     /// longer than a second.
     pub fn second(&self, index: i64) -> Option<f64> {
-        let first = self.first?;
-        let last = self.last?;
-        if self.granularity != 1 || !(first..=last).contains(&index) {
+        let first = self.first_written?;
+        let last = self.last_written?;
+        if self.bucket_seconds != 1 || !(first..=last).contains(&index) {
             return None;
         }
-        let is_in_ring = last - index < as_index(self.buckets.len());
+        let is_in_ring = last - index < to_i64(self.buckets.len());
         is_in_ring.then(|| self.buckets[self.slot(index)])
     }
 
     /// Returns the value of each second up to `now`, oldest first; `None` where unknown.
     pub fn seconds(&self, now: Moment) -> Vec<Option<f64>> {
-        let newest = self.index(now);
-        (newest - as_index(self.length) + 1..=newest).map(|index| self.second(index)).collect()
+        let newest = self.index_at(now);
+        (newest - to_i64(self.length) + 1..=newest).map(|index| self.second(index)).collect()
     }
 
     /// Returns whether nothing was recorded for longer than the window.
     pub fn is_empty(&self, now: Moment) -> bool {
-        match self.last {
-            Some(last) => self.nanos_between(last, self.index(now)) > self.span,
+        match self.last_written {
+            Some(last) => self.nanos_between(last, self.index_at(now)) > self.span_nanos,
             None => true,
         }
     }
@@ -180,50 +192,50 @@ impl Window {
     /// Knative then averages over the whole old length, even if less was recorded, so the average of a
     /// young window drops. [`Compat::Better`] averages only over the recorded buckets that were kept.
     pub fn resize(&mut self, span: Duration, now: Moment, compat: Compat) {
-        let (length, span) = layout(span, self.granularity);
-        if span == self.span {
+        let (length, span_nanos) = layout(span, self.bucket_seconds);
+        if span_nanos == self.span_nanos {
             return;
         }
-        let last = if self.is_empty(now) { None } else { self.last };
+        let last = if self.is_empty(now) { None } else { self.last_written };
         let old_buckets = std::mem::take(&mut self.buckets);
         let old_length = std::mem::replace(&mut self.length, length);
         self.total = 0.0;
-        self.span = span;
+        self.span_nanos = span_nanos;
         let Some(last) = last else {
-            self.first = None;
+            self.first_written = None;
             return;
         };
-        let kept = as_index(length.min(old_length));
+        let kept = to_i64(length.min(old_length));
         if !old_buckets.is_empty() {
             self.buckets = vec![0.0; length];
             for age in 0..kept {
-                let value = old_buckets[wrap(last - age, old_length)];
-                self.buckets[wrap(last - age, length)] = value;
+                let value = old_buckets[slot_in_ring(last - age, old_length)];
+                self.buckets[slot_in_ring(last - age, length)] = value;
                 self.total += value;
             }
         }
-        self.first = Some(match compat {
-            Compat::Strict => last - (as_index(old_length) - 1),
-            Compat::Better => self.first.unwrap_or(last).max(last - (kept - 1)),
+        self.first_written = Some(match compat {
+            Compat::Strict => last - (to_i64(old_length) - 1),
+            Compat::Better => self.first_written.unwrap_or(last).max(last - (kept - 1)),
         });
     }
 
     /// Returns whether the bucket `index` is at least a whole window before the latest write.
     fn is_too_old(&self, index: i64) -> bool {
-        self.last.is_some_and(|last| index < last && self.nanos_between(index, last) >= self.span)
+        self.last_written.is_some_and(|last| index < last && self.nanos_between(index, last) >= self.span_nanos)
     }
 
     /// Extends the written range to include the bucket `index`, and clears the buckets that leave the window.
     fn extend_to(&mut self, index: i64) {
-        let Some(last) = self.last else {
+        let Some(last) = self.last_written else {
             self.restart(index);
             return;
         };
-        self.first = Some(self.first.map_or(index, |first| first.min(index)));
+        self.first_written = Some(self.first_written.map_or(index, |first| first.min(index)));
         if index <= last {
             return;
         }
-        if self.nanos_between(last, index) >= self.span {
+        if self.nanos_between(last, index) >= self.span_nanos {
             self.restart(index);
             return;
         }
@@ -234,30 +246,30 @@ impl Window {
                 *expired = 0.0;
             }
         }
-        self.last = Some(index);
+        self.last_written = Some(index);
     }
 
     /// Clears the window, and starts it again at the bucket `index`.
     fn restart(&mut self, index: i64) {
         self.buckets.fill(0.0);
         self.total = 0.0;
-        self.first = Some(index);
-        self.last = Some(index);
+        self.first_written = Some(index);
+        self.last_written = Some(index);
     }
 
     fn flat_average(&self, now_index: i64) -> f64 {
-        let Some(last) = self.last else { return 0.0 };
-        if self.nanos_between(last, now_index) >= self.span {
+        let Some(last) = self.last_written else { return 0.0 };
+        if self.nanos_between(last, now_index) >= self.span_nanos {
             return 0.0;
         }
-        let length = as_index(self.length);
+        let length = to_i64(self.length);
         let silent_buckets = (now_index - last).max(0);
-        // The slots of the buckets since the last write still hold values that have left the window.
+        // Only writes advance the ring, so the slots of the silent buckets still hold values that have left the window.
         let mut sum = self.total;
         for index in last + 1..=last + silent_buckets {
             sum -= self.bucket(index);
         }
-        let recorded_buckets = self.first.map_or(length, |first| last - first + 1);
+        let recorded_buckets = self.first_written.map_or(length, |first| last - first + 1);
         let divisor = recorded_buckets.min(length - silent_buckets);
         debug_assert!(divisor > 0, "a window with a write has at least one bucket");
         round6(sum / divisor as f64)
@@ -265,27 +277,27 @@ impl Window {
 
     /// Returns an average in which the weight of a bucket decays exponentially with its age.
     fn weighted_average(&self, now_index: i64) -> f64 {
-        let Some(last) = self.last else { return 0.0 };
-        if self.nanos_between(last, now_index) > self.span {
+        let Some(last) = self.last_written else { return 0.0 };
+        if self.nanos_between(last, now_index) > self.span_nanos {
             return 0.0;
         }
         let silent_buckets = (now_index - last).max(0);
         let coefficient = weighted_coefficient(self.length);
         let mut weight = coefficient * decay(coefficient, silent_buckets);
         let mut sum = 0.0;
-        for age in 0..as_index(self.length) - silent_buckets {
+        for age in 0..to_i64(self.length) - silent_buckets {
             sum += self.bucket(last - age) * weight;
             weight *= 1.0 - coefficient;
         }
         sum
     }
 
-    fn index(&self, at: Moment) -> i64 {
-        at.unix_seconds().div_euclid(self.granularity)
+    fn index_at(&self, at: Moment) -> i64 {
+        at.unix_seconds().div_euclid(self.bucket_seconds)
     }
 
     fn slot(&self, index: i64) -> usize {
-        wrap(index, self.length)
+        slot_in_ring(index, self.length)
     }
 
     fn bucket(&self, index: i64) -> f64 {
@@ -294,12 +306,12 @@ impl Window {
 
     /// Returns the time from one bucket to another, which is negative if `to` is earlier.
     fn nanos_between(&self, from: i64, to: i64) -> i64 {
-        (to - from).saturating_mul(self.granularity).saturating_mul(NANOS_PER_SECOND)
+        (to - from).saturating_mul(self.bucket_seconds).saturating_mul(NANOS_PER_SECOND)
     }
 }
 
 /// Returns the weight of the newest bucket in a window of `buckets` buckets. The weight is chosen so that all weights
-/// sum to 99.99 %, but is at least 0.2.
+/// sum to 99.99 %, but is at least 0.2. Both numbers are Knative's.
 pub fn weighted_coefficient(buckets: usize) -> f64 {
     const WEIGHT_OUTSIDE_WINDOW: f64 = 1.0 - 0.9999;
     (1.0 - WEIGHT_OUTSIDE_WINDOW.powf(1.0 / buckets as f64)).max(0.2)
@@ -311,23 +323,23 @@ pub fn decay(coefficient: f64, buckets: i64) -> f64 {
 }
 
 /// Returns the number of buckets in a window over `span`, and the span in nanoseconds. Both are capped.
-fn layout(span: Duration, granularity: i64) -> (usize, i64) {
-    let bucket_nanos = granularity.saturating_mul(NANOS_PER_SECOND);
-    let span = i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
-    let span = span.clamp(1, bucket_nanos.saturating_mul(BUCKETS_MAX));
-    let rounded_up = span / bucket_nanos + i64::from(span % bucket_nanos != 0);
-    (usize::try_from(rounded_up.max(1)).unwrap_or(1), span)
+fn layout(span: Duration, bucket_seconds: i64) -> (usize, i64) {
+    let bucket_nanos = bucket_seconds.saturating_mul(NANOS_PER_SECOND);
+    let span_nanos = i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
+    let span_nanos = span_nanos.clamp(1, bucket_nanos.saturating_mul(BUCKETS_MAX));
+    let rounded_up = span_nanos / bucket_nanos + i64::from(span_nanos % bucket_nanos != 0);
+    (usize::try_from(rounded_up.max(1)).unwrap_or(1), span_nanos)
 }
 
-fn wrap(index: i64, length: usize) -> usize {
-    index.rem_euclid(as_index(length)) as usize
+fn slot_in_ring(index: i64, length: usize) -> usize {
+    index.rem_euclid(to_i64(length)) as usize
 }
 
-fn as_index(length: usize) -> i64 {
+fn to_i64(length: usize) -> i64 {
     i64::try_from(length).unwrap_or(i64::MAX)
 }
 
-/// Tells `0.0` from `-0.0`, which a bit-identical restore must keep.
+/// Returns true for `0.0` but not for `-0.0`, because a bit-identical restore must keep the sign.
 fn is_positive_zero(number: f64) -> bool {
     number.to_bits() == 0
 }
