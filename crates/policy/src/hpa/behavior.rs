@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+/// The longest stabilisation window that the Kubernetes API accepts.
 const WINDOW_MAX: Duration = Duration::from_secs(3600);
+/// The longest policy period that the Kubernetes API accepts.
 const PERIOD_MAX: Duration = Duration::from_secs(1800);
+
+// Kubernetes' default policies.
 const DEFAULT_PERIOD: Duration = Duration::from_secs(15);
 
 const ALL_PODS: Policy = Policy { kind: PolicyKind::Percent, value: 100, period: DEFAULT_PERIOD };
@@ -23,7 +27,7 @@ pub struct Rules {
     pub stabilization_window: Option<Duration>,
     /// `selectPolicy`.
     pub select: Select,
-    /// `policies`; empty for the direction's defaults.
+    /// `policies`. If the list is empty, the default policies for the direction apply.
     pub policies: Vec<Policy>,
     /// `tolerance`. The default is the controller's setting.
     pub tolerance: Option<f64>,

@@ -1,4 +1,7 @@
 //! One sync of the controller, and the state that it keeps between syncs.
+//!
+//! A *sync* reads the workload's pod count, computes a new count from the metrics, and writes that
+//! count if it differs. The steps, the conditions and the events reproduce Kubernetes' HPA controller.
 
 use super::Settings;
 use super::behavior::Behavior;
@@ -27,7 +30,7 @@ pub struct Spec<'a> {
 /// The workload's scale subresource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// The number of pods ordered (`spec.replicas`), which the controller takes as the current count.
+    /// The number of pods that the workload is set to have (`spec.replicas`). The controller calls this `current`.
     pub replicas: i32,
     /// The number of pods that exist (`status.replicas`).
     pub status_replicas: i32,
@@ -36,7 +39,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// Returns the scale of a workload whose `replicas` ordered pods all exist.
+    /// Returns the scale of a workload that is set to `replicas` pods, and has that many.
     pub const fn of(replicas: i32) -> Scale {
         Scale { replicas, status_replicas: replicas, selector: Selector::Valid }
     }
@@ -90,7 +93,7 @@ pub struct Recommendation {
     pub stabilized: i32,
     /// The count after the limits.
     pub limited: i32,
-    /// The limit that acted, or [`Reason::DesiredWithinRange`].
+    /// The limit that changed the count, or [`Reason::DesiredWithinRange`] if none did.
     pub limit: Reason,
 }
 
@@ -103,7 +106,7 @@ pub struct Synced {
     pub proposals: Vec<Result<Proposal, MetricError>>,
     /// How the metrics led to a count, if they did.
     pub recommendation: Option<Recommendation>,
-    /// What happened, in order.
+    /// The Kubernetes events to publish, in order.
     pub events: Vec<Event>,
     /// The failure, if any. A failed metric sets this even if the other metrics changed the count.
     pub error: Option<SyncError>,
@@ -114,7 +117,7 @@ pub struct Synced {
 pub struct Controller {
     /// Recent proposals.
     pub recommendations: Recommendations,
-    /// Recent changes of the count.
+    /// Recent changes of the count, for the rate limits. These are not the Kubernetes events of [`Synced::events`].
     pub events: ScaleEvents,
     /// The status after the last sync.
     pub status: Status,
@@ -164,7 +167,7 @@ impl Pass<'_> {
             self.controller.status.conditions.retain(|condition| condition.kind != ScaledToZero);
         }
         self.controller.recommendations.begin(current, self.now);
-        if let Some(desired) = self.desired(scale) {
+        if let Some(desired) = self.decide(scale) {
             if desired == current {
                 self.controller.status.desired = current;
             } else {
@@ -174,8 +177,9 @@ impl Pass<'_> {
         self.controller.status.set_measurements(current, &self.synced.proposals);
     }
 
-    /// Returns the count that the workload should have, or `None` if the metrics give no count.
-    fn desired(&mut self, scale: &Scale) -> Option<i32> {
+    /// Returns the count that the workload should have, or `None` if the metrics give no count. Each step on the way
+    /// updates its condition in the status.
+    fn decide(&mut self, scale: &Scale) -> Option<i32> {
         let Spec { min, max, .. } = *self.spec;
         let current = scale.replicas;
         if current == 0 {
@@ -183,8 +187,11 @@ impl Pass<'_> {
                 self.set_condition(ScalingActive, false, Reason::ScalingDisabled);
                 return Some(0);
             }
-            return Some(self.recommend(scale)?.max(min));
+            let recommended = self.recommend(scale)?;
+            // A `behavior` can keep the count at zero even though `min` is higher.
+            return Some(recommended.max(min));
         }
+        // A count outside the bounds is corrected at once, without reading the metrics.
         if current > max {
             return Some(max);
         }
@@ -199,6 +206,7 @@ impl Pass<'_> {
     fn may_leave_zero(&self) -> bool {
         let condition = self.controller.status.condition(ScaledToZero);
         let zeroed_by_controller = condition.is_some_and(|condition| condition.status);
+        // Per-pod metrics have no value at zero, so only the minimum or a workload-wide metric can demand pods.
         let can_demand_pods = self.spec.min > 0 || self.has_workload_wide_metric();
         self.settings.scale_to_zero && zeroed_by_controller && can_demand_pods
     }
@@ -210,18 +218,19 @@ impl Pass<'_> {
     /// Returns the metrics' highest proposal, after stabilisation and limits.
     fn recommend(&mut self, scale: &Scale) -> Option<i32> {
         let Some((metric, proposed)) = self.read_metrics(scale) else {
-            self.warn(Reason::FailedComputeMetricsReplicas, "the metrics give no count".to_owned());
+            self.record_failure(Reason::FailedComputeMetricsReplicas, "the metrics give no count".to_owned());
             return None;
         };
         let proposed = proposed.max(0);
         let stabilized = self.stabilize(scale.replicas, proposed);
         let (limited, limit) = self.limit(scale.replicas, stabilized);
-        self.set_condition(ScalingLimited, limited != stabilized, limit);
+        let is_limited = limited != stabilized;
+        self.set_condition(ScalingLimited, is_limited, limit);
         self.synced.recommendation = Some(Recommendation { metric, proposed, stabilized, limited, limit });
         Some(limited)
     }
 
-    /// Returns the count that recent proposals allow, and records in `AbleToScale` whether they held it back.
+    /// Returns the count that recent proposals allow, and records in `AbleToScale` whether it differs from `proposed`.
     fn stabilize(&mut self, current: i32, proposed: i32) -> i32 {
         let recommendations = &mut self.controller.recommendations;
         let down_window = self.settings.downscale_window;
@@ -234,6 +243,7 @@ impl Pass<'_> {
         } else if self.spec.behavior.is_some() {
             Reason::stabilized(current, proposed)
         } else {
+            // Without a `behavior`, there is no window for scaling up.
             Reason::ScaleDownStabilized
         };
         self.set_condition(AbleToScale, true, reason);
@@ -243,22 +253,24 @@ impl Pass<'_> {
     /// Applies the bounds and the limits on the rate of change.
     fn limit(&self, current: i32, desired: i32) -> Limited {
         let Spec { min, max, behavior, .. } = *self.spec;
+        let recent_changes = &self.controller.events;
         match behavior {
-            Some(behavior) => self.controller.events.limit(behavior, current, desired, min, max, self.now),
+            Some(behavior) => recent_changes.limit(behavior, current, desired, min, max, self.now),
             None => limit_by_doubling(current, desired, min, max),
         }
     }
 
-    /// Returns the index and the proposal of the metric that wins, and updates `ScalingActive`.
+    /// Returns the index and the proposal of the metric that wins. Also records all proposals and failures, and updates
+    /// `ScalingActive`.
     fn read_metrics(&mut self, scale: &Scale) -> Option<(usize, i32)> {
         if let Some(error) = SelectorError::of(scale.selector) {
-            self.warn(error.event_reason, error.message.to_owned());
+            self.record_failure(error.event_reason, error.message.to_owned());
             self.set_condition_with_message(ScalingActive, false, error.condition_reason, error.message.to_owned());
             return None;
         }
         let result = highest(self.spec.metrics, scale, &self.settings, self.now);
         for error in result.errors() {
-            self.warn(error.reason, error.message.clone());
+            self.record_failure(error.reason, error.message.clone());
         }
         if let Some((index, _)) = result.winner {
             let metric = self.spec.metrics[index].describe();
@@ -273,7 +285,7 @@ impl Pass<'_> {
     /// Writes the new count, and records the success or the failure.
     fn rescale(&mut self, current: i32, desired: i32, write: impl FnMut(i32) -> Result<(), WriteError>) {
         if let Err(message) = write_with_retries(desired, write) {
-            self.warn(Reason::FailedRescale, message.clone());
+            self.record_failure(Reason::FailedRescale, message.clone());
             self.set_condition_with_message(AbleToScale, false, Reason::FailedUpdateScale, message);
             return;
         }
@@ -281,13 +293,16 @@ impl Pass<'_> {
         self.synced.events.push(Event { reason: Reason::SuccessfulRescale, message: message.clone() });
         self.set_condition_with_message(AbleToScale, true, Reason::SucceededRescale, message);
         if self.settings.scale_to_zero {
-            if desired == 0 && self.spec.min == 0 && self.has_workload_wide_metric() {
+            // `may_leave_zero` reads this condition in later syncs.
+            let is_reversible_zero = desired == 0 && self.spec.min == 0 && self.has_workload_wide_metric();
+            if is_reversible_zero {
                 self.set_condition(ScaledToZero, true, Reason::ScaledToZero);
             } else {
                 self.set_condition(ScaledToZero, false, Reason::NotScaledToZero);
             }
         }
-        self.controller.events.store(self.spec.behavior, current, desired, self.now);
+        let recent_changes = &mut self.controller.events;
+        recent_changes.store(self.spec.behavior, current, desired, self.now);
         self.controller.status.desired = desired;
         self.controller.status.last_scale = Some(self.now);
         self.synced.written = Some(desired);
@@ -295,8 +310,9 @@ impl Pass<'_> {
 
     /// Records that the workload's scale could not be read.
     fn fail_to_read(&mut self, message: String, error: SyncError) {
-        self.warn(Reason::FailedGetScale, message.clone());
+        self.record_failure(Reason::FailedGetScale, message.clone());
         self.set_condition_with_message(AbleToScale, false, Reason::FailedGetScale, message);
+        // This replaces the `Internal` error that `record_failure` has set.
         self.synced.error = Some(error);
     }
 
@@ -308,8 +324,8 @@ impl Pass<'_> {
         self.controller.status.set(kind, status, reason, message, self.now);
     }
 
-    /// Adds a warning event, and marks the sync as failed.
-    fn warn(&mut self, reason: Reason, message: String) {
+    /// Adds a warning event, and sets the sync's error. The sync itself may continue.
+    fn record_failure(&mut self, reason: Reason, message: String) {
         self.synced.events.push(Event { reason, message });
         self.synced.error = Some(SyncError::Internal);
     }

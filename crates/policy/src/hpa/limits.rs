@@ -29,7 +29,8 @@ pub struct ScaleEvents {
     pub down: Vec<ScaleEvent>,
 }
 
-/// Returns the most pods that one sync may order without a `behavior`.
+/// Returns the highest count that one sync may set without a `behavior`: as in Kubernetes, twice the current count,
+/// and at least 4.
 pub fn doubling_limit(current: i32) -> i32 {
     current.saturating_mul(2).max(4)
 }
@@ -64,9 +65,16 @@ fn at_least(desired: i32, rate_limit: i32, min: i32) -> Limited {
 impl ScaleEvents {
     /// Limits `desired` by the policies and the bound for the direction in which the count moves.
     pub fn limit(&self, behavior: &Behavior, current: i32, desired: i32, min: i32, max: i32, now: Moment) -> Limited {
+        // A rate limit may stop a change, but must not reverse it.
         match desired.cmp(&current) {
-            Ordering::Greater => at_most(desired, self.up_limit(behavior, current, now).max(current), max),
-            Ordering::Less => at_least(desired, self.down_limit(behavior, current, now).min(current), min),
+            Ordering::Greater => {
+                let rate_limit = self.up_limit(behavior, current, now).max(current);
+                at_most(desired, rate_limit, max)
+            }
+            Ordering::Less => {
+                let rate_limit = self.down_limit(behavior, current, now).min(current);
+                at_least(desired, rate_limit, min)
+            }
             Ordering::Equal => (desired, Reason::DesiredWithinRange),
         }
     }
@@ -74,10 +82,13 @@ impl ScaleEvents {
     /// Returns the most pods that the scale-up policies allow. The result can be below `current`.
     pub fn up_limit(&self, behavior: &Behavior, current: i32, now: Moment) -> i32 {
         let limits = behavior.up_policies().iter().map(|policy| {
-            let start = self.count_before(policy.period, current, now);
+            let count_at_start = self.count_before(policy.period, current, now);
             match policy.kind {
-                PolicyKind::Pods => start.saturating_add(policy.value),
-                PolicyKind::Percent => (f64::from(start) * (1.0 + f64::from(policy.value) / 100.0)).ceil() as i32,
+                PolicyKind::Pods => count_at_start.saturating_add(policy.value),
+                PolicyKind::Percent => {
+                    let factor = 1.0 + f64::from(policy.value) / 100.0;
+                    (f64::from(count_at_start) * factor).ceil() as i32
+                }
             }
         });
         let selected = match behavior.scale_up.select {
@@ -91,10 +102,13 @@ impl ScaleEvents {
     /// Returns the fewest pods that the scale-down policies allow. The result can be negative or above `current`.
     pub fn down_limit(&self, behavior: &Behavior, current: i32, now: Moment) -> i32 {
         let limits = behavior.down_policies().iter().map(|policy| {
-            let start = self.count_before(policy.period, current, now);
+            let count_at_start = self.count_before(policy.period, current, now);
             match policy.kind {
-                PolicyKind::Pods => start.saturating_sub(policy.value),
-                PolicyKind::Percent => (f64::from(start) * (1.0 - f64::from(policy.value) / 100.0)) as i32,
+                PolicyKind::Pods => count_at_start.saturating_sub(policy.value),
+                PolicyKind::Percent => {
+                    let factor = 1.0 - f64::from(policy.value) / 100.0;
+                    (f64::from(count_at_start) * factor) as i32
+                }
             }
         });
         // `Select::Max` asks for the largest change, which is the lowest count.
@@ -128,7 +142,7 @@ fn total_change_after(events: &[ScaleEvent], start: Moment) -> i32 {
     events.iter().filter(|event| event.at > start).map(|event| event.change).fold(0, i32::saturating_add)
 }
 
-/// Adds an event, in place of an outdated event if there is one.
+/// Marks the events that are outdated at `now`, and stores the new event in place of the last of those, if any.
 fn store_event(events: &mut Vec<ScaleEvent>, policies: &[Policy], change: i32, now: Moment) {
     let longest_period = policies.iter().map(|policy| policy.period).max().unwrap_or_default();
     for event in events.iter_mut() {

@@ -1,4 +1,6 @@
-//! Metrics with their targets and readings, and the choice among their proposals.
+//! Metrics with their targets and readings, and the choice among the pod counts that the metrics propose.
+//!
+//! Values are in thousandths of the metric's unit. A reading is an `Err` with a message if its source failed.
 
 use super::pods::{Pod, PodMetrics, Resource, Samples};
 use super::replicas::propose;
@@ -12,7 +14,7 @@ pub enum Metric<'a> {
     /// `Resource`, or `ContainerResource` if a container is named.
     Resource {
         resource: Resource,
-        /// The only container that counts.
+        /// The only container that counts; `None` for the whole pod.
         container: Option<&'a str>,
         /// The target per pod.
         target: ResourceTarget,
@@ -24,7 +26,7 @@ pub enum Metric<'a> {
     /// `Pods`: a custom metric with one value per pod.
     Pods {
         name: &'a str,
-        /// The target average.
+        /// The target for the average over the pods, in thousandths.
         target: i64,
         /// The workload's pods.
         pods: &'a [Pod],
@@ -36,18 +38,18 @@ pub enum Metric<'a> {
         kind: TotalKind,
         name: &'a str,
         target: TotalTarget,
-        /// The current value. [`super::total`] combines several series into one value.
+        /// The current value, in thousandths. [`super::total`] combines several series into one value.
         value: Result<i64, &'a str>,
-        /// [`super::ready_count`] of the workload's pods, which only [`TotalTarget::Value`] needs.
+        /// The number of ready pods, from [`super::ready_count`]. Only [`TotalTarget::Value`] needs it.
         ready: Option<i32>,
     },
-    /// A demand stated in pods, such as a trigger's fallback. Kubernetes has no such metric.
+    /// A demand stated in pods, such as a trigger's fallback. Kubernetes has no such metric; it counts as `External`.
     Replicas {
         /// The name of the source that demands the pods.
         name: &'a str,
         replicas: i32,
     },
-    /// A metric whose specification cannot be used.
+    /// A metric whose specification cannot be used. `reason` is the failure reason of the type that was specified.
     Invalid { reason: Reason, message: &'a str },
 }
 
@@ -103,7 +105,8 @@ pub struct MetricError {
 pub struct Highest {
     /// Each metric's proposal, in the order of the metrics.
     pub proposals: Vec<Result<Proposal, MetricError>>,
-    /// The index and count of the metric that wins; `None` if failures forbid scaling.
+    /// The index and count of the metric that wins; `None` if no metric proposes a count, or if a failed metric
+    /// forbids scaling down.
     pub winner: Option<(usize, i32)>,
 }
 
@@ -136,10 +139,17 @@ impl Metric<'_> {
 
     /// Returns whether the metric is an object or external metric, which has a value even while there are no pods.
     pub(super) fn is_workload_wide(&self) -> bool {
-        matches!(self.failure_reason(), Reason::FailedGetObjectMetric | Reason::FailedGetExternalMetric)
+        match self {
+            Metric::Total { .. } | Metric::Replicas { .. } => true,
+            Metric::Resource { .. } | Metric::Pods { .. } => false,
+            // Only the reason tells which type an invalid metric was meant to have.
+            Metric::Invalid { reason, .. } => {
+                matches!(reason, Reason::FailedGetObjectMetric | Reason::FailedGetExternalMetric)
+            }
+        }
     }
 
-    /// Returns the reason to report if this metric fails. The reason also identifies the type of an invalid metric.
+    /// Returns the reason to report if this metric fails.
     pub(super) fn failure_reason(&self) -> Reason {
         match *self {
             Metric::Resource { container: None, .. } => Reason::FailedGetResourceMetric,
@@ -165,8 +175,8 @@ pub fn highest(metrics: &[Metric<'_>], scale: &Scale, settings: &Settings, now: 
     Highest { proposals, winner }
 }
 
-/// Returns the index and the count of the highest proposal. The earlier metric wins a tie, except that any later
-/// proposal replaces a proposal of zero.
+/// Returns the index and the count of the highest proposal. The earlier metric wins a tie, except at zero:
+/// Kubernetes uses zero to mean "no proposal yet", so any later proposal replaces a zero.
 fn highest_proposal(proposals: &[Result<Proposal, MetricError>]) -> Option<(usize, i32)> {
     let mut winner = None;
     for (index, proposal) in proposals.iter().enumerate() {

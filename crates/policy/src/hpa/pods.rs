@@ -62,7 +62,7 @@ pub struct Pod {
     pub ready: Option<Readiness>,
     /// The pod's containers, including init containers.
     pub containers: Vec<Container>,
-    /// Requests set on the pod itself.
+    /// The resource requests that are set on the pod itself, rather than on its containers.
     pub requests: Quantities,
 }
 
@@ -187,14 +187,16 @@ impl Pod {
             let sample_began_before_ready = sample.at < ready.since + sample.window;
             return is_unready || sample_began_before_ready;
         }
-        // An older pod is warming up only if it has never been ready.
-        is_unready && ready.since < started + settings.initial_readiness_delay
+        // An older pod is warming up only if it has never been ready. The condition keeps no history, so a pod counts
+        // as never ready if its status last changed just after its start.
+        let unchanged_since_start = ready.since < started + settings.initial_readiness_delay;
+        is_unready && unchanged_since_start
     }
 
     /// Returns how much of `resource` the named container requests, or the whole pod if `container` is `None`.
     ///
     /// # Errors
-    /// If a request that counts is missing, or the named container does not exist.
+    /// If the named container does not exist, or a container or the pod lacks the request that is needed.
     pub fn request(&self, resource: Resource, container: Option<&str>) -> Result<i64, String> {
         if let Some(name) = container {
             let container = self.running_containers().find(|container| *container.name == *name);
@@ -257,7 +259,8 @@ impl PodMetrics {
 
 /// Returns the usage of the named container in each pod, or of the whole pods if `container` is `None`.
 ///
-/// A whole pod with an incomplete entry gets no sample, whereas a named container without a value is an error.
+/// Without `container`, a pod gets no sample if any of its containers lacks a value. With `container`, a missing value
+/// is an error.
 pub(super) fn samples(metrics: &[PodMetrics], resource: Resource, container: Option<&str>) -> Result<Samples, String> {
     let mut samples = Samples::new();
     for pod in metrics {

@@ -1,8 +1,11 @@
 //! The replica calculation: from one metric's reading to a pod count.
 //!
 //! The basic rule multiplies the number of pods by the ratio of usage to target, and keeps the
-//! current count while that ratio is within the tolerance. If some pods have no usable sample, the
-//! ratio is computed again on the assumption that those pods oppose the change.
+//! current count while that ratio is within the tolerance. If some pods have no usable sample, a
+//! second, *cautious* ratio assumes the usage that opposes the change: those pods count as idle for
+//! a scale-up, and as fully used for a scale-down. Unready pods count only for a scale-up.
+//!
+//! In this file, a *request* is the amount of CPU or memory that a pod reserves.
 //!
 //! Casts from `f64` saturate, which caps a count at `i32::MAX`.
 
@@ -101,6 +104,7 @@ impl Calculator<'_> {
                 self.per_pod(pods, &samples, Some(resource), container, target)
             }
             Metric::Pods { target, pods, samples, .. } => {
+                // A custom metric belongs to no resource and no container.
                 self.per_pod(pods, samples?, None, None, ResourceTarget::AverageValue(target))
             }
             Metric::Total { target: TotalTarget::Value(target), value, ready, .. } => {
@@ -131,6 +135,7 @@ impl Calculator<'_> {
         if values.is_empty() {
             return Err(NO_SAMPLES.to_owned());
         }
+        // Only a utilisation target is relative to the requests. For other targets, the map stays empty.
         let mut requests = Values::new();
         if let Some(resource) = resource
             && matches!(target, ResourceTarget::Utilization(_))
@@ -142,7 +147,8 @@ impl Calculator<'_> {
 
         let Measurement { ratio, usage, utilization } = measure(&values, &requests, target)?;
         let scales_up_with_unready = ratio > 1.0 && !groups.unready.is_empty();
-        let replicas = if scales_up_with_unready || !groups.missing.is_empty() {
+        let needs_caution = scales_up_with_unready || !groups.missing.is_empty();
+        let replicas = if needs_caution {
             add_assumed_values(&mut values, &groups, ratio, &requests, target);
             let cautious_ratio = measure(&values, &requests, target)?.ratio;
             self.cautious_count(ratio, cautious_ratio, values.len())
@@ -172,6 +178,7 @@ impl Calculator<'_> {
         let ratio = value as f64 / target as f64;
         let current = self.scale.replicas;
         let replicas = if current == 0 {
+            // There are no pods to multiply by the ratio, so it is applied to one pod.
             ratio.ceil() as i32
         } else if self.settings.tolerates(ratio) {
             current
@@ -245,7 +252,8 @@ fn add_assumed_values<'a>(
     }
 }
 
-/// Returns the usage of a fully used pod: its target, and for a utilisation target at least its whole request.
+/// Returns the usage that is assumed for a fully used pod. This is the target, except that a utilisation target below
+/// 100 % is raised to the whole request.
 fn full_usage(request: i64, target: ResourceTarget) -> i64 {
     match target {
         ResourceTarget::Utilization(percent) => request.saturating_mul(percent.max(100).into()) / 100,

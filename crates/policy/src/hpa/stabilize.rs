@@ -5,8 +5,8 @@ use std::time::Duration;
 
 /// Recent proposals, each with its time.
 ///
-/// A new proposal overwrites an expired one. The list is therefore not in order, and the longest
-/// window bounds its length.
+/// Kubernetes calls these proposals recommendations. A new proposal overwrites an expired proposal,
+/// so the list stays short but is not in order of time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recommendations(pub Vec<(Moment, i32)>);
 
@@ -21,7 +21,7 @@ impl Recommendations {
 
     /// Stores `proposal`, and returns the highest proposal within `window`. This is the rule without a `behavior`.
     ///
-    /// A proposal that is exactly one window old still counts.
+    /// A proposal that is exactly one window old still counts. Kubernetes' two rules differ in this.
     pub fn highest(&mut self, proposal: i32, window: Duration, now: Moment) -> i32 {
         let mut highest = proposal;
         for &(at, replicas) in &self.0 {

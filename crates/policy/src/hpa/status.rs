@@ -12,7 +12,7 @@ pub struct Status {
     pub desired: i32,
     /// When the controller last changed the count.
     pub last_scale: Option<Moment>,
-    /// Each metric's usage and utilisation, or `None` if the metric failed.
+    /// Each metric's [`Proposal::usage`] and [`Proposal::utilization`], or `None` if the metric failed.
     pub metrics: Vec<Option<(i64, Option<i32>)>>,
     /// At most one condition of each kind. A sync that ends early leaves the remaining conditions unchanged.
     pub conditions: Vec<Condition>,
@@ -37,7 +37,7 @@ pub enum ConditionKind {
     AbleToScale,
     /// The metrics give a count.
     ScalingActive,
-    /// A bound or a rate changed the count.
+    /// A bound or a rate limit changed the count.
     ScalingLimited,
     /// The workload is at zero because the controller put it there.
     ScaledToZero,
@@ -58,11 +58,11 @@ pub enum Reason {
     SucceededGetScale,
     /// The current count could not be read.
     FailedGetScale,
-    /// No stabilisation window holds the count.
+    /// Stabilisation did not change the proposed count.
     ReadyForNewScale,
-    /// Lower recent proposals hold the count.
+    /// Lower recent proposals keep the count from rising.
     ScaleUpStabilized,
-    /// Higher recent proposals hold the count.
+    /// Higher recent proposals keep the count from falling.
     ScaleDownStabilized,
     /// The new count was written.
     SucceededRescale,
@@ -88,9 +88,9 @@ pub enum Reason {
     TooFewReplicas,
     /// The maximum lowered the count.
     TooManyReplicas,
-    /// The scale-up rate lowered the count.
+    /// The scale-up rate limit lowered the count.
     ScaleUpLimit,
-    /// The scale-down rate raised the count.
+    /// The scale-down rate limit raised the count.
     ScaleDownLimit,
     /// The controller scaled the workload to zero.
     ScaledToZero,
