@@ -2,7 +2,8 @@
 //!
 //! Activators do not coordinate: each derives its share from the same pod list and activator order.
 //! Default and strict mode both use Knative's algorithm exactly, because Knative's activators may
-//! run beside ours. A pod whose sidecar supports handback is shared by all activators.
+//! run beside ours. A sidecar that supports *handback* returns a request for which it has no free
+//! slot, so its pod needs no dividing and is shared by all activators.
 //!
 //! With more activators than pods, several activators share a pod, and each uses the pod's full
 //! concurrency limit. Dividing a limit of 1 would leave slots idle while requests wait, and the
@@ -38,7 +39,8 @@ pub enum Target {
     ClusterIp(Destination),
 }
 
-/// Returns the plan of the activator at `place`, for a concurrency limit of `limit` per pod (0 is unlimited).
+/// Returns the plan of one activator. `place` is its position among the revision's activators, and `limit` is the
+/// concurrency limit per pod (0 is unlimited).
 ///
 /// `hands_back` returns whether a pod's sidecar supports handback. In strict mode it always returns false.
 pub fn plan(limit: u32, backends: &Backends, place: Place, hands_back: impl Fn(&Destination) -> bool) -> Plan {
@@ -52,25 +54,27 @@ pub fn plan(limit: u32, backends: &Backends, place: Place, hands_back: impl Fn(&
                     pods.push(pod.clone());
                 }
             }
-            let limit = limit.map(|limit| pod_limit(limit, place));
-            // The pods have been divided already, so this activator gets all their slots.
-            let capacity = capacity(limit, pods.len(), 1);
-            Plan { to: Target::Pods { pods, limit }, capacity }
+            let usable_limit = limit.map(|limit| usable_pod_limit(limit, place));
+            // The pods have been divided already, so their slots are not divided again.
+            let capacity = capacity_per_activator(usable_limit, pods.len(), 1);
+            Plan { to: Target::Pods { pods, limit: usable_limit }, capacity }
         }
         Backends::ClusterIp { address, ready } => {
-            Plan { to: Target::ClusterIp(address.clone()), capacity: capacity(limit, ready.len(), place.activators) }
+            let capacity = capacity_per_activator(limit, ready.len(), place.activators);
+            Plan { to: Target::ClusterIp(address.clone()), capacity }
         }
     }
 }
 
 /// Returns how much of a pod's limit this activator may use. An activator that has left the request path takes only a
 /// fraction, because the other activators use the rest.
-fn pod_limit(limit: u32, place: Place) -> u32 {
-    if place.left { (limit / place.activators.max(1)).max(1) } else { limit }
+fn usable_pod_limit(limit: u32, place: Place) -> u32 {
+    let has_left_path = place.left;
+    if has_left_path { (limit / place.activators.max(1)).max(1) } else { limit }
 }
 
 /// Divides the slots of `pods` pods evenly among `activators`. Each activator gets at least one slot if there is a pod.
-fn capacity(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
+fn capacity_per_activator(limit: Option<u32>, pods: usize, activators: u32) -> u32 {
     if pods == 0 {
         return 0;
     }
@@ -93,6 +97,8 @@ struct Share {
 }
 
 impl Share {
+    /// Returns the share of the activator at `place`. It gets all pods if they have no concurrency limit, or if its
+    /// own position is unknown.
     fn new(limit: Option<u32>, pods: usize, place: Place) -> Share {
         let all_pods = Share { range: 0..pods, extra: None };
         let Some(index) = place.index else { return all_pods };

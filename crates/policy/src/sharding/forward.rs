@@ -14,14 +14,14 @@ pub const AGE_MAX: Duration = Duration::from_secs(20);
 /// A queued item with its retry state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Parcel<T> {
-    /// The payload.
+    /// The item to send.
     pub load: T,
     failed_attempts: u32,
     /// The time of the next attempt.
     due: Moment,
 }
 
-/// The send queue for one owner, ordered by due time.
+/// The queue of items to send to one replica, ordered by the time at which they are due.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outbox<T> {
     waiting: VecDeque<Parcel<T>>,
@@ -31,7 +31,7 @@ pub struct Outbox<T> {
 /// Why an item was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GivenUp {
-    /// The queue was full, so a retry or the oldest item was dropped.
+    /// The queue was full.
     Full,
     /// The item reached [`ATTEMPTS_MAX`].
     Attempts,
@@ -58,16 +58,16 @@ impl<T> Outbox<T> {
     ///
     /// # Errors
     /// [`GivenUp::Full`] if another item was dropped to make space.
-    pub fn put(&mut self, load: T, now: Moment) -> Result<(), GivenUp> {
-        self.insert(Parcel { load, failed_attempts: 0, due: now })
+    pub fn put(&mut self, item: T, now: Moment) -> Result<(), GivenUp> {
+        self.insert(Parcel { load: item, failed_attempts: 0, due: now })
     }
 
     /// Queues an item that is due after [`PAUSE`].
     ///
     /// # Errors
     /// As [`Outbox::put`].
-    pub fn put_later(&mut self, load: T, now: Moment) -> Result<(), GivenUp> {
-        self.insert(Parcel { load, failed_attempts: 0, due: now + PAUSE })
+    pub fn put_later(&mut self, item: T, now: Moment) -> Result<(), GivenUp> {
+        self.insert(Parcel { load: item, failed_attempts: 0, due: now + PAUSE })
     }
 
     /// Removes and returns the next item that is due.
@@ -109,7 +109,8 @@ impl<T> Outbox<T> {
     fn insert(&mut self, parcel: Parcel<T>) -> Result<(), GivenUp> {
         let was_full = self.waiting.len() >= self.capacity;
         if was_full {
-            // A retry at the back of the queue is dropped first, because it is staler than a new item.
+            // Retries wait at the back of the queue, and are staler than new items, so a retry is dropped first.
+            // Otherwise the item at the front has waited longest.
             if self.waiting.back().is_some_and(|last| last.failed_attempts > 0) {
                 self.waiting.pop_back();
             } else {

@@ -1,6 +1,7 @@
 //! Shards revisions among autoscaler replicas.
 //!
-//! A hash of `namespace/name` selects a bucket, and the bucket's lease names its owner.
+//! Revisions are grouped into *buckets* by a hash of `namespace/name`. The replica that holds a
+//! bucket's Kubernetes Lease owns the revisions in that bucket.
 
 use crate::sharding::subset;
 use model::revision::RevisionId;
@@ -17,10 +18,11 @@ pub fn bucket_names(count: u32) -> Vec<String> {
 ///
 /// The result does not depend on the order of the names.
 pub fn bucket_of<'a>(revision: &RevisionId, buckets: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    // The hash ring that chooses a revision's activators also chooses its one bucket.
     subset::choose(buckets, &revision.to_string(), 1).into_iter().next()
 }
 
-/// Returns whether a host addresses a specific bucket rather than any replica.
+/// Returns whether the host name `host` addresses the owner of one bucket, rather than any replica.
 pub fn is_bucket_host(host: &str) -> bool {
     host.starts_with(PREFIX)
 }

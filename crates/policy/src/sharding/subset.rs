@@ -18,6 +18,7 @@ pub fn choose<'a>(addresses: impl IntoIterator<Item = &'a str>, revision: &str, 
         return addresses;
     }
     let ring = build_ring(&addresses, revision);
+    // The salts are arbitrary, but changing them would change every revision's choice.
     let stride = hash(format!("{revision}step-angle-salt").as_bytes()) % RING_SIZE;
     let mut position = hash(format!("{revision}start-angle-salt").as_bytes()) % RING_SIZE;
     let mut chosen = BTreeSet::new();
@@ -31,7 +32,8 @@ pub fn choose<'a>(addresses: impl IntoIterator<Item = &'a str>, revision: &str, 
     chosen
 }
 
-/// Places the activators on the ring. An address that collides is hashed again, so the insertion order matters.
+/// Places the activators on the ring. If a position is taken, the hash is appended to the text, which is hashed again.
+/// The ring therefore depends on the order of the addresses, which is why they are sorted.
 fn build_ring<'a>(addresses: &BTreeSet<&'a str>, revision: &str) -> BTreeMap<u64, &'a str> {
     let mut ring = BTreeMap::new();
     for &address in addresses.iter().take(RING_SIZE as usize) {

@@ -8,7 +8,8 @@
 //!
 //! After the preStop hook or SIGTERM, health probes fail so that peers stop routing here. Requests
 //! that still arrive are served and restart the quiet period, because some peer has stale
-//! endpoints. The quiet period also lasts while the app holds a busy lease.
+//! endpoints. The quiet period also lasts while the app holds a *busy lease*, by which it states
+//! that it is still working.
 //!
 //! The hook is also called when only the app's container restarts. The sidecar then gets no SIGTERM,
 //! and cancels the drain.
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 /// The longest default quiet period, as in Knative.
 pub const QUIET_MAX: Duration = Duration::from_secs(30);
-/// How long the preStop hook may precede SIGTERM, as in Knative.
+/// How long the sidecar waits for SIGTERM after the preStop hook, as in Knative.
 pub const HOOK_WATCH: Duration = Duration::from_secs(1);
 
 /// The timing of a drain.
@@ -30,9 +31,9 @@ pub struct Rules {
     /// The longest time for which late requests can postpone closing, from the start of the drain. With `None`, steady
     /// traffic postpones closing forever.
     pub longest: Option<Duration>,
-    /// A drain that the hook started is cancelled unless SIGTERM follows within this time.
+    /// How long to wait for SIGTERM after the hook, before the drain is cancelled.
     pub hook_watch: Duration,
-    /// In strict mode, a second hook call does not extend `hook_watch`.
+    /// Whether a second hook call restarts the wait for SIGTERM. In strict mode, it does not.
     pub compat: Compat,
 }
 
@@ -49,6 +50,7 @@ impl Rules {
             Compat::Better => third_of_timeout.min(QUIET_MAX),
         };
         let quiet = quiet.unwrap_or(default_quiet);
+        // The limit on postponing never cuts the first quiet period short.
         let longest = match compat {
             Compat::Strict => None,
             Compat::Better => Some(quiet.max(third_of_timeout.saturating_mul(2))),
@@ -58,7 +60,9 @@ impl Rules {
 
     /// Returns rules without a quiet period, for a caller that has already stopped new requests.
     pub fn at_once() -> Rules {
-        Rules::new(Compat::Better, Some(Duration::ZERO), Some(Duration::ZERO))
+        let quiet = Some(Duration::ZERO);
+        let request_timeout = Some(Duration::ZERO);
+        Rules::new(Compat::Better, quiet, request_timeout)
     }
 }
 
@@ -86,6 +90,8 @@ pub struct Drain {
     busy_until: Option<Moment>,
 }
 
+/// A [`Phase`] with its timers. `began` is the start of the drain, and `quiet_since` is the arrival of the last request
+/// since then, or that start if there was none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Serving,
@@ -123,7 +129,8 @@ impl Drain {
         }
     }
 
-    /// Returns the number of cancelled drains. A waiting hook call returns when this number changes.
+    /// Returns the number of cancelled drains. The hook's handler waits for the drain, and learns from a change in
+    /// this number that the drain was cancelled.
     pub fn called_off(&self) -> u64 {
         self.cancelled_drains
     }
@@ -147,7 +154,7 @@ impl Drain {
         }
     }
 
-    /// Restarts the quiet period for a request other than a probe.
+    /// Restarts the quiet period because a request has arrived. The caller leaves out probes.
     pub fn request(&mut self, now: Moment) {
         if let State::Hooked { quiet_since, .. } | State::Quiet { quiet_since, .. } = &mut self.state {
             *quiet_since = now.max(*quiet_since);

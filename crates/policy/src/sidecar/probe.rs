@@ -23,7 +23,8 @@ pub fn passes(status: u16) -> bool {
 
 /// Returns the pause before the next probe of an app that has been responding "not ready" for `unready_for`.
 ///
-/// The pause grows because each response costs the app work, unlike a refused connection.
+/// The pause grows because each response costs the app work, unlike a refused connection. It is an eighth of the time
+/// so far, within bounds, so the pause stays small compared with the app's start time.
 pub fn backoff(unready_for: Duration) -> Duration {
     (unready_for / 8).clamp(Duration::from_millis(5), Duration::from_millis(150))
 }
@@ -63,7 +64,8 @@ impl Manner {
     }
 }
 
-/// A count of consecutive successes. It carries over between checks, so one success confirms an app that is ready.
+/// A count of consecutive successful attempts. The count carries over between checks, so an app that has reached the
+/// threshold passes each later check with one attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Streak {
     successes: u32,
