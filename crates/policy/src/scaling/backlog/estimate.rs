@@ -8,7 +8,7 @@
 
 use model::profile::TOLERANCE;
 
-/// The shortest half-life of past work, in seconds with traffic.
+/// The shortest half-life of past work, in seconds. Only seconds with traffic count.
 const HALF_LIFE_MIN: f64 = 5.0;
 /// The half-life of past work, as a multiple of the mean duration.
 const HALF_LIFE_DURATIONS: f64 = 4.0;
@@ -84,7 +84,7 @@ impl Work {
 }
 
 impl Check {
-    /// Starts a check of `duration`. Without a duration it checks the guess, which gets twice the usual tolerance.
+    /// Starts a check of `duration`. Without a duration it checks the guess, with [`TOLERANCE`] applied one extra time.
     pub fn new(duration: Option<f64>) -> Check {
         Check { expected: duration.unwrap_or(TOLERANCE * DURATION_GUESS), work: Work::default() }
     }
@@ -119,6 +119,7 @@ impl Estimate {
         } else if self.backlog.is_none() {
             let duration = self.past.duration();
             self.backlog = Some(UnderBacklog {
+                // The requests that are already at the pods will add their time, so they count as begun.
                 work: Work { seconds: 0.0, requests: self.in_flight },
                 duration,
                 check: Check::new(duration),
@@ -127,7 +128,7 @@ impl Estimate {
         }
     }
 
-    /// Moves the work of the last `elapsed` seconds into the estimate. `slots` is the total of the ready pods.
+    /// Moves the work of the last `elapsed` seconds into the estimate. `slots` counts the slots of all ready pods.
     pub(super) fn update(&mut self, elapsed: f64, slots: f64) {
         let new = std::mem::take(&mut self.new);
         let was_idle = self.in_flight == 0.0;
@@ -174,6 +175,7 @@ impl UnderBacklog {
         if !is_complete {
             return;
         }
+        // The check fails if the mean duration reaches the tolerated one. Multiplying allows for zero requests.
         let has_failed = work.seconds >= tolerated * work.requests;
         if has_failed {
             self.contradicted_for.get_or_insert(0.0);

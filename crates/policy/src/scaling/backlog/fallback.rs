@@ -6,11 +6,12 @@
 use super::Case;
 use super::estimate::DURATION_GUESS;
 use super::queue::Queue;
+use super::seconds::BURST_SECONDS;
 use model::profile::TOLERANCE;
 
 /// The pods that even a small backlog may get, in case the estimate is wrong.
 const FEW_PODS: f64 = 4.0;
-/// The pods for a backlog whose need cannot be computed.
+/// A pod count that is cheap enough to order or keep on little evidence.
 const MODEST_PODS: f64 = 10.0;
 /// The most pods to order for each second of waiting, if the request duration is unknown.
 const GUESS_PODS_PER_SECOND: f64 = 4.0;
@@ -31,6 +32,7 @@ impl Queue<'_> {
         let cap = match case {
             Case::WaitLimit | Case::ClosedLoop => knative_count,
             Case::Recurring => {
+                // A burst's requests arrive together, so their number is both a concurrency and a rate.
                 let burst = STEP_FACTOR * self.backlog.earlier_peak.unwrap_or(0.0);
                 self.seconds.pods_for(burst, burst)
             }
@@ -66,7 +68,8 @@ impl Queue<'_> {
         if self.has_concurrency_limit() { for_slow_requests.max(FEW_PODS) } else { for_slow_requests }
     }
 
-    /// Returns the pods for requests of an unknown duration.
+    /// Returns the pods for requests of an unknown duration. With a concurrency limit, the highest of three guesses
+    /// wins.
     fn guess(&self) -> f64 {
         let for_peak = self.guess_for_rate(self.current.peak);
         if !self.has_concurrency_limit() {
@@ -75,15 +78,19 @@ impl Queue<'_> {
         let rate = self.seconds.arrival_rate(self.current.first, self.second());
 
         // A few pods cost little, so the first guess allows for slower requests and a long queue.
-        let generous = FEW_PODS * self.guess_for_rate(TOLERANCE * (rate.mean - rate.error)).max(1.0);
+        let low_rate = rate.mean - rate.error;
+        let for_slower_requests = self.guess_for_rate(TOLERANCE * low_rate).max(1.0);
+        let generous = FEW_PODS * for_slower_requests;
         let first_guess = generous.max(for_peak).min(MODEST_PODS);
 
         // The guess grows with the wait, because a slow start makes a second round of pods more costly.
         let for_wait = self.sum(DURATION_GUESS).pods.min(GUESS_PODS_PER_SECOND * self.age());
 
-        // A waking service gets the pods for all its arrivals once their rate is known, unless that takes too many.
+        // A waking service gets the pods for all its arrivals once their rate is known, unless they are too many pods.
+        let is_waking = self.inputs.ready == 0;
+        let is_rate_known = self.age() >= BURST_SECONDS as f64;
         let for_rate = self.guess_for_rate(rate.mean);
-        let covers_arrivals = self.age() >= 2.0 && self.inputs.ready == 0 && for_rate <= GUESS_PODS_MAX;
+        let covers_arrivals = is_waking && is_rate_known && for_rate <= GUESS_PODS_MAX;
         let for_arrivals = if covers_arrivals { for_rate } else { 0.0 };
 
         first_guess.max(for_wait).max(for_arrivals)

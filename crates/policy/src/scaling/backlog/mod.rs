@@ -33,7 +33,7 @@ use queue::Queue;
 use seconds::{Seconds, slots_per_pod};
 use std::time::Duration;
 
-/// The situation that decides the pod count during and after a backlog.
+/// The situation that decides the pod count during and after a backlog. *The estimate* is that of the request duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
     /// The ready pods confirm the estimate, so the sum applies alone.
@@ -54,8 +54,8 @@ pub enum Case {
     Level,
     /// Clients send a request only after a response, so the arrivals understate the load. Knative's count applies.
     ClosedLoop,
-    /// A burst follows a backlog within a stable window. Knative's count applies, up to a bound that the earlier
-    /// backlogs set.
+    /// A burst follows a backlog within a stable window. Knative's count applies, up to a multiple of the
+    /// earlier backlogs' peak.
     Recurring,
     /// Requests would time out if a second round of pods had to start. Knative's count applies.
     WaitLimit,
@@ -78,7 +78,7 @@ pub struct Sum {
     pub waiting: f64,
     /// The seconds in which to drain the `waiting` requests.
     pub drain: f64,
-    /// The slots that drain them in that time.
+    /// The slots that drain the `waiting` requests in `drain` seconds.
     pub draining: f64,
     /// The resulting pod count, before rounding.
     pub pods: f64,
@@ -103,6 +103,7 @@ pub(super) struct PodBounds {
     pub(super) min: i32,
     /// Whether `min` also applies outside panic mode.
     pub(super) is_urgent: bool,
+    /// [`Sizing::max_pods`].
     pub(super) max: i32,
 }
 
@@ -219,7 +220,7 @@ impl Backlog {
         self.starting_since = oldest_starting(after).map(|pod| pod.since);
     }
 
-    /// Learns the request duration from a stat that covers the load of that many `pods`.
+    /// Learns the request duration from a stat. `pods` is the number of pods whose load the stat covers.
     pub fn pod_reported(&mut self, stat: &Stat, spec: &ServiceSpec, pods: u32) {
         self.pods_report = true;
         // Requests beyond the pods' slots wait inside the pods, and that wait is not part of their duration.
@@ -253,12 +254,16 @@ impl Backlog {
 
         self.sizing = self.size(&seconds, inputs, existing, now);
         let Sizing { case, max_pods: max, .. } = self.sizing?;
-        let windows_lag = self.current.is_some() && spec.scale.metric == Metric::Concurrency && case != Case::Recurring;
-        let min = if windows_lag { round_up(seconds.knative_count(now.unix_seconds())).min(max) } else { 0 };
+        // The windows' averages lag behind a queue, so the current second sets a minimum. A queue raises only the
+        // concurrency, and not the arrival rate.
+        let queue_raises_metric = self.current.is_some() && spec.scale.metric == Metric::Concurrency;
+        let has_minimum = queue_raises_metric && case != Case::Recurring;
+        let min = if has_minimum { round_up(seconds.knative_count(now.unix_seconds())).min(max) } else { 0 };
         Some(PodBounds { min, is_urgent: case == Case::WaitLimit, max })
     }
 
-    /// Picks the case and computes its pods. `existing` counts the pods that are ready, starting or ordered.
+    /// Picks the case, computes its pods, and records in `needed` those that stay after the backlog. `existing` counts
+    /// the pods that are ready, starting or ordered.
     fn size(&mut self, seconds: &Seconds<'_>, inputs: &ScaleInputs, existing: i32, now: Moment) -> Option<Sizing> {
         let scale = &seconds.spec.scale;
         let scales_on_concurrency = scale.metric == Metric::Concurrency;
@@ -285,9 +290,9 @@ impl Backlog {
         let queue = Queue { backlog: self, current, seconds, inputs, now };
         let case = queue.case();
         let sum = self.estimate.duration().map(|duration| queue.sum(duration));
-        let fallback = queue.fallback(case);
-        self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback)));
-        let pods = round_up(sum.map_or(fallback, |sum| sum.pods.max(fallback)));
+        let fallback_pods = queue.fallback(case);
+        self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback_pods)));
+        let pods = round_up(sum.map_or(fallback_pods, |sum| sum.pods.max(fallback_pods)));
         // The cap includes the existing pods, so that no pod is cancelled while requests wait.
         Some(Sizing { case, sum, pods, max_pods: pods.max(existing).max(recently_needed) })
     }

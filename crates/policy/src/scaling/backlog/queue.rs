@@ -9,16 +9,18 @@ use model::profile::TOLERANCE;
 
 /// The start time to assume without history, in seconds.
 const START_GUESS: f64 = 2.0;
+/// The seconds over which a backlog's size is compared, if the request duration is unknown.
+const SPAN_GUESS: i64 = 2;
 /// The seconds that it takes to notice a wrong estimate once a pod is ready.
 const CORRECTION_SECONDS: f64 = 6.0;
-/// Arrivals are a burst if their peak is this many times those of a recent second. The ratio is well above 2, because
-/// burst reports alone can double a second's arrivals.
+/// Arrivals are a burst if their peak is this many times the arrivals of a recent second. The ratio is well above
+/// 2, because burst reports alone can double a second's arrivals.
 const BURST_RATIO: f64 = 4.0;
 /// The pods are overloaded if the arrivals exceed their throughput by this factor.
 const OVERLOAD_RATIO: f64 = 1.2;
 /// A backlog is shrinking if it loses this share of the requests that the pods complete.
 const SHRINK_SHARE: f64 = 0.1;
-/// A backlog is level if it varies by at most this share of its size. Random arrivals vary it more.
+/// A backlog is level if it varies by at most this share of its size. Random arrivals would vary it more.
 const LEVEL_MARGIN: f64 = 0.05;
 /// The margin while pods are becoming ready. It is narrower, because any backlog then levels off at its peak.
 const LEVEL_MARGIN_UNSETTLED: f64 = 0.01;
@@ -57,7 +59,8 @@ impl Queue<'_> {
         }
     }
 
-    /// Whether requests would time out if the next pod proved the estimate wrong, and more pods had to start.
+    /// Whether requests would time out if the next pod proved the estimated request duration wrong, and more pods had
+    /// to start.
     fn is_near_wait_limit(&self) -> bool {
         // Without a concurrency limit, the first pod takes all waiting requests.
         if !self.has_concurrency_limit() {
@@ -69,31 +72,35 @@ impl Queue<'_> {
     }
 
     /// Returns [`Case::ClosedLoop`] or [`Case::Level`] if the ready pods keep up with the arrivals, and the backlog
-    /// still does not shrink.
+    /// still does not shrink. That suggests clients that send a request only after a response, whose arrivals are only
+    /// as high as the pods' throughput.
     fn stuck_case(&self) -> Option<Case> {
         let seconds = self.seconds;
         let second = self.second();
         let slots = seconds.slots(self.inputs.ready);
-        let in_flight = seconds.concurrency(second);
-        if self.inputs.ready == 0 || in_flight <= slots {
+        let concurrency = seconds.concurrency(second);
+        if self.inputs.ready == 0 || concurrency <= slots {
             return None;
         }
 
         // The backlog is compared with its size one request duration ago.
         let duration = self.backlog.estimate.duration();
-        let span = duration.map_or(2, |duration| (duration.ceil() as i64).clamp(1, LOOKBACK_MAX));
+        let span = duration.map_or(SPAN_GUESS, |duration| (duration.ceil() as i64).clamp(1, LOOKBACK_MAX));
         let earlier = second - span;
         let throughput = slots / duration.unwrap_or(DURATION_GUESS);
-        let completed = (throughput * span as f64).min(in_flight);
-        let is_shrinking = seconds.in_flight(earlier) - in_flight > SHRINK_SHARE * completed;
+        let completed = (throughput * span as f64).min(concurrency);
+        let is_shrinking = seconds.in_flight(earlier) - concurrency > SHRINK_SHARE * completed;
         if is_shrinking {
             return None;
         }
 
         // The backlog is settled if it has lasted for that whole span, with the same ready pods.
-        let ready_changed = self.backlog.ready.changed_at;
-        let is_settled = earlier >= self.current.first && earlier - 1 > ready_changed;
-        let is_scaling_up = self.inputs.starting > 0 && ready_changed >= self.current.first;
+        let began_at = self.current.first;
+        let ready_changed_at = self.backlog.ready.changed_at;
+        // `in_flight(earlier)` also reads the second before `earlier`.
+        let oldest_sample = earlier - 1;
+        let is_settled = earlier >= began_at && oldest_sample > ready_changed_at;
+        let is_scaling_up = self.inputs.starting > 0 && ready_changed_at >= began_at;
         if !self.has_concurrency_limit() && is_settled && !is_scaling_up {
             // Without a limit no request waits for a slot, so the requests that remain are the pods' real load.
             return Some(Case::ClosedLoop);
@@ -107,12 +114,14 @@ impl Queue<'_> {
         if may_be_overloaded {
             return None;
         }
-        if self.current.has_paused && arrivals >= throughput / 2.0 {
+        let have_arrivals_resumed = self.current.has_paused && arrivals >= throughput / 2.0;
+        if have_arrivals_resumed {
             // The arrivals stopped while no pod was ready, and resumed with the responses.
             return Some(Case::ClosedLoop);
         }
 
-        // Without the pods' reports, no check would notice that requests have become longer.
+        // Without the pods' reports, nothing would notice that requests have become longer. A settled backlog then
+        // counts as level.
         let is_unchecked = is_settled && !self.backlog.pods_report;
         let margin = if is_settled { LEVEL_MARGIN } else { LEVEL_MARGIN_UNSETTLED };
         if self.is_level(margin) || is_unchecked { Some(Case::Level) } else { None }

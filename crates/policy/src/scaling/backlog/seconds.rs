@@ -17,6 +17,8 @@ pub(super) const BURST_SECONDS: i64 = 2;
 const SAMPLE_ARRIVALS: f64 = 60.0;
 /// The seconds that a reliable sample of the rate needs.
 const SAMPLE_SECONDS: f64 = 4.0;
+/// A sample of fewer seconds than this gives no mean rate.
+const SAMPLE_SECONDS_MIN: f64 = 2.0;
 /// The factor by which the median of three seconds may exceed the mean rate.
 const RISE_MAX: f64 = 1.2;
 
@@ -67,11 +69,10 @@ impl Seconds<'_> {
         arrivals
     }
 
-    /// Estimates the arrival rate of a backlog that began in the second `first`. The burst at its beginning is left
-    /// out.
-    pub(super) fn arrival_rate(&self, first: i64, second: i64) -> Rate {
+    /// Estimates the arrival rate of a backlog that began in `first_second`. The burst at its beginning is left out.
+    pub(super) fn arrival_rate(&self, first_second: i64, second: i64) -> Rate {
         // The sample grows backwards in time until it is reliable or a second is missing.
-        let from = (first + BURST_SECONDS).max(second - LOOKBACK_MAX);
+        let from = (first_second + BURST_SECONDS).max(second - LOOKBACK_MAX);
         let mut arrivals = 0.0;
         let mut span = 0.0;
         for earlier in (from..second).rev() {
@@ -85,11 +86,12 @@ impl Seconds<'_> {
             }
         }
 
-        // For random arrivals, the standard error of a count is its square root.
         let [_, median, _] = self.sorted_arrivals(second);
-        if span < 2.0 {
+        let is_high_rate = span <= SAMPLE_SECONDS && arrivals >= SAMPLE_ARRIVALS;
+        // For random arrivals, the standard error of a count is its square root.
+        if span < SAMPLE_SECONDS_MIN {
             Rate { mean: median, error: median.sqrt() }
-        } else if span <= SAMPLE_SECONDS && arrivals >= SAMPLE_ARRIVALS {
+        } else if is_high_rate {
             // At a high rate the median is used, because it follows a rise sooner than the mean. It is capped, because
             // burst reports in every other second would double it.
             Rate { mean: median.min(arrivals / span * RISE_MAX), error: median.sqrt() }
@@ -112,7 +114,7 @@ impl Seconds<'_> {
         (second - LOOKBACK_MAX..=second).map(|earlier| self.arrivals(earlier)).sum()
     }
 
-    /// Returns the total slots of that many pods.
+    /// Returns the slots that `pods` pods have together.
     pub(super) fn slots(&self, pods: u32) -> f64 {
         f64::from(pods) * slots_per_pod(self.spec)
     }
@@ -134,6 +136,7 @@ impl Seconds<'_> {
 pub(super) fn slots_per_pod(spec: &ServiceSpec) -> f64 {
     match (spec.container_concurrency, spec.scale.metric) {
         (0, Metric::Concurrency) => spec.scale.total,
+        // `total` is a rate here, so Knative's default concurrency for a pod without a limit stands in.
         (0, Metric::Rps) => Metric::Concurrency.default_total(0),
         (limit, _) => limit.into(),
     }

@@ -5,7 +5,7 @@
 
 use super::Sum;
 use super::queue::Queue;
-use super::seconds::Rate;
+use super::seconds::{Rate, slots_per_pod};
 
 /// A backlog is drained in this share of the time that it took to build up. The total wait grows by the same share.
 const DRAIN_SHARE: f64 = 0.3;
@@ -29,35 +29,36 @@ impl Queue<'_> {
         // The projection multiplies any error in the rate by the time, so it uses a low estimate of the rate.
         let growth = rate.mean - rate.error - throughput;
         let until_next_pod = self.until_next_pod();
-        let horizon = if growth < 0.0 { until_next_pod.min(TRUSTED_SECONDS_MAX) } else { until_next_pod };
+        let is_shrinking = growth < 0.0;
+        let horizon = if is_shrinking { until_next_pod.min(TRUSTED_SECONDS_MAX) } else { until_next_pod };
         let waiting = (queued + growth * horizon).max(0.0);
 
         let build_up = self.start_time().max(self.age() + until_next_pod);
         let drain = drain_time(build_up);
         // The running requests count too, because they occupy a slot for as long as a waiting request will.
-        let draining = if waiting > 0.0 { slots_to_drain(waiting + slots, duration, drain) } else { 0.0 };
+        let draining_slots = if waiting > 0.0 { slots_to_drain(waiting + slots, duration, drain) } else { 0.0 };
 
-        let serving = rate.mean * duration;
-        let for_arrivals = self.seconds.pods_for(serving, rate.mean) * HEADROOM;
-        let for_arrivals_and_queue = (serving + draining) / self.seconds.slots(1);
+        let serving_slots = rate.mean * duration;
+        let for_arrivals = self.seconds.pods_for(serving_slots, rate.mean) * HEADROOM;
+        let for_arrivals_and_queue = (serving_slots + draining_slots) / slots_per_pod(self.seconds.spec);
         let pods = for_arrivals.max(for_arrivals_and_queue);
-        Sum { rate: rate.mean, duration, queue: queued.max(0.0), waiting, drain, draining, pods }
+        Sum { rate: rate.mean, duration, queue: queued.max(0.0), waiting, drain, draining: draining_slots, pods }
     }
 
     /// Returns the arrival rate to size for. `throughput` is the requests per second that the ready pods complete.
     ///
     /// If the ready pods can clear the queue before a new pod could start, a rise in arrivals counts only once it has
-    /// lasted three seconds. That delay is short only while burst reports trigger extra evaluations, so at other times
-    /// a rise counts at once.
+    /// lasted three seconds. This applies only while activators send burst reports, which trigger extra evaluations.
+    /// Without those evaluations the delay would be too long, so a rise counts at once.
     fn lasting_rate(&self, queued: f64, throughput: f64) -> Rate {
         let rate = self.seconds.arrival_rate(self.current.first, self.second());
         let [fewest, ..] = self.seconds.sorted_arrivals(self.second());
-        let lasting = rate.mean.min(fewest);
+        let lasting_mean = rate.mean.min(fewest);
 
-        let clearable = (throughput - lasting) * self.start_time().min(TRUSTED_SECONDS_MAX);
+        let clearable = (throughput - lasting_mean) * self.start_time().min(TRUSTED_SECONDS_MAX);
         let ready_pods_suffice = self.inputs.starting == 0 && queued <= clearable;
         let has_burst_reports = self.backlog.burst_reported.is_some_and(|reported| self.second() - reported <= 1);
-        if ready_pods_suffice && has_burst_reports { Rate { mean: lasting, ..rate } } else { rate }
+        if ready_pods_suffice && has_burst_reports { Rate { mean: lasting_mean, ..rate } } else { rate }
     }
 }
 

@@ -2,16 +2,17 @@
 //!
 //! It also records the pods that each second needed. Those pods stay for a while after the backlog has drained.
 
-use super::seconds::{BURST_SECONDS, LOOKBACK_MAX, Seconds};
+use super::seconds::{BURST_SECONDS, LOOKBACK_MAX, Seconds, slots_per_pod};
 use super::sum::{HEADROOM, drain_time, slots_to_drain};
-use super::{Backlog, Current, round_up};
+use super::{Backlog, Current, ReadyPods, round_up};
 use model::moment::Moment;
 
-/// Requests still count as one batch if their number grows by this factor after the first seconds.
+/// Requests still count as one batch if their number grows by at most this factor after [`BURST_SECONDS`].
 const BATCH_GROWTH_MAX: f64 = 1.1;
 
 impl Backlog {
-    /// Processes the seconds since the last evaluation, including the current one.
+    /// Updates the current backlog, the needed pods and the estimate from the seconds since the last evaluation. The
+    /// current second is incomplete, so it updates only the backlog.
     pub(super) fn catch_up(&mut self, seconds: &Seconds<'_>, ready: u32, now: Moment) {
         let second = now.unix_seconds();
         let from = self.evaluated.unwrap_or(second).clamp(second - LOOKBACK_MAX, second);
@@ -29,7 +30,7 @@ impl Backlog {
             self.estimate.update((second - from) as f64, seconds.slots(ready));
         }
         if ready != ready_before {
-            self.ready = super::ReadyPods { pods: ready, changed_at: second };
+            self.ready = ReadyPods { pods: ready, changed_at: second };
         }
         self.evaluated = Some(second);
         self.needed.release(now);
@@ -48,7 +49,8 @@ impl Backlog {
     fn update_current(&mut self, seconds: &Seconds<'_>, second: i64, slots: f64) {
         // A backlog ends only when the load of the second before also fitted into the slots.
         let continues = self.current.is_some() && seconds.in_flight(second - 1) > slots;
-        if !continues && seconds.in_flight(second) <= slots {
+        let fits_into_slots = seconds.in_flight(second) <= slots;
+        if fits_into_slots && !continues {
             if let Some(ended) = self.current.take() {
                 self.earlier_peak = Some(ended.peak.max(self.earlier_peak.unwrap_or(0.0)));
             }
@@ -66,11 +68,12 @@ impl Backlog {
     /// the estimate.
     fn record_needed_pods(&mut self, seconds: &Seconds<'_>, second: i64) {
         let at = Moment::from_unix_millis(second.saturating_mul(1000));
+        let has_ever_had_backlog = self.last.is_some();
         if let Some(current) = self.current {
             let pods = self.pods_to_keep(current, seconds, second);
             self.needed.record(at, round_up(pods));
             self.recent.record(at, 0);
-        } else if seconds.in_flight(second) > 0.0 || self.last.is_some() {
+        } else if seconds.in_flight(second) > 0.0 || has_ever_had_backlog {
             let concurrency = seconds.concurrency(second);
             let arrivals = seconds.arrivals(second);
             let pods = round_up(seconds.pods_for(concurrency, arrivals));
@@ -90,13 +93,14 @@ impl Backlog {
         let for_arrivals = seconds.pods_for(concurrency, rate) * HEADROOM;
         // If the burst comes back, its requests should wait much less than a pod takes to start.
         let drain = drain_time(self.start.unwrap_or(0.0));
-        let for_burst = slots_to_drain(current.peak, duration, drain) / seconds.slots(1);
+        let for_burst = slots_to_drain(current.peak, duration, drain) / slots_per_pod(seconds.spec);
         for_arrivals.max(for_burst)
     }
 }
 
 /// Whether the backlog's requests came as one batch, and no more are arriving.
 fn have_arrivals_paused(current: &Current, seconds: &Seconds<'_>, second: i64) -> bool {
+    // Reported arrivals can be fractional, and less than half a request counts as none.
     let has_arrivals = seconds.recent_arrivals(second) >= 0.5;
     // A slow trickle of requests also has seconds without arrivals, but its queue keeps growing.
     let first_batch = seconds.in_flight(second.min(current.first + BURST_SECONDS));
