@@ -78,7 +78,7 @@ pub struct Activity {
     initialized: bool,
 }
 
-/// The inputs of a state transition.
+/// The pod counts that decide a revision's next state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The desired pods after the scale bounds, or -1 if unknown.
@@ -94,7 +94,7 @@ pub struct Standing {
 impl Activity {
     /// Returns the state of a new revision: starting, and not initialized.
     pub fn new(now: Moment) -> Activity {
-        Activity::restore(Active::Starting(Starting::New), now, false)
+        Activity { active: Active::Starting(Starting::New), since: now, initialized: false }
     }
 
     /// Rebuilds stored state.
@@ -123,8 +123,8 @@ impl Activity {
 
     /// Returns how many ready pods the revision needs to be active.
     pub fn enough(&self, standing: &Standing) -> i32 {
-        let needed = if self.initialized { 1 } else { standing.initial_scale };
-        standing.min_scale.max(needed)
+        let without_min_scale = if self.initialized { 1 } else { standing.initial_scale };
+        standing.min_scale.max(without_min_scale)
     }
 
     /// Moves to the next state, and returns whether the state changed.
@@ -142,15 +142,17 @@ impl Activity {
     }
 }
 
-/// Returns the state that follows `current`. The revision needs `needed` ready pods to be active.
+/// Returns the state that follows `current`. `want` is [`Standing::want`], and `needed` is [`Activity::enough`].
 fn next_state(current: Active, want: i32, has_enough_pods: bool, needed: i32, compat: Compat) -> Active {
+    // `needed` is 0 only for a new revision with an `initial-scale` of 0, which goes idle without a start.
     if want == 0 || needed <= 0 {
         // A starting revision wants zero pods only after its progress deadline has passed.
         let start_timed_out = matches!(current, Active::Starting(_)) && needed > 0;
         return if start_timed_out { Active::No(Idle::TimedOut) } else { idle_state(current, compat) };
     }
     // An unknown pod count does not wake an idle revision.
-    if want < 0 && matches!(current, Active::No(_)) {
+    let is_want_unknown = want < 0;
+    if is_want_unknown && matches!(current, Active::No(_)) {
         return if has_enough_pods { current } else { idle_state(current, compat) };
     }
     if has_enough_pods { Active::Yes } else { Active::Starting(Starting::Queued) }

@@ -1,5 +1,5 @@
-//! Keeps a revision's last decision. It also says whether a new decision must be published, and whether a stat
-//! triggers a decision before the next tick.
+//! Keeps a revision's last decision. A [`Status`] also says whether a new decision must be published, and whether a
+//! stat triggers a decision before the next tick.
 
 use super::rates::truncate;
 use crate::scaling::scale::Decision;
@@ -26,8 +26,8 @@ impl Status {
         Status { desired: -1, excess_burst_capacity: truncate(excess, compat) }
     }
 
-    /// Stores the latest decision, if one was made. Returns true if it must be published, because the pod count has
-    /// changed or the excess burst capacity has changed its sign. Zero counts as positive.
+    /// Stores the latest decision, if one was made. Returns true if the decision must be published, because it changes
+    /// the pod count or may change the request path.
     pub fn inform(&mut self, latest: Option<Status>) -> bool {
         let Some(latest) = latest else { return false };
         let path_may_change = (latest.excess_burst_capacity < 0) != (self.excess_burst_capacity < 0);

@@ -18,7 +18,7 @@ pub const WARM_PATHS_MAX: usize = 16;
 pub const WARM_PATH_BYTES_MAX: usize = 2048;
 /// The shortest time between two repeated page-outs of one app.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
-/// The bytes by which any dozing app may grow. A share of its memory would not cover a small app's ordinary garbage.
+/// The bytes by which any dozing app may grow: 32 MiB. Half of a small app's memory would not cover its garbage.
 const HEADROOM_MIN: u64 = 32 << 20;
 
 /// The reason codes of [`Problems`].
@@ -95,7 +95,8 @@ pub(super) fn extend_retention(spec: &ServiceSpec, bounds: Bounds, activity: &Ac
     Bounds { retention: bounds.retention.saturating_add(spec.doze), ..bounds }
 }
 
-/// Whether the last pod should doze. `ordered` is the pod count that is in force once `verdict` has been applied.
+/// Whether the last pod should doze, because the service's own retention period is over and only the doze time keeps
+/// the pod. `ordered` is the pod count that is in force once `verdict` has been applied.
 pub fn is_due(spec: &ServiceSpec, zero: &ZeroState, verdict: &ZeroVerdict, ordered: Option<u32>, now: Moment) -> bool {
     let activity = zero.activity();
     let retains_a_pod = verdict.want <= 0 && ordered.is_some_and(|pods| pods > 0);
@@ -121,8 +122,10 @@ pub fn resumed(view: &ServiceView) -> Option<Activity> {
     if !is_enabled(&view.spec) {
         return None;
     }
+    // A doze begins one retention period after the service went idle.
     let idle_since = dozing_state(view)?.since - view.spec.bounds.retention;
-    Some(Activity::restore(Active::No(Idle::NoTraffic), idle_since, true))
+    let initialized = true;
+    Some(Activity::restore(Active::No(Idle::NoTraffic), idle_since, initialized))
 }
 
 /// Returns the bytes that a dozing app may grow to, given the bytes that it used after its warm-up.
@@ -136,8 +139,8 @@ pub fn needs_second_page_out(before_doze: u64, after_warm_up: u64) -> bool {
     after_warm_up > (before_doze / 2).max(HEADROOM_MIN)
 }
 
-/// Whether an app that has outgrown its [`allowance`] may be paged out again. `since_repeat` is the time since that
-/// last happened, if it has.
+/// Whether an app that has outgrown its [`allowance`] may be paged out again. `since_repeat` is the time since the
+/// last repeated page-out, or `None` if there has been none.
 pub fn may_repeat(since_repeat: Option<Duration>) -> bool {
     since_repeat.is_none_or(|since| since >= REPEAT_INTERVAL)
 }
@@ -151,7 +154,8 @@ pub fn regrew(bytes: u64) -> (String, String) {
 
 /// Converts bytes to MiB, rounded to the nearest.
 pub fn mebibytes(bytes: u64) -> u64 {
-    bytes.saturating_add(1 << 19) >> 20
+    const MIB: u64 = 1 << 20;
+    bytes.saturating_add(MIB / 2) / MIB
 }
 
 /// Describes a doze for the user: the app's memory before and after it was paged out, and any problems.
@@ -178,14 +182,17 @@ pub enum Room {
 
 /// Returns the [`Room`] of each dozing pod on a node. `given_back` has the bytes by which each pod lowers its memory
 /// request, starting with the pod that has dozed longest.
+///
+/// The oldest pods are evicted until the others fit under the cap. An evicted pod still counts until it has gone, so a
+/// newer pod waits if it does not fit beside all older pods.
 pub fn rooms(given_back: &[u64], cap: u64) -> Vec<Room> {
     let cap = u128::from(cap);
     let total = given_back.iter().map(|bytes| u128::from(*bytes)).sum::<u128>();
-    let mut older = 0;
+    let mut older_bytes = 0;
     let mut rooms = Vec::with_capacity(given_back.len());
     for &bytes in given_back {
-        let with_newer_pods = total - older;
-        let with_older_pods = older + u128::from(bytes);
+        let with_newer_pods = total - older_bytes;
+        let with_older_pods = older_bytes + u128::from(bytes);
         let room = if bytes == 0 {
             Room::Fits
         } else if with_newer_pods > cap {
@@ -196,7 +203,7 @@ pub fn rooms(given_back: &[u64], cap: u64) -> Vec<Room> {
             Room::Fits
         };
         rooms.push(room);
-        older = with_older_pods;
+        older_bytes = with_older_pods;
     }
     rooms
 }

@@ -1,5 +1,8 @@
-//! One evaluation of a revision: read its load, compute the desired pods ([`crate::scaling::scale`]), then
-//! apply bounds and scale-to-zero ([`crate::scaling::zero`]). The autoscaler runs it every tick.
+//! Evaluates a revision, as the autoscaler does on every tick. An evaluation has three stages:
+//!
+//! 1. It observes the load, and any backlog of waiting requests ([`crate::scaling::backlog`]).
+//! 2. The *decision* turns that load into the desired pods ([`crate::scaling::scale`]).
+//! 3. The *verdict* applies the scale bounds and scale-to-zero, and says what to order ([`crate::scaling::zero`]).
 
 use super::wish_bounds::WishBounds;
 use crate::load::collect::{Collection, Load};
@@ -69,9 +72,9 @@ pub fn evaluate(
     compat: Compat,
     now: Moment,
 ) -> Evaluation {
-    let (observed, backlog) = observe(spec, inputs, &mut state, compat, now);
+    let (observed, backlog_bounds) = observe(spec, inputs, &mut state, compat, now);
     let overrides = Overrides { floor: inputs.floor, ceiling: None };
-    let decision = scale::decide_with_backlog(backlog, &spec.scale, &observed, &overrides, state.memory, now);
+    let decision = scale::decide_with_backlog(backlog_bounds, &spec.scale, &observed, &overrides, state.memory, now);
     conclude(decision, spec, &spec.scale, spec.bounds, inputs, state, now)
 }
 
@@ -91,7 +94,7 @@ pub fn evaluate_with_signals(
 ) -> (Evaluation, Demand) {
     let requests = signals.spec.requests;
     let is_worker = requests == Requests::Never;
-    let (mut observed, backlog) = observe(spec, inputs, &mut state, Compat::Better, now);
+    let (mut observed, backlog_bounds) = observe(spec, inputs, &mut state, Compat::Better, now);
     let is_load_reported = is_finite(observed.load);
     if !is_load_reported {
         observed.load = NO_LOAD;
@@ -99,8 +102,10 @@ pub fn evaluate_with_signals(
     // Without ready pods the activator holds and reports every request, so no report means no load.
     let is_load_known = is_load_reported || inputs.ready == 0 || is_worker;
 
-    let mut scale = scale_spec_with_signals(spec, requests);
-    let mut decision = scale::decide_with_backlog(backlog, &scale, &observed, &Overrides::NONE, state.memory, now);
+    let mut scale_spec = scale_spec_with_signals(spec, requests);
+    // The scheduled minimum is no override here, because `Signals::demand` applies it after the signals.
+    let mut decision =
+        scale::decide_with_backlog(backlog_bounds, &scale_spec, &observed, &Overrides::NONE, state.memory, now);
     let max_by_requests = max_pods_by_requests(requests);
     let by_requests = match &decision {
         Ok(decision) if is_load_known => Some(decision.desired.clamp(0, max_by_requests)),
@@ -112,11 +117,13 @@ pub fn evaluate_with_signals(
     let situation = Situation { revision: spec, current, by_requests, floor: inputs.floor, needs };
     let Combined { demand, own_pods } = signals.demand(&situation, now);
 
+    // So far the decision covers only the request load. It now becomes the decision for the whole revision.
     if let Ok(decision) = &mut decision {
         decision.desired = own_pods;
         decision.why.steps = cap_steps(&decision.why.steps, max_by_requests);
         decision.panic &= requests == Requests::Scale;
         if is_worker {
+            // A negative excess rules out the direct path, for which a worker has no use.
             decision.excess_burst_capacity = -1;
         } else if !is_load_known {
             // An unknown load must not move requests off the activator.
@@ -125,11 +132,12 @@ pub fn evaluate_with_signals(
     }
     let mut bounds = spec.bounds;
     if is_worker {
-        // Both periods protect requests, which a worker does not get. Its cooldown takes their place.
-        scale.stable_window = Duration::ZERO;
+        // The stable window and the grace period keep the last pod for requests, which a worker does not get. A worker
+        // has its cooldown instead.
+        scale_spec.stable_window = Duration::ZERO;
         bounds.grace = Duration::ZERO;
     }
-    (conclude(decision, spec, &scale, bounds, inputs, state, now), demand)
+    (conclude(decision, spec, &scale_spec, bounds, inputs, state, now), demand)
 }
 
 /// Whether both windows have a finite average.
@@ -139,8 +147,8 @@ fn is_finite(load: Load) -> bool {
 
 /// Returns the settings that apply to the request load of a revision with signals.
 fn scale_spec_with_signals(spec: &ServiceSpec, requests: Requests) -> ScaleSpec {
-    // The scale-down rate keeps a share of all ready pods, so the request load would seem to need pods that a signal
-    // has ordered. The signals' `behavior` limits scaling down instead.
+    // The scale-down rate is turned off. It keeps a share of all ready pods, so the request load would seem to need
+    // pods that a signal has ordered. The signals' `behavior` limits scaling down instead.
     let mut scale = ScaleSpec { max_scale_down_rate: f64::INFINITY, ..spec.scale };
     if requests != Requests::Scale {
         scale.panic_threshold = f64::INFINITY;
@@ -180,9 +188,10 @@ fn observe(
         Compat::Better => (inputs.starting, backlog.evaluate(spec, inputs, status.desired, collection, now)),
     };
     collection.release(now);
+    let has_pods = inputs.pods;
     let load = match collection.load(spec.scale.metric, now) {
         // Without pods nothing reports, but a scheduled minimum must still apply.
-        Load::NoData if inputs.floor.is_some() && !inputs.pods => NO_LOAD,
+        Load::NoData if inputs.floor.is_some() && !has_pods => NO_LOAD,
         load => load,
     };
     let caps = backlog_bounds.map(|bounds| WishBounds { stable: bounds.max, panic: bounds.max });
@@ -190,12 +199,12 @@ fn observe(
     (observed, backlog_bounds.unwrap_or_default())
 }
 
-/// Stores a decision, and applies the scale bounds and scale-to-zero to it. `scale` and `bounds` take the place of
-/// the service's own.
+/// Stores a decision, and applies the scale bounds and scale-to-zero to it. `scale_spec` and `bounds` are passed
+/// apart from `spec`, because a revision with signals uses changed copies.
 fn conclude(
     decision: Result<Decision, Undecided>,
-    service: &ServiceSpec,
-    scale: &ScaleSpec,
+    spec: &ServiceSpec,
+    scale_spec: &ScaleSpec,
     bounds: Bounds,
     inputs: &ScaleInputs,
     state: ScalerState<'_>,
@@ -204,14 +213,15 @@ fn conclude(
     let ScalerState { status, zero, .. } = state;
     status.inform(decision.as_ref().ok().map(Status::from));
     let pods = inputs.ready.saturating_add(inputs.starting);
-    let bounds = doze::extend_retention(service, bounds, zero.activity(), pods);
+    let bounds = doze::extend_retention(spec, bounds, zero.activity(), pods);
     let input = ZeroInput {
         desired: status.desired,
         excess_burst_capacity: status.excess_burst_capacity,
         ready: inputs.ready,
         bounds: &bounds,
-        spec: scale,
+        spec: scale_spec,
         path_through_activator_for: inputs.in_path_for,
+        // Only a platform with its own `Reconciler` probes the request path.
         probe_ok: true,
     };
     let mut verdict = zero.step(&input, now);
@@ -222,7 +232,7 @@ fn conclude(
         }
         verdict = zero.step(&input, now);
     }
-    if verdict.want == 0 && inputs.ready > 1 && doze::is_enabled(service) {
+    if verdict.want == 0 && inputs.ready > 1 && doze::is_enabled(spec) {
         // With signals, the count can fall from many pods to none in one step. Only one pod should stay to doze.
         verdict.order.get_or_insert(1);
     }

@@ -1,6 +1,10 @@
-//! The limits that changed a decision, in order, as `status` and `why` show them.
+//! Records the limits that changed a pod count, in order, as `status` and `why` show them.
+//!
+//! A pod count passes two stages, and each has its own list of [`Steps`]. The *decision* ([`super::scale`]) computes
+//! the count from the load. The *verdict* ([`super::zero`]) then applies the scale bounds and scale-to-zero.
 
-/// A rule that can change a pod count, or delay a change.
+/// A rule that can change a pod count, or delay a change. The rules up to `Override` belong to the decision, and the
+/// others to the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitKind {
     /// `max-scale-up-rate`: at most this multiple of the ready pods.
@@ -9,13 +13,13 @@ pub enum LimitKind {
     RateDown,
     /// `activation-scale`: the minimum while there is any load.
     ActivationScale,
-    /// Requests wait for pods to start, so the count follows their work instead of their concurrency.
+    /// Requests wait for pods to start, so the count follows the work to be done instead of the requests in flight.
     StartingPods,
     /// Panic mode never scales down.
     PanicFloor,
     /// Panic mode has ended, but the panic window still needs more pods than the stable window.
     AfterPanic,
-    /// The load is too close to the threshold to scale down.
+    /// The load almost needs the current pods, so they stay to prevent flapping.
     Steady,
     /// `scale-down-delay`: a lower count applies only after it has lasted that long.
     DelayWindow,
@@ -32,7 +36,7 @@ pub enum LimitKind {
     StartTimedOut,
     /// The revision has not been active for a whole `stable-window`, so its last pod stays.
     StableWindow,
-    /// The revision has just become idle. A later step removes its pods.
+    /// The revision has just become idle. A later verdict removes its pods.
     MarkedIdle,
     /// No probe has found the activator in the request path, so the last pod stays.
     ActivatorMissing,
@@ -116,7 +120,8 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// The most steps that one decision or one verdict can produce.
+    /// The most steps that a list holds. A decision records at most seven of its nine limits, because `RateUp` excludes
+    /// `RateDown` and `PanicFloor` excludes `AfterPanic`. A verdict records at most two.
     pub const CAPACITY: usize = 8;
 
     pub const fn new() -> Steps {
@@ -124,7 +129,7 @@ impl Steps {
         Steps { list: [unused; Steps::CAPACITY], len: 0 }
     }
 
-    /// Records a limit that moved the count `from` one value `to` another.
+    /// Records a limit, even if it left the count unchanged.
     pub fn push(&mut self, limit: LimitKind, from: i32, to: i32) {
         debug_assert!(self.len < Steps::CAPACITY, "more limits than there are");
         if let Some(place) = self.list.get_mut(self.len) {
@@ -146,7 +151,6 @@ impl Steps {
         &self.list[..self.len]
     }
 
-    /// Iterates over the steps in the order in which they applied.
     pub fn iter(&self) -> impl Iterator<Item = &Step> {
         self.as_slice().iter()
     }
@@ -169,8 +173,8 @@ impl std::fmt::Debug for Steps {
     }
 }
 
-/// External bounds, such as a schedule. They apply last and affect neither panic mode nor the scale-down
-/// delay. If they conflict, the floor wins, as `min-scale` wins over `max-scale`.
+/// External bounds, such as a schedule's minimum. They are the last limit of a decision, so they affect neither panic
+/// mode nor the scale-down delay. If they conflict, the floor wins, as `min-scale` wins over `max-scale`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
     /// The fewest pods, if there is a lower bound.

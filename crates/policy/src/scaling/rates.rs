@@ -27,7 +27,7 @@ pub(super) struct Limited {
 
 impl RateLimits {
     /// Computes the range from the current pods. Strict mode passes 0 for `starting`, because Knative limits
-    /// scale-down by the ready pods alone, and so removes all starting pods at once.
+    /// scale-down by the ready pods alone, and so can remove all starting pods at once.
     pub(super) fn new(spec: &ScaleSpec, ready: u32, starting: u32) -> RateLimits {
         let max_pods = (spec.max_scale_up_rate * f64::from(ready.max(1))).ceil();
         if !spec.reachable {
@@ -50,18 +50,18 @@ impl RateLimits {
         let mut steps = Steps::new();
         let mut desired = needed;
         if let Some(backlog) = backlog {
-            let needed = truncate(needed, Compat::Better);
-            let bounded = needed.max(backlog.min).min(backlog.max);
-            steps.change(LimitKind::StartingPods, needed, bounded);
+            let unbounded = truncate_saturating(needed);
+            let bounded = unbounded.max(backlog.min).min(backlog.max);
+            steps.change(LimitKind::StartingPods, unbounded, bounded);
             desired = f64::from(bounded);
         }
 
         let within_rates = min_or_nan(max_or_nan(desired, self.min_pods), self.max_pods);
         let mut pods = truncate(within_rates, compat);
         if desired < self.min_pods {
-            steps.change(LimitKind::RateDown, truncate(desired, Compat::Better), pods);
+            steps.change(LimitKind::RateDown, truncate_saturating(desired), pods);
         } else if desired > self.max_pods {
-            steps.change(LimitKind::RateUp, truncate(desired, Compat::Better), pods);
+            steps.change(LimitKind::RateUp, truncate_saturating(desired), pods);
         }
 
         let has_load = desired > 0.0;
@@ -80,6 +80,11 @@ fn max_or_nan(a: f64, b: f64) -> f64 {
 /// Like [`f64::min`], but propagates NaN as Go does.
 fn min_or_nan(a: f64, b: f64) -> f64 {
     if a.is_nan() || b.is_nan() { f64::NAN } else { a.min(b) }
+}
+
+/// Like [`truncate`], but saturates in either mode.
+fn truncate_saturating(number: f64) -> i32 {
+    truncate(number, Compat::Better)
 }
 
 /// Truncates to `i32`. NaN becomes `i32::MIN`, which later means "unknown". Overflow saturates,

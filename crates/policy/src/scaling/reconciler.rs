@@ -41,8 +41,9 @@ impl Takeover {
 
     /// Returns a decision that keeps the revision as it is until stats arrive.
     ///
-    /// The pod count is unknown (-1) if a wake-up may be under way. It is also unknown for a running revision without
-    /// ready pods, because no stat might ever arrive to replace the decision.
+    /// The pod count is unknown (-1) if the activity and the last order disagree, because a wake-up may be under way.
+    /// It is also unknown for a running revision without ready pods, because no stat might ever arrive to replace the
+    /// decision.
     pub fn decision(&self, ready: u32) -> Status {
         let desired = match self.activity.active() {
             Active::No(_) if self.replicas == 0 => 0,

@@ -13,7 +13,7 @@ use model::moment::Moment;
 use model::world::Path;
 use std::time::Duration;
 
-/// The age beyond which saved state is ignored, unless its revision had no load.
+/// The age beyond which saved state is ignored, unless the state is *quiet*: without load, panic or desired pods.
 pub const AGE_MAX: Duration = Duration::from_secs(600);
 
 /// The downtime is filled with the average of this many of the newest samples.
@@ -50,7 +50,7 @@ impl Saved {
             return Use::Nothing;
         }
         let age = now.since(self.at);
-        // Quiet state is saved only when it changes, so it can be much older than the downtime is long.
+        // Quiet state is saved only when it changes, so it can be old even after a short downtime.
         if age > AGE_MAX && !self.is_quiet() {
             return Use::Nothing;
         }
@@ -67,7 +67,7 @@ impl Saved {
 
     /// Whether the windows hold no load, and no earlier load still keeps a pod.
     fn is_quiet(&self) -> bool {
-        let has_load = self.load.seconds.iter().any(|sample| *sample != (0.0, 0.0));
+        let has_load = self.load.seconds.iter().any(|&(concurrency, rps)| concurrency != 0.0 || rps != 0.0);
         !has_load && self.status.desired <= 0 && self.memory.panic_since.is_none()
     }
 }
@@ -85,7 +85,7 @@ pub enum Use {
 /// The samples of a revision's load windows.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedLoad {
-    /// The concurrency and the arrivals of each second, oldest first.
+    /// The concurrency and the arrivals (`rps`) of each second, oldest first.
     pub seconds: Vec<(f64, f64)>,
     /// The seconds between the newest sample and the save.
     pub silent: u32,

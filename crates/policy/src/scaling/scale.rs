@@ -1,11 +1,11 @@
 //! Computes a revision's desired pod count with Knative's algorithm, including panic mode.
 //!
-//! Each load window needs its average divided by the target. Normally the stable window sets the count. The revision
-//! panics when the panic window needs `panic-threshold` times the ready pods. It then takes the higher of the two
-//! counts and does not scale down, until it has stayed below the threshold for a stable window.
+//! A load window's *wish* is the pods that it needs: its average divided by the target. Normally the stable window sets
+//! the count. The revision panics when the panic window needs `panic-threshold` times the ready pods. It then takes the
+//! higher of the two counts and does not scale down, until it has stayed below the threshold for a stable window.
 //!
-//! The caller keeps one [`Memory`] per revision and passes it to [`decide`] on every tick. [`crate::scaling::zero`] applies the
-//! scale bounds, the initial scale and scale-to-zero afterwards, so the counts in a [`Memory`] are unbounded.
+//! The caller keeps one [`Memory`] per revision and passes it to [`decide`] on every tick. The counts in a
+//! [`Memory`] are unbounded, because [`crate::scaling::zero`] applies the scale bounds and scale-to-zero afterwards.
 
 use super::rates::{BacklogRange, Limited, RateLimits, truncate};
 use super::wish_bounds::WishBounds;
@@ -56,10 +56,10 @@ impl Observed {
     }
 }
 
-/// Returns the concurrency above which an activator reports a burst at once. `pods` includes the `ready` ones.
+/// Returns the concurrency above which an activator reports a burst at once. `pods` counts all pods, ready or not.
 ///
-/// Ready pods get the panic threshold as headroom. A lower peak is ordinary noise, and deciding on it would make the
-/// count flap.
+/// The result is at least the load at which the ready pods would panic. A lower peak is ordinary noise, and deciding on
+/// it would make the count flap.
 pub fn burst_threshold(spec: &ScaleSpec, pods: u32, ready: u32) -> f64 {
     let target_load = f64::from(pods.max(1)) * spec.target.max(1.0);
     let panic_load = f64::from(ready) * spec.target * spec.panic_threshold;
@@ -105,6 +105,7 @@ pub struct Memory {
     /// Pods retained after a panic until the stable window catches up with the panic window.
     after_panic: Option<i32>,
     steady: Steady,
+    /// The recent desired counts, if there is a `scale-down-delay`.
     delay: Option<DelayWindow>,
     delay_length: Duration,
     compat: Compat,
@@ -121,7 +122,7 @@ pub struct SavedMemory {
     pub after_panic: Option<i32>,
     /// Hysteresis state.
     pub steady: Steady,
-    /// The pod counts that the delay window holds, each after the index of its bucket, oldest first.
+    /// The delay window's contents as pairs of a bucket index and a pod count, oldest first.
     pub delay: Vec<(i64, i32)>,
 }
 
@@ -239,7 +240,8 @@ impl Memory {
         }
     }
 
-    /// Enters or extends panic mode if `ratio` reaches the threshold, and leaves it after a stable window below.
+    /// Enters or extends panic mode if `ratio` reaches the threshold, and leaves it after a stable window below
+    /// the threshold. In the default mode, the panic's pods then become the pods retained after a panic.
     fn update_panic_mode(&mut self, spec: &ScaleSpec, ratio: f64, now: Moment) {
         if ratio >= spec.panic_threshold {
             self.panic_since = Some(now);
@@ -264,10 +266,10 @@ impl Memory {
         self.after_panic = is_still_needed.then_some(retained);
     }
 
-    /// Raises `desired` to the pods that a current or a recent panic keeps.
+    /// Raises `desired` to the pods that a current or a recent panic keeps. In panic mode, it updates `max_panic_pods`.
     fn keep_panic_pods(&mut self, desired: i32, caps: Option<WishBounds>, steps: &mut Steps) -> i32 {
         if self.panic_since.is_some() {
-            // The cap falls once a backlog has drained, so the panic does not keep the pods that only drained it.
+            // The cap falls once a backlog has drained, so the panic does not keep pods that only the backlog needed.
             let cap = caps.map_or(i32::MAX, |caps| caps.panic);
             self.max_panic_pods = self.max_panic_pods.min(cap).max(desired);
             steps.change(LimitKind::PanicFloor, desired, self.max_panic_pods)
@@ -278,7 +280,7 @@ impl Memory {
         }
     }
 
-    /// Raises `desired` to the pods that hysteresis and `scale-down-delay` keep.
+    /// Records `desired` for hysteresis and `scale-down-delay`, and raises it to the pods that those two keep.
     fn delay_scale_down(
         &mut self,
         mut desired: i32,
@@ -322,7 +324,8 @@ pub fn decide(
     decide_with_backlog(PodBounds::default(), spec, observed, overrides, memory, now)
 }
 
-/// Like [`decide`], but orders at least the backlog's minimum if the revision panics or the backlog is urgent.
+/// Like [`decide`], but orders at least the backlog's minimum if the revision panics or the backlog is urgent. The
+/// backlog's maximum comes in [`Observed::bounds`], and without that maximum the minimum does not apply either.
 pub(super) fn decide_with_backlog(
     backlog: PodBounds,
     spec: &ScaleSpec,
@@ -333,21 +336,22 @@ pub(super) fn decide_with_backlog(
 ) -> Result<Decision, Undecided> {
     let compat = memory.compat;
     let sample = validate(observed, compat)?;
-    let Sample { stable, panic, ready } = sample;
+    let Sample { stable: stable_load, panic: panic_load, ready } = sample;
     memory.set_delay(spec.scale_down_delay);
 
     // Strict mode, like Knative, ignores starting pods and backlogs.
     let starting = if compat == Compat::Better { observed.starting } else { 0 };
     let caps = if compat == Compat::Better { observed.bounds } else { None };
 
-    let wish_stable = (stable / spec.target).ceil();
-    let wish_panic = (panic / spec.target).ceil();
+    let wish_stable = (stable_load / spec.target).ceil();
+    let wish_panic = (panic_load / spec.target).ceil();
     let ratio = wish_panic / f64::from(ready.max(1));
     memory.update_panic_mode(spec, ratio, now);
     let in_panic = memory.panic_since.is_some();
 
+    // The backlog's minimum raises the panic window's count in panic mode, and the stable window's count otherwise.
     let stable_min = if backlog.is_urgent && !in_panic { backlog.min } else { 0 };
-    // If the panic already keeps as many pods as the backlog needs, the steps should name the panic as the reason.
+    // The minimum is left out if the panic already keeps that many pods, so that the steps name the panic instead.
     let panic_min = if in_panic && backlog.min > memory.max_panic_pods { backlog.min } else { 0 };
     let stable_range = caps.map(|caps| BacklogRange { min: stable_min, max: caps.stable });
     let panic_range = caps.map(|caps| BacklogRange { min: panic_min, max: caps.panic });
@@ -363,13 +367,24 @@ pub(super) fn decide_with_backlog(
     let desired = memory.delay_scale_down(desired, spec, sample, &mut steps, now);
     let desired = overrides.apply(desired, &mut steps);
 
-    let target = spec.target;
+    let why = Why {
+        stable: stable_load,
+        panic: panic_load,
+        ready,
+        target: spec.target,
+        wish_stable,
+        wish_panic,
+        ratio,
+        starting,
+        by_panic_window,
+        steps,
+    };
     Ok(Decision {
         desired,
-        excess_burst_capacity: excess_burst_capacity(spec, ready, panic, compat),
+        excess_burst_capacity: excess_burst_capacity(spec, ready, panic_load, compat),
         panic: in_panic,
         max_panic_pods: memory.max_panic_pods,
-        why: Why { stable, panic, ready, target, wish_stable, wish_panic, ratio, starting, by_panic_window, steps },
+        why,
     })
 }
 
@@ -402,7 +417,7 @@ fn validate(observed: &Observed, compat: Compat) -> Result<Sample, Undecided> {
 }
 
 /// Returns the spare capacity beyond the target burst capacity. Only the sign matters. NaN counts as negative, which
-/// keeps the activator in the path.
+/// keeps the activator in the path. A target of 0 never asks for the activator, and a target of -1 always does.
 fn excess_burst_capacity(spec: &ScaleSpec, ready: u32, panic_load: f64, compat: Compat) -> i32 {
     let burst = spec.target_burst_capacity;
     if burst == 0.0 {

@@ -7,7 +7,7 @@
 use model::moment::Moment;
 use std::time::Duration;
 
-/// The count is held while the load is within this fraction of needing it.
+/// A count is held if a load that is higher by this fraction would need it.
 const BAND: f64 = 0.05;
 /// If the stable average exceeds the panic average by this fraction, the load is falling and no count is held.
 const FALLING_MARGIN: f64 = 0.1;
@@ -17,7 +17,7 @@ const CREDIT_SHARE: f64 = 0.035;
 const CREDIT_INITIAL: f64 = 6.0;
 /// The most credit, in seconds per desired pod.
 const CREDIT_MAX: f64 = 60.0;
-/// A longer time between two decisions earns and spends no more credit than this.
+/// The most time between two decisions that counts when credit is earned and spent.
 const ELAPSED_MAX: Duration = Duration::from_secs(10);
 
 /// The last pod count, and the credit for holding it.
@@ -34,19 +34,19 @@ pub struct Steady {
 }
 
 impl Steady {
-    /// Returns the previous count if it should be held, otherwise `desired`.
+    /// Updates the credit and the count. Returns the previous count if it should be held, otherwise `desired`.
     ///
-    /// `load` has the stable and the panic average, each divided by the target. A count is held only once it has
-    /// lasted for `min_age`. Without a `min_age`, no count is held.
+    /// `load` has the stable and the panic window's load in pods: each average divided by the target. A count is held
+    /// only once it has lasted for `min_age`. Without a `min_age`, no count is held.
     pub fn hold(&mut self, desired: i32, load: (f64, f64), min_age: Option<Duration>, now: Moment) -> i32 {
         let elapsed = self.at.map_or(Duration::ZERO, |at| now.since(at).min(ELAPSED_MAX)).as_secs_f64();
         self.at = Some(now);
         self.earn_credit(desired, elapsed);
 
-        let (stable, panic) = load;
+        let (stable_pods, panic_pods) = load;
         let is_scale_down = desired > 0 && desired < self.pods;
-        let is_falling = panic * (1.0 + FALLING_MARGIN) < stable;
-        let is_almost_needed = (stable * (1.0 + BAND)).ceil() >= f64::from(self.pods);
+        let is_falling = panic_pods * (1.0 + FALLING_MARGIN) < stable_pods;
+        let is_almost_needed = (stable_pods * (1.0 + BAND)).ceil() >= f64::from(self.pods);
         let is_old_enough = min_age.is_some_and(|min_age| self.has_lasted(min_age, now));
         let should_hold = is_scale_down && !is_falling && is_almost_needed && is_old_enough;
 

@@ -3,6 +3,9 @@
 //! A revision without traffic is first marked idle, which puts the activator in its path. Its last
 //! pods are removed only once the activator is known to be there. [`verdict`] is Knative's rule for
 //! one instant, and [`ZeroState::step`] applies it on each tick.
+//!
+//! The pod count has three stages here. `desired` comes from the decision, and `want` is that count after the bounds.
+//! `order` is what the platform is told, which lags behind a `want` of 0 while the last pods are retained.
 
 use crate::scaling::active::{Active, Activity, Standing};
 use crate::scaling::limit::{LimitKind, Steps};
@@ -15,7 +18,7 @@ use std::time::Duration;
 /// The time added to `progress-deadline`, so that the platform reports a failed start before the autoscaler gives up.
 const START_SLACK: Duration = Duration::from_secs(30);
 
-/// The delay until the next step, if a revision goes idle while the last order already has the activator in its path.
+/// The delay until the next step, if a revision goes idle with the activator already in its path.
 const IDLE_RECHECK: Duration = Duration::from_secs(3);
 
 /// The result of the probe that checks whether the activator is in the request path.
@@ -182,12 +185,12 @@ pub fn shown_scale(before: Option<i32>, want: i32) -> i32 {
     }
 }
 
-/// The scale target's current replica count.
+/// The current replica count of the object that is scaled, such as a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// There is no such object.
     Missing,
-    /// The field is absent, which means 1.
+    /// The object has no `replicas` field, which means 1.
     Unset,
     Pods(i32),
 }
@@ -213,6 +216,8 @@ pub fn patch(order: Option<u32>, target: Target) -> Result<Option<u32>, TargetMi
 /// Applies the bounds and the scale-to-zero rules. `path` is the path last ordered.
 pub fn verdict(input: &ZeroInput<'_>, activity: &Activity, path: Path, now: Moment, compat: Compat) -> Verdict {
     let is_starting = matches!(activity.active(), Active::Starting(_));
+    // Without a decision the order stays. A starting revision is the exception, because it must get its initial scale
+    // before there is any load to decide on.
     if input.desired < 0 && !is_starting {
         return Verdict::keep_order(input.desired, Steps::new());
     }
@@ -244,12 +249,13 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
     let mut min = min_scale(input).max(0);
     let mut min_kind = LimitKind::MinScale;
     let needs_initial_scale = !activity.initialized() && input.spec.reachable;
+    // An initial scale of 1 needs no bound, because a starting revision keeps its pod anyway.
     if needs_initial_scale && input.spec.initial_scale > min.max(1) {
         min = input.spec.initial_scale;
         min_kind = LimitKind::InitialScale;
     }
     if input.desired < min {
-        // Raising "unknown" to 0 is not reported as a limit.
+        // A minimum of 0 only raises the -1 of an unknown count, which is not reported as a limit.
         if min > 0 {
             steps.push(min_kind, input.desired, min);
         }
@@ -263,9 +269,12 @@ fn within_bounds(input: &ZeroInput<'_>, activity: &Activity, compat: Compat, ste
     steps.change(LimitKind::MaxScale, input.desired, input.desired.min(max))
 }
 
-/// Handles a starting revision that needs no pods. Its pods stay until the progress deadline has passed.
+/// Handles a starting revision that needs no pods. Its pods stay until the progress deadline has passed,
+/// and until then `want` is unknown (-1), so that the revision does not go idle.
 fn zero_while_starting(input: &ZeroInput<'_>, starting_for: Duration, compat: Compat, mut steps: Steps) -> Verdict {
     let timeout = input.bounds.progress_deadline.saturating_add(START_SLACK);
+    // Knative rechecks after a whole further timeout. The default mode rechecks at the deadline itself, so that moment
+    // must count as timed out.
     let has_timed_out = match compat {
         Compat::Strict => starting_for > timeout,
         Compat::Better => starting_for >= timeout,

@@ -6,7 +6,10 @@
 //! The pods are *behind* when their responses have slowed and most clients give up. The best rate of responses that a
 //! pod has reached then counts as its capacity. Long polls and a slow database can look the same, so by default the
 //! capacity only leads to advice: a [`Finding`]. With `learn-capacity`, it also sets a minimum scale until the overload
-//! ends. `docs/internals/scaling.md` lists the rules.
+//! ends.
+//!
+//! More pods do not help if a shared database is the bottleneck. That minimum is therefore capped at a multiple of the
+//! pods that set the *record*: the highest rate of all pods together. `docs/internals/scaling.md` lists the rules.
 
 mod responses;
 #[cfg(test)]
@@ -34,8 +37,7 @@ const BEST_HALF_LIFE: f64 = 120.0;
 const FORGET_AFTER: f64 = 1800.0;
 /// The share of its capacity that a pod should use.
 const UTILIZATION: f64 = 0.7;
-/// The total rate must beat its record by this factor before the cap on the pods rises. More pods do not raise the
-/// rate if a shared database is the bottleneck.
+/// The total rate must beat the record by this factor to set a new record.
 const GAIN_MIN: f64 = 1.25;
 /// The cap on the pods, as a multiple of the pods that set the record.
 const GROWTH_MAX: u32 = 4;
@@ -58,7 +60,7 @@ pub struct Capacity {
     pub best: f64,
     /// The highest rate of all pods together, and the number of pods that reached it. The rate fades with time.
     pub record: RecordRate,
-    /// Whether the latest responses were slow, however long ago they were.
+    /// Whether responses had slowed in the last window that had any response.
     pub has_slowed: bool,
     /// The capacity, from when the pods fall behind until `needed` is empty again.
     pub learned: Option<Learned>,
@@ -76,7 +78,7 @@ pub struct Learned {
     pub rate: f64,
     /// The most pods that this rule may order.
     pub max_pods: u32,
-    /// The number of pods that first fell behind. The overload is over once that many could serve the arrivals.
+    /// The number of pods that first fell behind. The overload is over once so few pods could serve the arrivals.
     pub overloaded: u32,
 }
 
@@ -181,19 +183,20 @@ impl Capacity {
         if ready == 0 || idle_for >= spec.windows.stable.as_secs() {
             self.needed = DelayWindow::new(retention(spec), Duration::from_secs(1));
         }
-        if self.needed.largest().is_none() {
+        let is_overload_over = self.needed.largest().is_none();
+        if is_overload_over {
             self.learned = None;
         }
         if idle_for > WINDOW_MAX.unsigned_abs() {
             self.seconds = VecDeque::new();
         }
-        let max_by_rate = (f64::from(ready) * spec.scale.max_scale_up_rate).ceil() as i32;
-        let pods = self.needed.largest()?.min(max_by_rate);
+        let max_by_scale_up_rate = (f64::from(ready) * spec.scale.max_scale_up_rate).ceil() as i32;
+        let pods = self.needed.largest()?.min(max_by_scale_up_rate);
         let applies = pods > 1 && spec.scale.reachable && spec.learns_capacity;
         applies.then_some(pods)
     }
 
-    /// Learns from the latest window, and records the pods that an overload needs.
+    /// Learns from the latest window, drops older reports, and records the pods that an overload needs.
     fn evaluate(&mut self, ready: u32, now: Moment) {
         let elapsed = now.unix_seconds().abs_diff(self.evaluated) as f64;
         self.evaluated = now.unix_seconds();
@@ -211,7 +214,8 @@ impl Capacity {
 
         let Some(learned) = self.learned else { return };
         let arrival_rate = window.arrival_rate();
-        if is_behind || arrival_rate > learned.rate * f64::from(learned.overloaded) {
+        let capacity_before_overload = learned.rate * f64::from(learned.overloaded);
+        if is_behind || arrival_rate > capacity_before_overload {
             // `as` saturates, and maps NaN to 0.
             let pods = (arrival_rate / (UTILIZATION * learned.rate)).ceil() as u32;
             self.needed.record(now, i32::try_from(pods.min(learned.max_pods)).unwrap_or(i32::MAX));
@@ -221,8 +225,7 @@ impl Capacity {
     /// Ages the rates by `elapsed` seconds. A learned capacity fades by growing, because it then asks for fewer pods.
     fn fade(&mut self, elapsed: f64) {
         let factor = (elapsed / FORGET_AFTER).exp2();
-        let record_rate = &mut self.record.rate;
-        *record_rate /= factor;
+        self.record.rate /= factor;
         self.best /= (elapsed / BEST_HALF_LIFE).exp2();
         if let Some(learned) = &mut self.learned {
             learned.rate *= factor;
@@ -235,12 +238,10 @@ impl Capacity {
     /// Updates the rates and the learned capacity from `window`. Returns whether the pods are behind.
     fn learn(&mut self, window: &Window, ready: u32) -> bool {
         let total_rate = window.response_rate();
-        let RecordRate { rate: record_rate, pods: record_pods } = &mut self.record;
-        if total_rate > GAIN_MIN * *record_rate {
-            *record_rate = total_rate;
-            *record_pods = ready.max(1);
+        if total_rate > GAIN_MIN * self.record.rate {
+            self.record = RecordRate { rate: total_rate, pods: ready.max(1) };
         }
-        let max_pods = record_pods.saturating_mul(GROWTH_MAX);
+        let max_pods = self.record.pods.saturating_mul(GROWTH_MAX);
         self.best = self.best.max(total_rate / window.pods);
 
         if window.has_response_time() {
@@ -260,10 +261,9 @@ impl Capacity {
 
     /// Returns advice for the owner if the pods are overloaded or saturated. `concurrency` is the total of all pods.
     pub fn finding(&self, spec: &ServiceSpec, concurrency: f64, now: Moment) -> Option<Finding> {
-        if self.needed.largest().is_some_and(|pods| pods > 1)
-            && let Some(Learned { rate, .. }) = self.learned
-        {
-            let suggested = self.unloaded_time(rate).map_or(1, |time| workers(rate, time));
+        let needs_more_pods = self.needed.largest().is_some_and(|pods| pods > 1);
+        if needs_more_pods && let Some(Learned { rate, .. }) = self.learned {
+            let suggested = self.unloaded_time(rate).map_or(1, |time| requests_at_a_time(rate, time));
             return Some(Finding { rate, scales: spec.learns_capacity, suggested });
         }
         // Clients that wait for each response, such as a load tool's, never give up. Only the response times show that
@@ -272,7 +272,7 @@ impl Capacity {
         let rate = window.response_rate() / window.pods;
         let time = self.unloaded_time(rate)?;
         let is_saturated = concurrency / window.pods >= SATURATION && window.has_slowed(time);
-        is_saturated.then_some(Finding { rate, scales: false, suggested: workers(rate, time) })
+        is_saturated.then_some(Finding { rate, scales: false, suggested: requests_at_a_time(rate, time) })
     }
 
     /// Returns the seconds that a request takes when it does not wait. That is the quickest recorded response time that
@@ -285,6 +285,7 @@ impl Capacity {
 
 /// Returns the bit of [`Capacity::response_times`] for a response time, or `None` for 0.
 fn bucket_of(micros: u32) -> Option<u32> {
+    // The logarithm of the square is twice that of the time, which gives two buckets for each doubling.
     u64::from(micros).pow(2).checked_ilog2()
 }
 
@@ -293,7 +294,7 @@ fn bucket_seconds(bucket: u32) -> f64 {
     ((f64::from(bucket) + 0.5) / 2.0).exp2() / 1e6
 }
 
-/// Returns the requests that a pod serves at a time, if it completes `rate` per second and each takes `time` seconds.
-fn workers(rate: f64, time: f64) -> u32 {
+/// Applies Little's law to a pod that completes `rate` per second and each takes `time` seconds.
+fn requests_at_a_time(rate: f64, time: f64) -> u32 {
     (rate * time).round().max(1.0) as u32
 }

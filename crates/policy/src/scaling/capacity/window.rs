@@ -27,13 +27,14 @@ pub struct Second {
     pub ready: u32,
     /// The number of reports.
     pub reports: u32,
+    /// The total of the reports.
     pub sum: Responses,
 }
 
 /// The total of all pods' reports over the last few seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window {
-    /// The number of [`Second`]s in the window.
+    /// The number of [`Second`]s in the window. A second without reports has no entry.
     pub(super) len: usize,
     /// The mean number of ready pods.
     pub(super) pods: f64,
@@ -71,6 +72,8 @@ impl Window {
             return None;
         }
         let pods = pod_seconds / len as f64;
+        // A report covers one second of one pod, so the mean per report times the pods is the total rate. That rate is
+        // at least the plain count divided by the window's span.
         let rate_factor = (pods / reports).max(1.0 / span as f64);
         Some(Window { len, pods, sum, rate_factor })
     }

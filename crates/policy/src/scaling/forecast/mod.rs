@@ -1,6 +1,6 @@
 //! Finds the constant load, and its duration, that would change a revision's pod count.
 //!
-//! The real evaluation ([`crate::evaluate`]) runs ahead on a copy of the scaler's state while a
+//! The real evaluation ([`crate::scaling::evaluate`]) runs ahead on a copy of the scaler's state while a
 //! search varies the load. The result is exact provided that:
 //!
 //! - stats arrive at the start of each second, as activators and sidecars send them;
@@ -111,7 +111,7 @@ pub struct Forecast {
     pub fewer: Vec<Change>,
     /// The limit that prevents scaling down, if no idle period would remove pods.
     pub fewer_held: Option<LimitKind>,
-    /// The panic window's load, and the change that follows if it persists.
+    /// The current load, averaged over the panic window, and the change that follows if that load persists.
     pub as_now: Option<(f64, Option<Change>)>,
     /// Whether the search ran out of its work budget.
     pub cut_short: bool,
@@ -133,8 +133,8 @@ where
 
     let (_, panic_window) = course.collection.windows_of(course.spec.scale.metric);
     let current_load = panic_window.average(now).max(0.0);
-    let within = search.settling_seconds(Duration::ZERO);
-    let outcome = search.simulate(current_load, within, Direction::Either);
+    let max_seconds = search.settling_seconds(Duration::ZERO);
+    let outcome = search.simulate(current_load, max_seconds, Direction::Either);
     forecast.as_now = Some((current_load, outcome.change(When::Any)));
     forecast.cut_short = search.is_exhausted();
     forecast

@@ -1,7 +1,7 @@
 //! Searches for the load at which the pod count changes.
 //!
-//! A threshold is found by binary search over the numbered loads in [`super::steps`], with one simulation for each load
-//! that is tried. All simulations of a forecast share one work budget.
+//! A threshold is found by binary search over *steps*, the numbered loads in [`super::steps`], with one simulation for
+//! each load that is tried. All simulations of a forecast share one work budget.
 
 use super::simulation::Simulation;
 use super::steps::{STEP_MAX, load_at, max_load, step_of};
@@ -50,7 +50,7 @@ pub(super) struct Search<'a, F> {
 pub(super) struct Outcome {
     /// The first new order, if it went in the searched direction.
     order: Option<NewOrder>,
-    /// The last limit that applied.
+    /// The last limit that applied. If there is no new order, this limit is what prevented one.
     limit: Option<LimitKind>,
 }
 
@@ -79,11 +79,14 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
 
     /// Returns the change that a single request causes in a revision at zero.
     pub(super) fn first_request(&self) -> Option<Change> {
-        if !self.course.status.poke(1.0, self.course.compat) {
+        let concurrency = 1.0;
+        let rps = 1.0;
+        let triggers_evaluation = self.course.status.poke(concurrency, self.course.compat);
+        if !triggers_evaluation {
             return None;
         }
         let mut simulation = Simulation::new(self);
-        simulation.course.collection.add(self.now, 1.0, 1.0);
+        simulation.course.collection.add(self.now, concurrency, rps);
         simulation.evaluate(self.now);
         let pods = simulation.course.ordered;
         (pods > 0).then_some(Change { when: When::FirstRequest, seconds: 0, pods })
@@ -92,8 +95,8 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
     /// Adds the loads that cause a scale-up at once, within the panic window, and within the stable window.
     pub(super) fn find_scale_ups(&mut self, forecast: &mut Forecast) {
         let windows = &self.course.spec.windows;
-        for within in [SECONDS_MIN, whole_seconds(windows.panic), whole_seconds(windows.stable)] {
-            let Some(change) = self.threshold(within.max(SECONDS_MIN), Direction::Up) else { continue };
+        for max_seconds in [SECONDS_MIN, whole_seconds(windows.panic), whole_seconds(windows.stable)] {
+            let Some(change) = self.threshold(max_seconds.max(SECONDS_MIN), Direction::Up) else { continue };
             if !forecast.more.iter().any(|quicker| is_redundant(&change, quicker)) {
                 forecast.more.push(change);
             }
@@ -110,8 +113,9 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
             forecast.fewer_held = without_load.limit;
             return;
         };
-        let within = self.settling_seconds(Duration::from_secs(u64::from(when_idle.seconds)));
-        match self.threshold(within, Direction::Down) {
+        let max_seconds = self.settling_seconds(Duration::from_secs(u64::from(when_idle.seconds)));
+        // `when_idle` is left out if the count falls at any load, and stands alone if only zero load lowers the count.
+        match self.threshold(max_seconds, Direction::Down) {
             Some(change) if change.when == When::Any => forecast.fewer.push(change),
             Some(change) if change.when != When::Nothing => forecast.fewer.extend([change, when_idle]),
             _ => forecast.fewer.push(when_idle),
@@ -140,45 +144,45 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
         whole_seconds((extra + spec.stable_window * 2 + spec.scale_down_delay).min(HORIZON_MAX))
     }
 
-    /// Finds the load at which the pod count begins to change in `direction` within `within` seconds.
-    fn threshold(&mut self, within: u32, direction: Direction) -> Option<Change> {
+    /// Finds the load at which the pod count begins to change in `direction` within `max_seconds`.
+    fn threshold(&mut self, max_seconds: u32, direction: Direction) -> Option<Change> {
         let is_up = direction == Direction::Up;
         // The highest load is the most likely to cause a scale-up, and zero load the most likely to cause a scale-down.
         let most_likely = if is_up { STEP_MAX } else { 0 };
         let least_likely = if is_up { 0 } else { STEP_MAX };
-        self.order_at(most_likely, within, direction)?;
-        if let Some(NewOrder { seconds, pods }) = self.order_at(least_likely, within, direction) {
+        // If even the most likely load changes nothing, there is no threshold.
+        self.order_at(most_likely, max_seconds, direction)?;
+        if let Some(NewOrder { seconds, pods }) = self.order_at(least_likely, max_seconds, direction) {
             return Some(Change { when: When::Any, seconds, pods });
         }
 
-        // The step `does` causes the change, and the step `does_not` does not.
-        let mut does = most_likely;
+        let mut changing_step = most_likely;
         for _ in 0..SEARCHES_MAX {
-            let mut does_not = least_likely;
-            while does.abs_diff(does_not) > 1 {
-                let middle = does.midpoint(does_not);
-                match self.order_at(middle, within, direction) {
-                    Some(_) => does = middle,
-                    None => does_not = middle,
+            let mut unchanged_step = least_likely;
+            while changing_step.abs_diff(unchanged_step) > 1 {
+                let middle = changing_step.midpoint(unchanged_step);
+                match self.order_at(middle, max_seconds, direction) {
+                    Some(_) => changing_step = middle,
+                    None => unchanged_step = middle,
                 }
             }
-            // Decisions are not always monotonic. If a load 1 % beyond this threshold also causes the change, the
-            // search continues from that load.
+            // Decisions are not always monotonic. If the change also happens 1 % away from this threshold, on the side
+            // where it should not, the search continues from that load.
             let factor = if is_up { 0.99 } else { 1.01 };
-            let beyond = step_of(load_at(does) * factor);
-            if self.order_at(beyond, within, direction).is_some() && does > 0 {
-                does = beyond;
+            let beyond = step_of(load_at(changing_step) * factor);
+            if self.order_at(beyond, max_seconds, direction).is_some() && changing_step > 0 {
+                changing_step = beyond;
                 continue;
             }
 
-            let NewOrder { seconds, pods } = self.order_at(does, within, direction)?;
+            let NewOrder { seconds, pods } = self.order_at(changing_step, max_seconds, direction)?;
             if self.is_exhausted() {
                 return None;
             }
-            let edge = Edge { does: load_at(does), does_not: load_at(does_not) };
+            let edge = Edge { does: load_at(changing_step), does_not: load_at(unchanged_step) };
             let when = if is_up {
                 When::Above(edge)
-            } else if does == 0 {
+            } else if changing_step == 0 {
                 When::Nothing
             } else {
                 When::Below(edge)
@@ -189,12 +193,12 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
     }
 
     /// Simulates the load of `step`, and returns the new order if the pod count changes in `direction`.
-    fn order_at(&mut self, step: u32, within: u32, direction: Direction) -> Option<NewOrder> {
-        self.simulate(load_at(step), within, direction).order
+    fn order_at(&mut self, step: u32, max_seconds: u32, direction: Direction) -> Option<NewOrder> {
+        self.simulate(load_at(step), max_seconds, direction).order
     }
 
-    /// Simulates a constant load until the pod count changes in either direction, or for `within` seconds.
-    pub(super) fn simulate(&mut self, load: f64, within: u32, direction: Direction) -> Outcome {
+    /// Simulates a constant load until the pod count changes in either direction, or for `max_seconds`.
+    pub(super) fn simulate(&mut self, load: f64, max_seconds: u32, direction: Direction) -> Outcome {
         let (concurrency, rps) = match self.course.spec.scale.metric {
             Metric::Concurrency => (load, load / self.latency),
             Metric::Rps => (load * self.latency, load),
@@ -216,7 +220,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
                 }
                 return Outcome { order: Some(NewOrder { seconds: simulation.elapsed, pods }), limit };
             }
-            if simulation.elapsed >= within {
+            if simulation.elapsed >= max_seconds {
                 break;
             }
         }
@@ -237,7 +241,7 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Search<'a, F> {
     }
 }
 
-/// Whether a scale-up adds nothing to a `quicker` one, because it takes the same time or needs almost as much load.
+/// Whether a scale-up adds nothing to a `quicker` one, because it takes the same time or needs at most 1 % less load.
 fn is_redundant(change: &Change, quicker: &Change) -> bool {
     match (change.when, quicker.when) {
         (When::Above(edge), When::Above(quicker_edge)) => {

@@ -43,7 +43,8 @@ impl<'a, F: FnMut(Moment) -> Option<i32> + Clone> Simulation<'a, F> {
             self.elapsed += 1;
             let reported_at = Moment::from_unix_millis(self.second.saturating_mul(1000));
             self.course.collection.add(reported_at, concurrency, rps);
-            if self.course.status.poke(concurrency, self.course.compat) {
+            let triggers_evaluation = self.course.status.poke(concurrency, self.course.compat);
+            if triggers_evaluation {
                 let ordered_before = self.course.ordered;
                 let limit = self.evaluate(reported_at);
                 if self.course.ordered != ordered_before {
@@ -92,12 +93,12 @@ fn last_limit(steps: &Steps) -> Option<LimitKind> {
 
 impl Course<'_> {
     /// Removes surplus pods, starting ones first.
-    fn remove_surplus(&mut self, wanted: u32) {
-        let excess = self.ready.saturating_add(self.starting).saturating_sub(wanted);
-        let cancelled = excess.min(self.starting);
+    fn remove_surplus(&mut self, ordered: u32) {
+        let surplus = self.ready.saturating_add(self.starting).saturating_sub(ordered);
+        let cancelled = surplus.min(self.starting);
         self.starting -= cancelled;
-        self.ready -= excess - cancelled;
-        if self.ready == 0 && self.starting == 0 && wanted == 0 {
+        self.ready -= surplus - cancelled;
+        if self.ready == 0 && self.starting == 0 && ordered == 0 {
             self.pods = false;
         }
     }

@@ -80,8 +80,9 @@ impl Graph {
     /// An active keeper is preferred to a dozing one, and a dozing one to one that only has pods. No node keeps itself
     /// through a cycle.
     pub fn keepers(&self, states: &[State]) -> Vec<Option<Keeper>> {
-        // Each node records only the first two sources that reach it, which keeps the walk linear. One source would not
-        // be enough: a node further on may be that source itself, and must then be reached by another.
+        // A *source* is an active or dozing node, from which a walk begins. Each node records and passes on only the
+        // first two sources that reach it, which keeps the walk linear. One would not be enough: in a cycle, the next
+        // node may be the first source itself, which only the second source can keep.
         let mut reached_by = vec![[None; 2]; self.edges.len()];
         self.walk_from(nodes_in(State::Active, states), &mut reached_by);
         self.walk_from(nodes_in(State::Dozing, states), &mut reached_by);
@@ -116,7 +117,7 @@ impl Graph {
         }
     }
 
-    /// Whether `node` and its direct and indirect dependencies are more than `limit` nodes.
+    /// Whether `node` and its direct and indirect dependencies together number more than `limit`.
     pub fn reaches_more_than(&self, node: usize, limit: usize) -> bool {
         let mut visited = HashSet::from([node]);
         let mut stack = vec![node];

@@ -57,13 +57,13 @@ impl Need {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeedState {
     pub need: Need,
-    /// The pods that run for the dependants, if they exceed the revision's own order.
+    /// The pod count to order for the dependants' sake, if that count exceeds the revision's own order.
     pub kept: Option<u32>,
 }
 
 impl NeedState {
-    /// Updates [`NeedState::kept`] after an evaluation. `by_signals` is the pod count that the revision's signals ask
-    /// for, if it has signals.
+    /// Updates [`NeedState::kept`] after an evaluation, and may set `own_order`. `by_signals` is the pod count that the
+    /// revision's signals ask for, if it has signals.
     ///
     /// A needed revision that has neither an order nor a pod gets an `own_order` of zero. Otherwise the pod that starts
     /// for its dependants would later count as its own demand.
@@ -86,7 +86,8 @@ impl NeedState {
 fn needed_pods(spec: &ServiceSpec, by_signals: Option<i32>) -> u32 {
     let pods = match by_signals {
         Some(pods) => pods.max(spec.scale.activation_scale),
-        // The scale-down rate keeps a share of the ready pods, so more pods would count as the revision's own demand.
+        // Without signals, only one pod runs. The scale-down rate keeps a share of the ready pods, so further pods
+        // would count as the revision's own demand.
         None => 1,
     };
     let max = if spec.bounds.max_scale > 0 { spec.bounds.max_scale } else { i32::MAX };

@@ -18,7 +18,7 @@ pub struct Progress {
     /// Whether the revision has a pod that is not terminating.
     pub has_started: bool,
     pub is_ready: bool,
-    /// Why the revision's own pods do not start.
+    /// Why the revision's own pods do not start, as a kind and a message.
     pub failure: Option<(TroubleKind, String)>,
 }
 
@@ -32,7 +32,7 @@ pub fn waiting_for(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Pro
 ///
 /// A dependency that is not awaited may be optional. It is therefore blamed only if the revision's own pods fail too.
 pub fn failure(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progress>) -> Option<(TroubleKind, String)> {
-    let Some((kind, message)) = &revision.failure else {
+    let Some((kind, own_message)) = &revision.failure else {
         let cause = awaited_failure(revision, &find)?;
         return Some((TroubleKind::StartFailed, cause));
     };
@@ -42,8 +42,8 @@ pub fn failure(revision: &Progress, find: impl Fn(&RevisionId) -> Option<Progres
         return Some((TroubleKind::StartFailed, cause));
     }
     let message = match unready.first() {
-        Some(dependency) => format!("it needs {}, which is not ready; {message}", dependency.name),
-        None => message.clone(),
+        Some(dependency) => format!("it needs {}, which is not ready; {own_message}", dependency.name),
+        None => own_message.clone(),
     };
     Some((*kind, message))
 }
