@@ -2,6 +2,9 @@
 //!
 //! Requests and triggers decide whether a revision runs at all, as in KEDA. While the revision runs, the HPA's
 //! algorithm turns the signals into a pod count. The higher of that count and the request load's count wins.
+//!
+//! A revision has its *own demand* if it would run even without the services that need it. Without own demand, it
+//! either runs for those dependants or steps down to zero.
 
 use super::demand::{Demand, Rule, State};
 use super::sources::{Source, UNKNOWN};
@@ -39,25 +42,28 @@ struct Activation {
     /// The time that is left of the cooldown, if it is running.
     cooldown: Option<Duration>,
     /// Whether any trigger lacks a current reading.
-    is_unknown: bool,
+    has_unknown_trigger: bool,
 }
 
 impl Signals {
     /// Whether a trigger would wake the revision from zero.
     pub fn wake(&self, now: Moment) -> bool {
         let mut triggers = self.spec.triggers.iter().zip(&self.triggers);
-        triggers.any(|(trigger, state)| Source::trigger(trigger, state, &self.spec, 0, now).is_active)
+        let current_pods = 0;
+        triggers.any(|(trigger, state)| Source::trigger(trigger, state, &self.spec, current_pods, now).is_active)
     }
 
-    /// Computes the pod count from the request load and the latest readings.
+    /// Computes the pod count from the request load and the latest readings. It also advances the cooldown and the
+    /// HPA's history.
     pub(crate) fn demand(&mut self, situation: &Situation<'_>, now: Moment) -> Combined {
-        let Situation { revision, current, floor, needs, .. } = *situation;
+        let Situation { revision, current: own_current, floor, needs, .. } = *situation;
         let is_first_evaluation = self.blind_until.is_none();
-        let found_running = is_first_evaluation && current > 0;
+        let found_running = is_first_evaluation && own_current > 0;
         let by_requests = self.trusted_request_count(situation, found_running, now);
         let kept_for_dependants = needs.kept.map_or(0, |pods| i32::try_from(pods).unwrap_or(i32::MAX));
-        let running = current.max(kept_for_dependants);
-        let situation = &Situation { by_requests, current: running, ..*situation };
+        let running = own_current.max(kept_for_dependants);
+        // The HPA scales from all running pods, including those that only the dependants keep.
+        let hpa_situation = &Situation { by_requests, current: running, ..*situation };
         if running == 0 {
             // The usage and the HPA's history describe pods that are gone.
             self.usage = None;
@@ -65,20 +71,21 @@ impl Signals {
         }
 
         let Signals { spec, usage, triggers, last_active, controller, .. } = self;
-        let mut sources = Source::all(spec, usage.as_ref(), triggers, current, now);
-        let (resources, triggers) = sources.split_at_mut(spec.resources.len());
-        let activation = check_triggers(triggers, spec, needs, found_running, last_active, now);
+        let mut sources = Source::all(spec, usage.as_ref(), triggers, own_current, now);
+        let (resource_sources, trigger_sources) = sources.split_at_mut(spec.resources.len());
+        let activation = check_triggers(trigger_sources, spec, needs, found_running, last_active, now);
 
         // A revision that no route leads to has been replaced, and only finishes its requests.
         let is_retired = !revision.scale.reachable && spec.requests != Requests::Never;
-        let needs_a_pod = activation.keeps_one_pod.is_some() || min_pods(situation) > 0;
-        let may_need_its_pods = current > 0 && (by_requests.is_none() || activation.is_unknown);
+        let needs_a_pod = activation.keeps_one_pod.is_some() || min_pods(hpa_situation) > 0;
+        let has_unknown_input = by_requests.is_none() || activation.has_unknown_trigger;
+        let may_need_its_pods = own_current > 0 && has_unknown_input;
         let has_own_demand = !is_retired && (needs_a_pod || may_need_its_pods);
         let runs_for_dependants = !has_own_demand && needs.need.is_current();
 
         let mut demand = Demand::from_requests(spec.requests, by_requests, activation.cooldown);
         if has_own_demand {
-            run_hpa(controller, spec, situation, &mut sources, &mut demand, now);
+            run_hpa(controller, spec, hpa_situation, &mut sources, &mut demand, now);
             if let Some(rule) = activation.keeps_one_pod {
                 demand.raise(rule, 1);
             }
@@ -87,12 +94,12 @@ impl Signals {
             }
         } else if runs_for_dependants {
             if !sources.is_empty() {
-                run_hpa(controller, spec, situation, &mut sources, &mut demand, now);
+                run_hpa(controller, spec, hpa_situation, &mut sources, &mut demand, now);
             }
         } else {
-            mark_idle(resources);
+            mark_idle(resource_sources);
             if !is_retired {
-                let pods = step_towards_zero(controller, spec, current, now);
+                let pods = step_towards_zero(controller, spec, own_current, now);
                 demand.raise(Rule::ScaleDownPolicy, pods);
             }
         }
@@ -109,13 +116,14 @@ impl Signals {
     /// treats an absence of requests as an unknown load.
     fn trusted_request_count(&mut self, situation: &Situation<'_>, found_running: bool, now: Moment) -> Option<i32> {
         let gets_requests = self.spec.requests != Requests::Never;
-        // A worker with dependants gets the same time. A dependant that waits for the worker has no pod yet, so only
-        // its next report will show that it is waking.
+        // A worker with dependants also keeps its pods for that window. A dependant that waits for the worker has no
+        // pod yet, so only the dependant's next report will show that it is waking.
         let has_dependants = situation.needs.need != Need::None;
         let starts_blind = found_running && (gets_requests || has_dependants);
         let first_deadline = if starts_blind { now + situation.revision.scale.stable_window } else { now };
         let blind_until = *self.blind_until.get_or_insert(first_deadline);
-        situation.by_requests.filter(|&pods| pods > 0 || now >= blind_until)
+        let is_blind = now < blind_until;
+        situation.by_requests.filter(|&pods| pods > 0 || !is_blind)
     }
 }
 
@@ -148,8 +156,8 @@ fn check_triggers(
     } else {
         None
     };
-    let is_unknown = triggers.iter().any(|trigger| trigger.report.state.is_unknown());
-    Activation { keeps_one_pod, cooldown, is_unknown }
+    let has_unknown_trigger = triggers.iter().any(|trigger| trigger.report.state.is_unknown());
+    Activation { keeps_one_pod, cooldown, has_unknown_trigger }
 }
 
 /// Reports CPU and memory as idle, for a revision that is at zero or on its way there.
@@ -189,6 +197,7 @@ fn run_hpa(
     let requests = if by_requests.is_some() { Metric::Replicas { name: "requests", replicas: 0 } } else { UNKNOWN };
     let metrics: Vec<Metric<'_>> = sources.iter().map(|source| source.metric).chain([requests]).collect();
     let hpa_spec = hpa::Spec { min, max, metrics: &metrics, behavior: Some(&spec.behavior) };
+    // The callback that would write the new count does nothing, because the autoscaler orders the pods later.
     let synced = controller.sync(&hpa_spec, &Settings::KUBERNETES, Ok(Scale::of(current)), |_| Ok(()), now);
 
     for (source, proposal) in sources.iter_mut().zip(&synced.proposals) {
@@ -197,10 +206,12 @@ fn run_hpa(
     let by_signals = sources.iter().filter_map(|source| source.report.pods).max().unwrap_or(0);
     demand.raise(Rule::Signal, by_signals);
 
+    // The HPA recommends nothing if an unknown signal prevents it from scaling down. The current pods then stay.
     let Some(recommendation) = synced.recommendation else {
         demand.raise(Rule::UnknownSignal, situation.current);
         return;
     };
+    // The HPA's limits may lower the signals' count, but never below the pods that requests need.
     let by_requests = by_requests.unwrap_or(0);
     demand.apply(Rule::Stabilization, recommendation.stabilized.max(by_requests));
     match recommendation.limit {

@@ -15,7 +15,7 @@ const FIRST_SAMPLE_WITHIN: Duration = Duration::from_secs(120);
 pub(super) const UNKNOWN: Metric<'static> =
     Metric::Invalid { reason: Reason::FailedGetExternalMetric, message: "there is no current reading" };
 
-/// One signal at one moment.
+/// One signal's latest reading, in the forms that a decision needs.
 pub(super) struct Source<'a> {
     /// What the decision reports about the signal.
     pub(super) report: SignalDemand,
@@ -65,7 +65,8 @@ impl<'a> Source<'a> {
         Source { report, metric, is_active: false }
     }
 
-    /// Returns the source for a trigger, given its last poll.
+    /// Returns the source for a trigger, given its last poll. The source uses a current reading if there is one, then
+    /// the fallback, and is otherwise unknown. An activation that the trigger has pushed counts in all three cases.
     pub(super) fn trigger(
         trigger: &'a TriggerSpec,
         poll: &TriggerState,
@@ -75,7 +76,7 @@ impl<'a> Source<'a> {
     ) -> Self {
         let missed_polls = poll.missed(trigger, now);
         let failures = poll.failures.saturating_add(missed_polls);
-        let fallback = spec.fallback.and_then(|fallback| fallback.pods(failures, current_pods));
+        let fallback_pods = spec.fallback.and_then(|fallback| fallback.pods(failures, current_pods));
         let error = match &poll.value {
             Some(Err(error)) => Some(error.clone()),
             _ => None,
@@ -102,7 +103,7 @@ impl<'a> Source<'a> {
             report.target = Some(reading.target);
             return Source { report, metric: external_metric(&trigger.name, reading, poll.ready), is_active };
         }
-        if let Some(replicas) = fallback {
+        if let Some(replicas) = fallback_pods {
             report.state = State::Fallback;
             let metric = Metric::Replicas { name: &trigger.name, replicas };
             return Source { report, metric, is_active: replicas > 0 || poll.pushed };
@@ -124,7 +125,11 @@ impl<'a> Source<'a> {
         }
         match proposal {
             Ok(proposal) => {
-                self.report.value = Some(proposal.utilization.map_or(from_milli(proposal.usage), f64::from));
+                let value = match proposal.utilization {
+                    Some(percent) => f64::from(percent),
+                    None => from_milli(proposal.usage),
+                };
+                self.report.value = Some(value);
             }
             Err(_) if self.awaits_first_sample(now) => self.report.state = State::Unread,
             Err(error) => {
@@ -165,11 +170,13 @@ fn unread_report(spec: &ResourceSpec) -> SignalDemand {
 
 /// Converts a trigger's reading into an external metric. `ready` is the number of ready pods at the poll.
 fn external_metric<'a>(name: &'a str, reading: &TriggerValue, ready: u32) -> Metric<'a> {
-    let target = to_milli(reading.target).max(1);
+    // A tiny target must not be rounded to zero.
+    let milli_target = to_milli(reading.target).max(1);
     let target = match reading.metric_type {
-        MetricType::AverageValue => TotalTarget::AverageValue(target),
-        MetricType::Value => TotalTarget::Value(target),
+        MetricType::AverageValue => TotalTarget::AverageValue(milli_target),
+        MetricType::Value => TotalTarget::Value(milli_target),
     };
+    // A `Value` target multiplies the ready pods, so with none it could never ask for a pod.
     let ready = Some(i32::try_from(ready.max(1)).unwrap_or(i32::MAX));
     Metric::Total { kind: TotalKind::External, name, target, value: Ok(to_milli(reading.value).max(0)), ready }
 }

@@ -42,12 +42,12 @@ pub struct TriggerState {
     pub at: Moment,
     /// The value or the error. `None` before the first poll.
     pub value: Option<Result<TriggerValue, Arc<str>>>,
-    /// The ready pods at the time of the poll. A `Value` target scales this number rather than the current one.
-    /// Otherwise the same reading would ask for more pods each time that a pod became ready.
+    /// The ready pods at the time of the poll. A `Value` target multiplies this number rather than the pods that are
+    /// ready now. Otherwise the same reading would ask for more pods each time that a pod became ready.
     pub ready: u32,
     /// Failed polls in a row.
     pub failures: u32,
-    /// Whether the trigger has pushed an activation since the poll.
+    /// Whether a [`Reading::Activated`] has arrived since the poll.
     pub pushed: bool,
 }
 
@@ -105,8 +105,8 @@ impl Signals {
                 let failures = if value.is_ok() { 0 } else { state.failures.saturating_add(1) };
                 let was_pushed = state.pushed;
                 *state = TriggerState { at: now, value: Some(value), ready, failures, pushed: false };
-                // The decision that the push triggered may not have run yet. Starting the cooldown keeps the push
-                // from being lost.
+                // This poll clears the pushed activation, perhaps before any decision has seen it. Starting the
+                // cooldown keeps that activation from being lost.
                 if was_pushed {
                     self.last_active = Some(now);
                 }
