@@ -43,7 +43,7 @@ impl ResponseTimes {
         self.count += 1;
     }
 
-    /// Returns how long an abandoned request may keep its slot.
+    /// Returns how long an abandoned request may keep its slot. Before the pod's first response, that is [`HOLD_MAX`].
     pub fn hold(&self) -> Duration {
         let longest = self.current.max(self.previous).unwrap_or(HOLD_MAX);
         longest.saturating_mul(HOLD_FACTOR).clamp(HOLD_MIN, HOLD_MAX)
@@ -51,6 +51,7 @@ impl ResponseTimes {
 
     /// Returns the response time below which a response would not change the hold, and need not be recorded.
     pub fn negligible(&self) -> Duration {
+        // A hold above the minimum shrinks only as fast responses fill the batches, so then every response counts.
         if self.hold() == HOLD_MIN { HOLD_MIN / HOLD_FACTOR } else { Duration::ZERO }
     }
 }

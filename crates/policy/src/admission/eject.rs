@@ -48,8 +48,8 @@ pub fn may_eject(kind: FailureKind, pods: usize, ejected: usize) -> bool {
 /// Returns the delay before an ejected pod is probed, after `failures` consecutive failures.
 ///
 /// After its first connection failure a pod is probed at once, because the app may have restarted.
-/// The delay then doubles with each failure, so that a pod that passes probes but fails fast does
-/// not attract all requests.
+/// After a timeout, or a repeated connection failure, the delay doubles with each failure, so that
+/// a pod that passes probes but fails fast does not attract all requests.
 pub fn backoff(kind: FailureKind, failures: u32) -> Duration {
     if kind == FailureKind::Late {
         return doubled(BACKOFF_TIMEOUT, failures.saturating_sub(1));

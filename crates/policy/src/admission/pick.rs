@@ -5,7 +5,7 @@ use model::compat::Compat;
 /// The rule by which a pod is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// Power of two choices, for pods without a concurrency limit.
+    /// The less loaded of two random pods. This is the rule for pods without a concurrency limit.
     LeastOfTwo,
     /// The first pod with a free slot: Knative's rule for limits of 1 to 3.
     FirstFree,
@@ -47,8 +47,8 @@ pub struct Candidate {
 
 /// Returns the index of the chosen pod, or `None` if no pod is free.
 ///
-/// `cursor` is the round-robin position. `draw` is 64 random bits that select two pods, of which the first wins a
-/// tie.
+/// `cursor` is the round-robin position. `draw` is 64 random bits, from which [`Rule::LeastOfTwo`] selects its two
+/// pods. The first of the two wins a tie.
 pub fn pick(rule: Rule, pods: &[Candidate], cursor: &mut usize, draw: u64) -> Option<usize> {
     match rule {
         Rule::FirstFree => pods.iter().position(|pod| pod.free),

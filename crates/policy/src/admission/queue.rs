@@ -7,8 +7,8 @@
 //! - The queue has two *lanes*. A client's first few waiting requests are in the light lane, and its further requests
 //!   are in the heavy lane. Light requests may overtake heavy ones, for up to half of the slots.
 //!
-//! A round robin among clients cannot replace the lanes. Most clients have only one request, so it would undo the first
-//! exception.
+//! A round robin among clients cannot replace the lanes. Most clients have only one request, so a round robin would
+//! serve them in arrival order, even if their waits are in the band.
 
 use super::admit::{PodKey, Refused};
 use super::waste::Waste;
@@ -19,9 +19,12 @@ use std::net::IpAddr;
 
 /// The most waiting requests that one client may have in the light lane.
 const LIGHT_MAX: u32 = 4;
-/// Once a burst in the heavy lane has stopped growing, it gets this many slots for each light request that overtakes
-/// it. In arrival order the burst may finish just within its clients' timeout, so it must hardly be delayed.
+/// The number of slots that the heavy lane gets between two light requests that overtake it, once no more heavy
+/// requests arrive. Such a finite burst may finish only just within its clients' timeout, so it must hardly be delayed.
 const BURST_TURNS: u32 = 16;
+
+/// 2^64 divided by the golden ratio. Multiplying by it spreads similar numbers over all 64 bits.
+pub(super) const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// A client's IP address, hashed to 64 bits to save space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +36,8 @@ impl From<IpAddr> for Client {
             IpAddr::V4(v4) => v4.to_bits().into(),
             IpAddr::V6(v6) => {
                 let network = (v6.to_bits() >> 64) as u64;
-                network.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ v6.to_bits() as u64
+                let host = v6.to_bits() as u64;
+                network.wrapping_mul(HASH_MULTIPLIER) ^ host
             }
         })
     }
@@ -53,8 +57,7 @@ const LANES: [Lane; 2] = [Lane::Light, Lane::Heavy];
 pub(super) struct Waiter {
     /// The request's number in the order of arrival.
     pub(super) seq: u64,
-    /// When the request arrived.
-    pub(super) since: Moment,
+    pub(super) arrived: Moment,
     /// Whether a pod returned the request unserved. Such a request may exceed the queue's bounds.
     pub(super) handed_back: bool,
     pub(super) outcome: Outcome,
@@ -78,14 +81,13 @@ pub(super) struct Queue {
     pub(super) waste: Waste,
     /// The waiting requests, in the order of arrival.
     lanes: [List; 2],
-    /// Where each lane's last [`Queue::first_after`] ended. The next search ends nearby, however long the lane is.
+    /// Where each lane's last [`Queue::seek_first_after`] ended. The next search ends nearby, however long the lane is.
     bookmarks: [Option<Key>; 2],
-    /// The number of slots that each lane was granted and that are still in use.
-    slots: [u32; 2],
+    /// The number of slots that each lane was granted and has not released.
+    slots_in_use: [u32; 2],
     /// The number of slots granted to the heavy lane since the light lane last got a slot.
     heavy_turns: u32,
-    /// The number of each client's waiting requests.
-    clients: BTreeMap<Client, u32>,
+    waiting_by_client: BTreeMap<Client, u32>,
     /// The waiting requests, and those that have left their lane but have not yet claimed their outcome.
     entries: Arena<Waiter>,
 }
@@ -110,10 +112,10 @@ impl Queue {
     }
 
     /// Queues a request at its place in the order of arrival.
-    pub(super) fn push(&mut self, seq: u64, since: Moment, handed_back: bool) -> Key {
-        let waiter = Waiter { seq, since, handed_back, outcome: Outcome::Waiting, lane: Lane::Light, client: None };
+    pub(super) fn push(&mut self, seq: u64, arrived: Moment, handed_back: bool) -> Key {
+        let waiter = Waiter { seq, arrived, handed_back, outcome: Outcome::Waiting, lane: Lane::Light, client: None };
         let key = self.entries.insert(waiter);
-        self.link(key, seq, Lane::Light);
+        self.enter_lane(key, seq, Lane::Light);
         self.len += 1;
         key
     }
@@ -125,22 +127,22 @@ impl Queue {
             return;
         }
         waiter.client = Some(client);
-        let waiting = self.clients.entry(client).or_default();
+        let waiting = self.waiting_by_client.entry(client).or_default();
         *waiting += 1;
         if *waiting > LIGHT_MAX {
             waiter.lane = Lane::Heavy;
             let seq = waiter.seq;
             self.leave_lane(key, Lane::Light);
-            self.link(key, seq, Lane::Heavy);
+            self.enter_lane(key, seq, Lane::Heavy);
         }
     }
 
     /// Ends a request's wait with `outcome`. Its entry stays until [`Queue::remove`].
     pub(super) fn settle(&mut self, key: Key, outcome: Outcome) {
-        self.unlink(key);
+        self.stop_waiting(key);
         let Some(waiter) = self.entries.get_mut(key) else { return };
         if let Outcome::Granted(_) = outcome {
-            self.slots[waiter.lane as usize] += 1;
+            self.slots_in_use[waiter.lane as usize] += 1;
             self.heavy_turns = if waiter.lane == Lane::Heavy { self.heavy_turns.saturating_add(1) } else { 0 };
         }
         waiter.outcome = outcome;
@@ -148,31 +150,31 @@ impl Queue {
 
     /// Removes an entry, whether it still waits or not.
     pub(super) fn remove(&mut self, key: Key) -> Option<Waiter> {
-        self.unlink(key);
+        self.stop_waiting(key);
         self.entries.remove(key)
     }
 
     /// Records that a slot which was granted to `lane` is free again.
     pub(super) fn release(&mut self, lane: Lane) {
-        self.slots[lane as usize] = self.slots[lane as usize].saturating_sub(1);
+        self.slots_in_use[lane as usize] = self.slots_in_use[lane as usize].saturating_sub(1);
     }
 
     /// Returns the request that gets the next free slot.
     ///
-    /// That is the oldest request, unless its wait is in the band. Then it is the oldest request that has not reached
-    /// the band, or the newest request if all have reached it.
+    /// The oldest request goes first, unless its wait is in the band. In that case the slot goes to the oldest request
+    /// whose wait is still below the band or, if there is none, to the newest request.
     pub(super) fn next(&mut self, now: Moment) -> Option<Key> {
-        let lanes: &[Lane] = if self.is_light_lanes_turn() { &[Lane::Light] } else { &LANES };
-        let oldest = self.oldest_of(lanes)?;
+        let eligible_lanes: &[Lane] = if self.may_light_lane_overtake() { &[Lane::Light] } else { &LANES };
+        let oldest = self.oldest_of(eligible_lanes)?;
         let Some(band) = self.waste.band() else { return Some(oldest) };
-        let waited = now.since(self.get(oldest)?.since);
+        let waited = now.since(self.get(oldest)?.arrived);
         if !band.contains(waited) {
             return Some(oldest);
         }
-        // Both lanes are searched, whichever has the turn, so that both bookmarks follow the band.
-        let below_band = LANES.map(|lane| self.first_after(lane, now - band.start));
-        let candidates = lanes.iter().filter_map(|lane| below_band[*lane as usize]);
-        candidates.min_by_key(|key| self.seq(*key)).or_else(|| self.newest_of(lanes))
+        // Both lanes are searched, even if only one is eligible, so that both bookmarks follow the band.
+        let below_band = LANES.map(|lane| self.seek_first_after(lane, now - band.start));
+        let candidates = eligible_lanes.iter().filter_map(|lane| below_band[*lane as usize]);
+        candidates.min_by_key(|key| self.seq(*key)).or_else(|| self.newest_of(eligible_lanes))
     }
 
     pub(super) fn oldest(&self) -> Option<Key> {
@@ -192,20 +194,21 @@ impl Queue {
     }
 
     fn waiting_from(&self, client: Client) -> u32 {
-        self.clients.get(&client).copied().unwrap_or(0)
+        self.waiting_by_client.get(&client).copied().unwrap_or(0)
     }
 
     /// Returns whether the next slot goes to the light lane, even if a heavy request is older.
-    fn is_light_lanes_turn(&self) -> bool {
+    fn may_light_lane_overtake(&self) -> bool {
         // The lane that holds fewer slots has the turn, and on a tie the lanes alternate.
-        let [light_slots, heavy_slots] = self.slots;
-        let is_due = light_slots < heavy_slots || (light_slots == heavy_slots && self.heavy_turns > 0);
+        let [light_slots, heavy_slots] = self.slots_in_use;
+        let is_light_lanes_turn = light_slots < heavy_slots || (light_slots == heavy_slots && self.heavy_turns > 0);
         // A client that waits alone would only overtake its own requests.
-        if !is_due || self.clients.len() <= 1 {
+        if !is_light_lanes_turn || self.waiting_by_client.len() <= 1 {
             return false;
         }
         let Some(oldest_light) = self.oldest_of(&[Lane::Light]) else { return false };
         let newest_heavy = self.newest_of(&[Lane::Heavy]);
+        // A client that keeps sending would starve the light lane. A burst that has ended delays it only for a while.
         let is_burst_growing = newest_heavy.is_some_and(|key| self.seq(key) > self.seq(oldest_light));
         is_burst_growing || self.heavy_turns >= BURST_TURNS
     }
@@ -220,8 +223,8 @@ impl Queue {
         backs.max_by_key(|key| self.seq(*key))
     }
 
-    /// Returns the oldest request in `lane` that arrived after `time`. The search starts at the lane's bookmark.
-    fn first_after(&mut self, lane: Lane, time: Moment) -> Option<Key> {
+    /// Returns the oldest request in `lane` that arrived after `time`. Moves the lane's bookmark there.
+    fn seek_first_after(&mut self, lane: Lane, time: Moment) -> Option<Key> {
         let list = &self.lanes[lane as usize];
         let mut key = self.bookmarks[lane as usize].or_else(|| list.back(&self.entries))?;
         while let Some(earlier) = list.before(&self.entries, key)
@@ -239,7 +242,7 @@ impl Queue {
     }
 
     fn arrived_after(&self, key: Key, time: Moment) -> bool {
-        self.get(key).is_some_and(|waiter| waiter.since > time)
+        self.get(key).is_some_and(|waiter| waiter.arrived > time)
     }
 
     fn seq(&self, key: Key) -> u64 {
@@ -247,15 +250,15 @@ impl Queue {
     }
 
     /// Inserts a request into `lane`, at its place in the order of arrival.
-    fn link(&mut self, key: Key, seq: u64, lane: Lane) {
+    fn enter_lane(&mut self, key: Key, seq: u64, lane: Lane) {
         let successor = self.successor(&self.lanes[lane as usize], seq);
         self.lanes[lane as usize].insert_before(&mut self.entries, key, successor);
     }
 
     /// Returns the first request in `list` whose number is above `seq`.
     ///
-    /// A request that is handed back belongs near the end that it was taken from, so the search starts at the nearer
-    /// end.
+    /// The search starts at the end whose number is nearer to `seq`. A new request belongs at the back, and a request
+    /// that is handed back belongs near the end that it was taken from.
     fn successor(&self, list: &List, seq: u64) -> Option<Key> {
         let front = list.front(&self.entries)?;
         let back = list.back(&self.entries)?;
@@ -282,7 +285,7 @@ impl Queue {
     }
 
     /// Takes a request out of its lane and out of the counts, if it is still waiting.
-    fn unlink(&mut self, key: Key) {
+    fn stop_waiting(&mut self, key: Key) {
         let Some(&Waiter { outcome: Outcome::Waiting, lane, client, .. }) = self.get(key) else { return };
         self.leave_lane(key, lane);
         self.len -= 1;
@@ -290,11 +293,11 @@ impl Queue {
             self.waste.note_empty_queue();
         }
         let Some(client) = client else { return };
-        let Some(waiting) = self.clients.get_mut(&client) else { return };
+        let Some(waiting) = self.waiting_by_client.get_mut(&client) else { return };
         if *waiting > 1 {
             *waiting -= 1;
         } else {
-            self.clients.remove(&client);
+            self.waiting_by_client.remove(&client);
         }
     }
 }

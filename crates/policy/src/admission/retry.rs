@@ -55,18 +55,22 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// Counts a failed attempt, and returns whether another may follow.
+    /// Records a failed attempt, and returns whether another may follow. Unread attempts are not limited here.
     ///
     /// `is_buffered` means that the whole body can be sent again.
     pub fn may_retry(&mut self, failure: Failure, repeat: Repeat, is_buffered: bool) -> bool {
-        let Failure::Dropped { was_reused } = failure else { return is_buffered };
+        let was_reused = match failure {
+            Failure::Unread => return is_buffered,
+            Failure::Dropped { was_reused } => was_reused,
+        };
         self.dropped = self.dropped.saturating_add(1);
         let may_repeat = match repeat {
             Repeat::Never => false,
             Repeat::AfterReuse => was_reused,
             Repeat::Once => true,
         };
-        is_buffered && may_repeat && self.dropped == 1
+        let is_first_drop = self.dropped == 1;
+        is_buffered && may_repeat && is_first_drop
     }
 
     /// Returns whether an upstream may have read the request. The next attempt then needs a new connection, because

@@ -10,9 +10,10 @@ use crate::admission::eject::{self, FailureKind};
 use model::moment::Moment;
 use std::time::Duration;
 
-/// A pod is ejected after this many errors in a row, if they span [`SPAN_MIN`]. Without the span, one client with a
-/// failing path could eject a busy pod between two of its good responses.
+/// The fewest errors in a row that eject a pod.
 const STREAK_MIN: u32 = 5;
+/// The shortest time that those errors must span. Otherwise one client with a failing path could eject a busy pod
+/// between two of the pod's good responses.
 const SPAN_MIN: Duration = Duration::from_secs(1);
 /// A request that has waited this long takes an ejected pod's free slot.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -22,22 +23,22 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Streak {
     errors: u32,
     began: Moment,
-    /// The balance when the streak began or last caused an ejection, minus this pod's errors since then. The current
-    /// balance differs from it only by the other pods' responses.
-    baseline: i64,
+    /// What the balance would be if no other pod had responded since the streak began or last caused an ejection. A
+    /// higher balance means that the other pods gave more good responses than errors.
+    balance_without_others: i64,
     ejections: u32,
     ejected_until: Option<Moment>,
 }
 
 impl Streak {
     pub(super) fn new(now: Moment, balance: i64) -> Streak {
-        Streak { errors: 0, began: now, baseline: balance, ejections: 0, ejected_until: None }
+        Streak { errors: 0, began: now, balance_without_others: balance, ejections: 0, ejected_until: None }
     }
 
     /// Counts another error.
     pub(super) fn extend(&mut self) {
         self.errors = self.errors.saturating_add(1);
-        self.baseline -= 1;
+        self.balance_without_others -= 1;
     }
 
     /// Returns whether the pod should be ejected now.
@@ -46,14 +47,15 @@ impl Streak {
     /// or the requests themselves, and this pod may only be the one that is free to take them.
     pub(super) fn deserves_ejection(&self, now: Moment, balance: i64) -> bool {
         let is_long = self.errors >= STREAK_MIN && now.since(self.began) >= SPAN_MIN;
-        let others_do_well = balance > self.baseline;
+        let others_do_well = balance > self.balance_without_others;
         is_long && others_do_well && !self.is_ejected()
     }
 
     /// Ejects the pod, and returns for how long. Each further ejection in a streak doubles the time, up to a cap.
     pub(super) fn eject(&mut self, now: Moment, balance: i64) -> Duration {
-        self.baseline = balance;
+        self.balance_without_others = balance;
         self.ejections = self.ejections.saturating_add(1);
+        // Server errors back off as timeouts do.
         let backoff = eject::backoff(FailureKind::Late, self.ejections);
         self.ejected_until = Some(now + backoff);
         backoff
@@ -63,9 +65,9 @@ impl Streak {
         self.ejected_until.is_some()
     }
 
-    /// Ends the ejection if its time is up, or at once if the pod `is_needed`.
-    pub(super) fn readmit(&mut self, now: Moment, is_needed: bool) {
-        self.ejected_until.take_if(|until| is_needed || now >= *until);
+    /// Ends the ejection if its time is up, or at once if it `ends_early`.
+    pub(super) fn readmit(&mut self, now: Moment, ends_early: bool) {
+        self.ejected_until.take_if(|until| ends_early || now >= *until);
     }
 }
 

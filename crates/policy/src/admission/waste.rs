@@ -7,6 +7,9 @@
 //! Once most recent slots were wasted, the last wasted slot defines a [`Band`] of waiting times, and the queue serves
 //! the requests in that band last. The band is derived from the client's *patience*: the time from its request's
 //! arrival until it left.
+//!
+//! For example, a request waits 1.6 s and runs 0.4 s before its client leaves, so the patience is 2 s. The band then
+//! reaches from 1.2 s, the wait minus the run time, to 2.5 s.
 
 use model::moment::Moment;
 use std::time::Duration;
@@ -18,8 +21,8 @@ const EVIDENCE_FACTOR: u32 = 10;
 /// A band ends at this multiple of the patience. A request that has waited longer has a more patient client, which
 /// must not starve.
 const END_FACTOR: f64 = 1.25;
-/// A band starts at this fraction of the wasted request's wait, or earlier. In a long queue, clients leave just after
-/// they get their slot. A start that moved only by that short run time would waste many more slots before it settled.
+/// A band starts no later than this fraction of the wasted request's wait. In a long queue, clients leave just after
+/// they get their slot. The wait minus such a short run time would lower the start only a little with each wasted slot.
 const START_FACTOR_MAX: f64 = 0.875;
 
 /// The range of waiting times after which a request would probably waste its slot.
@@ -60,7 +63,8 @@ impl Waste {
     /// Records that a client left before the end of its response. Its request had `waited` for a slot, and then `ran`.
     pub(super) fn note_departure(&mut self, waited: Duration, ran: Duration, now: Moment) {
         self.outcomes <<= 1;
-        if waited <= ran {
+        let is_wasted = waited > ran;
+        if !is_wasted {
             return;
         }
         if now >= self.outcomes_expire {
@@ -70,12 +74,12 @@ impl Waste {
         self.outcomes |= 1;
         self.outcomes_expire = now + patience.saturating_mul(EVIDENCE_FACTOR);
 
-        let is_failing = self.outcomes.count_ones() >= WASTED_MIN;
-        let expires = if is_failing {
+        let is_arrival_order_failing = self.outcomes.count_ones() >= WASTED_MIN;
+        let expires = if is_arrival_order_failing {
             self.outcomes_expire
         } else if let Some(band) = self.band {
-            // Weaker evidence moves the band but does not renew it. Easier renewals would starve closed-loop clients,
-            // which wait for each response before they send their next request.
+            // With fewer wasted slots, the band moves but keeps its expiry. If each wasted slot renewed the band, it
+            // would starve closed-loop clients, which wait for each response before they send their next request.
             band.expires
         } else {
             return;

@@ -1,4 +1,4 @@
-//! Chooses the pod for a request, and keeps requests from pods that respond with errors.
+//! Chooses the pod for a request, and ejects pods that have a *streak* of server errors (see `server_errors.rs`).
 
 use super::{Admission, Pod, PodKey, Ticket};
 use crate::admission::eject::{FailureKind, may_eject};
@@ -13,29 +13,29 @@ impl Admission {
     ///
     /// The caller must call [`Admission::advance`] often during the ejection, and at its end.
     #[doc(hidden)]
-    pub fn note_error(&mut self, pod: PodKey, now: Moment) -> Option<Duration> {
-        // Server errors eject at most half of the pods, as timeouts do.
-        let is_allowed = may_eject(FailureKind::Late, self.order.len(), self.unavailable_pods());
-        let state = self.pods.get_mut(pod.0).filter(|state| !state.removed)?;
+    pub fn note_error(&mut self, key: PodKey, now: Moment) -> Option<Duration> {
+        // Server errors follow the rule for timeouts (`Late`), which ejects at most half of the pods.
+        let is_ejection_allowed = may_eject(FailureKind::Late, self.pod_order.len(), self.unavailable_pods());
+        let pod = self.pods.get_mut(key.0).filter(|pod| !pod.removed)?;
         self.has_streaks = true;
         self.depends_on_time = true;
-        let streak = state.streak.get_or_insert_with(|| Box::new(Streak::new(now, self.balance)));
+        let streak = pod.streak.get_or_insert_with(|| Box::new(Streak::new(now, self.response_balance)));
         streak.extend();
-        self.balance -= 1;
-        if !is_allowed || !streak.deserves_ejection(now, self.balance) {
+        self.response_balance -= 1;
+        if !is_ejection_allowed || !streak.deserves_ejection(now, self.response_balance) {
             return None;
         }
-        Some(streak.eject(now, self.balance))
+        Some(streak.eject(now, self.response_balance))
     }
 
     /// Counts a good response from a pod's app, which ends the pod's streak of errors and any ejection for them.
     #[doc(hidden)]
-    pub fn note_success(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.streak = None;
+    pub fn note_success(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.streak = None;
         }
-        self.balance += 1;
-        self.hand_out(woken);
+        self.response_balance += 1;
+        self.grant_free_slots(woken);
     }
 
     /// Returns whether some pod may have a streak of errors. If not, the caller can skip [`Admission::note_success`].
@@ -48,32 +48,32 @@ impl Admission {
     ///
     /// Other failures may have left more than half of the pods unavailable. Ejections then end early, to make up for
     /// the excess.
-    pub(super) fn readmit(&mut self) {
-        let mut excess = self.unavailable_pods().saturating_sub(self.order.len() / 2);
+    pub(super) fn end_due_ejections(&mut self) {
+        let mut excess = self.unavailable_pods().saturating_sub(self.pod_order.len() / 2);
         self.has_streaks = false;
-        for key in &self.order {
+        for key in &self.pod_order {
             let Some(streak) = self.pods.get_mut(key.0).and_then(|pod| pod.streak.as_mut()) else { continue };
-            let is_needed = excess > 0 && streak.is_ejected();
-            if is_needed {
+            let ends_early = excess > 0 && streak.is_ejected();
+            if ends_early {
                 excess -= 1;
             }
-            streak.readmit(self.now, is_needed);
+            streak.readmit(self.now, ends_early);
             self.has_streaks = true;
         }
     }
 
-    /// Chooses a pod that has a free slot.
-    pub(super) fn choose(&mut self, draw: u64) -> Option<PodKey> {
-        // A single pod is the common case, in the sidecar and for most local services.
-        if let [only] = self.order[..] {
+    pub(super) fn choose_free_pod(&mut self, draw: u64) -> Option<PodKey> {
+        // A single pod is the common case, in the sidecar and for most local services. Its errors cannot keep it
+        // ejected, since at most half of the pods may be.
+        if let [only] = self.pod_order[..] {
             return self.pods.get(only.0)?.is_free().then_some(only);
         }
-        self.pick(self.rule, draw, |pod| pod.is_free() && !pod.is_ejected())
+        self.choose_pod_where(self.rule, draw, |pod| pod.is_free() && !pod.is_ejected())
     }
 
     /// Returns an ejected pod with a free slot and the oldest request, once that request has waited [`WAIT_MAX`].
     ///
-    /// The ejection may be a mistake, and this limits what the mistake costs.
+    /// The ejection may be a mistake, so it must not keep a request waiting for long.
     pub(super) fn ejected_pod_for_oldest(&mut self, draw: u64) -> Option<(PodKey, Key)> {
         if !self.has_streaks {
             return None;
@@ -82,19 +82,24 @@ impl Admission {
         if waited < WAIT_MAX {
             return None;
         }
-        let pod = self.pick(self.rule, draw, Pod::is_free)?;
+        let pod = self.choose_pod_where(self.rule, draw, Pod::is_free)?;
         Some((pod, self.queue.oldest()?))
     }
 
     /// Chooses by `rule` among the pods for which `is_eligible` holds.
-    pub(super) fn pick(&mut self, rule: Rule, draw: u64, is_eligible: impl Fn(&Pod) -> bool) -> Option<PodKey> {
+    pub(super) fn choose_pod_where(
+        &mut self,
+        rule: Rule,
+        draw: u64,
+        is_eligible: impl Fn(&Pod) -> bool,
+    ) -> Option<PodKey> {
         self.candidates.clear();
-        self.candidates.extend(self.order.iter().map(|key| match self.pods.get(key.0) {
+        self.candidates.extend(self.pod_order.iter().map(|key| match self.pods.get(key.0) {
             Some(pod) => Candidate { in_flight: pod.in_flight, free: is_eligible(pod) },
             None => Candidate { in_flight: 0, free: false },
         }));
         let index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
-        Some(self.order[index])
+        Some(self.pod_order[index])
     }
 
     /// Counts the pods that are suspended, or ejected for server errors.

@@ -7,6 +7,10 @@
 //! A queued request has a [`Ticket`], for which the caller keeps a waker. A method that can end a request's wait
 //! appends the ticket to its parameter `woken`. The caller then wakes the request, which calls [`Admission::claim`].
 //!
+//! Two features depend on the time. Under overload, the queue may be *reordered* so that requests whose clients are
+//! about to give up go last (`waste.rs`). A pod with a *streak* of server errors may be ejected for a while
+//! (`server_errors.rs`).
+//!
 //! Invariants (see [`Admission::check`]):
 //! - a pod has at most its capacity in flight, except just after the capacity is lowered;
 //! - no request waits while an available pod has a free slot;
@@ -19,7 +23,7 @@ mod pods;
 #[cfg(test)]
 mod tests;
 
-use super::queue::{Lane, Outcome, Queue, Waiter};
+use super::queue::{HASH_MULTIPLIER, Lane, Outcome, Queue, Waiter};
 use crate::admission::list::{Arena, Key};
 use crate::admission::pick::{Candidate, Rule};
 use model::moment::Moment;
@@ -31,7 +35,8 @@ use std::net::IpAddr;
 pub struct Bounds {
     /// The most requests that may be queued.
     pub waiting_max: usize,
-    /// The most requests that may be running or queued. The sidecar allows 11 times its concurrency limit.
+    /// The most requests that may be running or queued. The sidecar allows 11 times its concurrency limit:
+    /// the running requests, and a queue of ten times as many.
     pub places_max: usize,
 }
 
@@ -45,8 +50,7 @@ pub struct Slot {
     pub pod: PodKey,
     /// The request's number in the order of arrival, which restores its queue position after a handback.
     seq: u64,
-    /// When the request arrived.
-    since: Moment,
+    arrived: Moment,
     /// The lane that was granted the slot, if the request had to wait.
     lane: Option<Lane>,
 }
@@ -97,10 +101,10 @@ pub enum Claim {
 
 impl Claim {
     fn of(waiter: &Waiter) -> Claim {
-        let Waiter { seq, since, lane, .. } = *waiter;
+        let Waiter { seq, arrived, lane, .. } = *waiter;
         match waiter.outcome {
             Outcome::Waiting => Claim::Pending,
-            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, since, lane: Some(lane) }),
+            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, arrived, lane: Some(lane) }),
             Outcome::Refused(why) => Claim::Refused(why),
         }
     }
@@ -118,20 +122,20 @@ pub struct Admission {
     next_seq: u64,
     bounds: Bounds,
     /// The pods that were not removed, in the order in which they were added or arranged.
-    order: Vec<PodKey>,
+    pod_order: Vec<PodKey>,
     pods: Arena<Pod>,
     rule: Rule,
     /// Whether some pod may have a streak of server errors.
     has_streaks: bool,
-    /// Whether a streak or the queue's band may be active. Every request reads this, and one flag is cheaper to test.
+    /// Whether a pod may have a streak or the queue may be reordered. Every request tests both, so they share a flag.
     depends_on_time: bool,
     /// The latest time that a caller has given.
     now: Moment,
     queue: Queue,
-    /// The round-robin position in `order`.
+    /// The round-robin position in `pod_order`.
     cursor: usize,
     /// The good responses of all pods minus their server errors, counted while some pod has a streak.
-    balance: i64,
+    response_balance: i64,
     /// A buffer for choosing a pod, kept to avoid an allocation per request.
     candidates: Vec<Candidate>,
 }
@@ -143,7 +147,7 @@ impl Admission {
             bounds,
             rule,
             pods: Arena::default(),
-            order: Vec::new(),
+            pod_order: Vec::new(),
             has_streaks: false,
             depends_on_time: false,
             now: Moment::MIN,
@@ -151,7 +155,7 @@ impl Admission {
             running: 0,
             next_seq: 0,
             cursor: 0,
-            balance: 0,
+            response_balance: 0,
             candidates: Vec::new(),
         }
     }
@@ -172,8 +176,9 @@ impl Admission {
         if !self.has_room_for(1) {
             return Verdict::Refuse(Refused::QueueFull);
         }
-        let seq = self.next_seq();
-        Verdict::Wait(Ticket(self.queue.push(seq, now, false)))
+        let seq = self.take_seq();
+        let handed_back = false;
+        Verdict::Wait(Ticket(self.queue.push(seq, now, handed_back)))
     }
 
     /// Like [`Admission::ask`], for a known client. If the queue is full, a request from a client with few waiting
@@ -213,6 +218,7 @@ impl Admission {
         let waited = granted.since(arrived);
         let ran = now.since(granted);
         self.queue.waste.note_departure(waited, ran, now);
+        // The departure may have begun a reordering, which must not outlast the queue.
         if self.queue.is_empty() {
             self.queue.waste.note_empty_queue();
         }
@@ -233,8 +239,8 @@ impl Admission {
         self.now = self.now.max(now);
         self.queue.waste.expire(self.now);
         if self.has_streaks {
-            self.readmit();
-            self.hand_out(woken);
+            self.end_due_ejections();
+            self.grant_free_slots(woken);
         }
         self.depends_on_time = self.has_streaks || self.queue.waste.band().is_some();
     }
@@ -245,18 +251,18 @@ impl Admission {
         if !self.queue.is_empty() || self.running >= self.bounds.places_max {
             return None;
         }
-        let pod = self.choose(draw)?;
-        let seq = self.next_seq();
-        Some(self.take(pod, seq, now))
+        let pod = self.choose_free_pod(draw)?;
+        let seq = self.take_seq();
+        Some(self.occupy_slot(pod, seq, now))
     }
 
     /// Takes a slot regardless of capacity, for the direct path, where pods enforce their own limits. The request is
     /// still counted, so that its pod is not stopped while it runs. Returns `None` if no pod is available.
     pub fn take_beyond_limit(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         self.now = self.now.max(now);
-        let pod = self.pick(Rule::LeastOfTwo, draw, |pod| !pod.suspended && !pod.is_ejected())?;
-        let seq = self.next_seq();
-        Some(self.take(pod, seq, now))
+        let pod = self.choose_pod_where(Rule::LeastOfTwo, draw, |pod| !pod.suspended && !pod.is_ejected())?;
+        let seq = self.take_seq();
+        Some(self.occupy_slot(pod, seq, now))
     }
 
     /// Takes a second slot, at `pod`, for the request that holds `slot`. Returns `None` if that pod has no free slot.
@@ -267,10 +273,10 @@ impl Admission {
         if !self.pods.get(pod.0)?.is_free() {
             return None;
         }
-        Some(self.take(pod, slot.seq, slot.since))
+        Some(self.occupy_slot(pod, slot.seq, slot.arrived))
     }
 
-    /// Polls a ticket. Any result but `Pending` consumes it.
+    /// Polls a ticket. Any result but `Pending` consumes the ticket. An unknown ticket is refused as `RevisionRemoved`.
     pub fn claim(&mut self, ticket: Ticket) -> Claim {
         let claim = self.queue.get(ticket.0).map_or(Claim::Refused(Refused::RevisionRemoved), Claim::of);
         if claim != Claim::Pending {
@@ -280,7 +286,7 @@ impl Admission {
     }
 
     /// Cancels a ticket, and releases any slot that it was granted. If that was the last slot in use at a removed pod,
-    /// the pod is dropped and returned.
+    /// the pod is dropped and its key is returned.
     pub fn abandon(&mut self, ticket: Ticket, woken: &mut Vec<Ticket>) -> Option<PodKey> {
         let waiter = self.queue.remove(ticket.0)?;
         let Claim::Go(slot) = Claim::of(&waiter) else { return None };
@@ -296,16 +302,16 @@ impl Admission {
         };
         debug_assert!(pod.in_flight > 0, "a slot is given back once");
         pod.in_flight = pod.in_flight.saturating_sub(1);
-        let dropped = pod.removed && pod.in_flight == 0;
+        let is_pod_dropped = pod.removed && pod.in_flight == 0;
         self.running = self.running.saturating_sub(1);
-        if dropped {
+        if is_pod_dropped {
             self.pods.remove(slot.pod.0);
         }
         if let Some(lane) = slot.lane {
             self.queue.release(lane);
         }
-        self.hand_out(woken);
-        dropped
+        self.grant_free_slots(woken);
+        is_pod_dropped
     }
 
     /// Frees the slot of a request that the pod returned unserved, and requeues the request at its old position.
@@ -313,7 +319,9 @@ impl Admission {
     /// Suspend a failed pod first, or the request may get the same slot again. This can drop a removed pod; see
     /// [`Admission::holds`].
     pub fn hand_back(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
-        let key = self.queue.push(slot.seq, slot.since, true);
+        let handed_back = true;
+        // The request is queued first, so that it competes for the slot that it frees.
+        let key = self.queue.push(slot.seq, slot.arrived, handed_back);
         self.release(slot, woken);
         Ticket(key)
     }
@@ -334,7 +342,7 @@ impl Admission {
     /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
         let oldest = self.queue.oldest()?;
-        Some(self.queue.get(oldest)?.since)
+        Some(self.queue.get(oldest)?.arrived)
     }
 
     /// The number of slots in use.
@@ -367,37 +375,38 @@ impl Admission {
         waiting <= self.bounds.waiting_max && self.running + waiting <= self.bounds.places_max
     }
 
-    fn next_seq(&mut self) -> u64 {
+    fn take_seq(&mut self) -> u64 {
+        let seq = self.next_seq;
         self.next_seq += 1;
-        self.next_seq - 1
+        seq
     }
 
-    /// Occupies a slot at `pod`.
-    fn take(&mut self, pod: PodKey, seq: u64, since: Moment) -> Slot {
+    fn occupy_slot(&mut self, pod: PodKey, seq: u64, arrived: Moment) -> Slot {
         if let Some(state) = self.pods.get_mut(pod.0) {
             state.in_flight += 1;
         }
         self.running += 1;
-        Slot { pod, seq, since, lane: None }
+        Slot { pod, seq, arrived, lane: None }
     }
 
     /// Grants free slots to waiting requests, while there are both.
     #[inline]
-    fn hand_out(&mut self, woken: &mut Vec<Ticket>) {
-        while !self.queue.is_empty() && self.grant(woken).is_some() {}
+    fn grant_free_slots(&mut self, woken: &mut Vec<Ticket>) {
+        while !self.queue.is_empty() && self.grant_one_slot(woken).is_some() {}
     }
 
     /// Grants a free slot to the next waiting request. Returns `None` if there is no slot for it.
-    fn grant(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
-        // The sequence number stands in for a random draw, which spreads consecutive waiters over the pods.
-        let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        let (pod, key) = match self.choose(draw) {
+    fn grant_one_slot(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
+        // No caller supplies random bits here, so a hash stands in for them. `woken` grows with each grant, which
+        // spreads consecutive waiters over the pods.
+        let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(HASH_MULTIPLIER);
+        let (pod, key) = match self.choose_free_pod(draw) {
             Some(pod) => (pod, self.queue.next(self.now)?),
             None => self.ejected_pod_for_oldest(draw)?,
         };
-        let &Waiter { seq, since, .. } = self.queue.get(key)?;
+        let &Waiter { seq, arrived, .. } = self.queue.get(key)?;
         self.queue.settle(key, Outcome::Granted(pod));
-        self.take(pod, seq, since);
+        self.occupy_slot(pod, seq, arrived);
         woken.push(Ticket(key));
         Some(())
     }

@@ -213,7 +213,7 @@ fn each_slot_goes_to_the_oldest_request_outside_of_a_moving_band_or_else_to_the_
 /// Gives `pod` an error every 250 ms from `from` on, while the last pod responds well. Returns the first ejection.
 fn fail(state: &mut Admission, pod: PodKey, from: i64, errors: i64) -> Option<Duration> {
     (0..errors).find_map(|number| {
-        state.note_success(*state.order.last().unwrap(), &mut Vec::new());
+        state.note_success(*state.pod_order.last().unwrap(), &mut Vec::new());
         state.note_error(pod, at(from + 250 * number))
     })
 }

@@ -1,4 +1,9 @@
 //! The pods of an [`Admission`]: how they are added, removed and suspended, and how many slots they have.
+//!
+//! A failing pod is kept from requests in one of two independent ways:
+//! - It is *suspended* until the caller resumes it. [`Admission::eject_pod`], despite its name, suspends a pod.
+//! - It is *ejected* for a while after a streak of server errors (`balance.rs`). Only this counts for
+//!   [`Admission::is_ejected`].
 
 use super::{Admission, PodKey, Ticket};
 use crate::admission::eject::{FailureKind, may_eject};
@@ -31,7 +36,7 @@ impl Pod {
         has_slot && !self.suspended && !self.removed
     }
 
-    /// Returns whether other activators use all the slots that this process does not.
+    /// Returns whether this process uses its whole share, so that the pod's other slots belong to other activators.
     fn is_filled_by_others(&self) -> bool {
         self.share.is_some_and(|share| self.in_flight >= share)
     }
@@ -46,122 +51,123 @@ impl Admission {
     /// Adds a pod with a concurrency limit (`None` is unlimited).
     pub fn add_pod(&mut self, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> PodKey {
         let key = PodKey(self.pods.insert(Pod::new(capacity, 0)));
-        self.order.push(key);
-        self.hand_out(woken);
+        self.pod_order.push(key);
+        self.grant_free_slots(woken);
         key
     }
 
-    /// Stops routing to a pod, whose running requests continue. Returns true if it has none, and is dropped at once.
-    pub fn remove_pod(&mut self, pod: PodKey) -> bool {
-        self.order.retain(|&other| other != pod);
-        let Some(state) = self.pods.get_mut(pod.0) else { return true };
-        if state.in_flight > 0 {
-            state.removed = true;
+    /// Stops routing to a pod, whose running requests continue. Returns whether the pod was idle, and so is gone.
+    pub fn remove_pod(&mut self, key: PodKey) -> bool {
+        self.pod_order.retain(|&other| other != key);
+        let Some(pod) = self.pods.get_mut(key.0) else { return true };
+        if pod.in_flight > 0 {
+            pod.removed = true;
             return false;
         }
-        self.pods.remove(pod.0);
+        self.pods.remove(key.0);
         true
     }
 
-    /// Undoes a removal, keeping the pod's requests and clearing its ejection. Returns false if the pod
+    /// Undoes a removal. The pod keeps its requests, and is neither suspended nor ejected. Returns false if the pod
     /// was already dropped, or was never removed.
-    pub fn restore_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> bool {
-        let Some(state) = self.pods.get_mut(pod.0).filter(|state| state.removed) else { return false };
-        *state = Pod::new(capacity, state.in_flight);
-        self.order.push(pod);
-        self.hand_out(woken);
+    pub fn restore_pod(&mut self, key: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) -> bool {
+        let Some(pod) = self.pods.get_mut(key.0).filter(|pod| pod.removed) else { return false };
+        *pod = Pod::new(capacity, pod.in_flight);
+        self.pod_order.push(key);
+        self.grant_free_slots(woken);
         true
     }
 
     /// Sets the order in which pods are picked. Pods missing from `first` come last.
     pub fn arrange(&mut self, first: &[PodKey]) {
         let places: BTreeMap<PodKey, usize> = first.iter().copied().zip(0..).collect();
-        self.order.sort_by_key(|pod| places.get(pod).copied().unwrap_or(usize::MAX));
+        self.pod_order.sort_by_key(|key| places.get(key).copied().unwrap_or(usize::MAX));
     }
 
     /// Changes a pod's capacity. Requests above a lowered limit continue.
-    pub fn resize_pod(&mut self, pod: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.capacity = capacity;
-            state.share = None;
+    pub fn resize_pod(&mut self, key: PodKey, capacity: Option<u32>, woken: &mut Vec<Ticket>) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.capacity = capacity;
+            pod.share = None;
         }
-        self.hand_out(woken);
+        self.grant_free_slots(woken);
     }
 
     /// Gives a pod no new requests until [`Admission::resume_pod`].
-    pub fn suspend_pod(&mut self, pod: PodKey) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.suspended = true;
+    pub fn suspend_pod(&mut self, key: PodKey) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.suspended = true;
         }
     }
 
     /// Suspends a pod if [`may_eject`] allows it. Returns false otherwise, or if the pod is already suspended.
-    pub fn eject_pod(&mut self, pod: PodKey, kind: FailureKind) -> bool {
+    pub fn eject_pod(&mut self, key: PodKey, kind: FailureKind) -> bool {
         let suspended = self.current_pods().filter(|pod| pod.suspended).count();
-        let is_allowed = may_eject(kind, self.order.len(), suspended);
-        let Some(state) = self.pods.get_mut(pod.0) else { return false };
-        if !is_allowed || state.suspended {
+        let is_allowed = may_eject(kind, self.pod_order.len(), suspended);
+        let Some(pod) = self.pods.get_mut(key.0) else { return false };
+        if !is_allowed || pod.suspended {
             return false;
         }
-        state.suspended = true;
+        pod.suspended = true;
         true
     }
 
     /// Returns whether a pod is suspended, and so gets no new requests.
-    pub fn is_suspended(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some_and(|pod| pod.suspended)
+    pub fn is_suspended(&self, key: PodKey) -> bool {
+        self.pods.get(key.0).is_some_and(|pod| pod.suspended)
     }
 
     /// Returns whether a pod is ejected for its server errors.
     #[doc(hidden)]
-    pub fn is_ejected(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some_and(Pod::is_ejected)
+    pub fn is_ejected(&self, key: PodKey) -> bool {
+        self.pods.get(key.0).is_some_and(Pod::is_ejected)
     }
 
     /// Ends [`Admission::suspend_pod`].
-    pub fn resume_pod(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.suspended = false;
+    pub fn resume_pod(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.suspended = false;
         }
-        self.hand_out(woken);
+        self.grant_free_slots(woken);
     }
 
     /// Records that other activators have filled the pod. Call it before handing back the rejected request.
     ///
-    /// This process's share of the pod shrinks to the other requests that it has there. From then on, the pod gets a
-    /// new request only when one of those ends.
-    pub fn note_full(&mut self, pod: PodKey) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.share = Some(state.in_flight.saturating_sub(1));
+    /// This process's share shrinks to its requests at the pod, minus the rejected one. From then on, the pod gets a
+    /// new request only when one of those requests ends.
+    pub fn note_full(&mut self, key: PodKey) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.share = Some(pod.in_flight.saturating_sub(1));
         }
     }
 
-    /// Records that a full pod now has `free` slots.
-    pub fn note_free(&mut self, pod: PodKey, free: u32, woken: &mut Vec<Ticket>) {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            let share = state.in_flight.saturating_add(free);
-            let is_partial = state.capacity.is_some_and(|capacity| share < capacity);
-            state.share = is_partial.then_some(share);
+    /// Records that a pod which other activators had filled now has `free` slots. They count toward this
+    /// process's share, together with its requests at the pod.
+    pub fn note_free(&mut self, key: PodKey, free: u32, woken: &mut Vec<Ticket>) {
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            let share = pod.in_flight.saturating_add(free);
+            let is_below_capacity = pod.capacity.is_some_and(|capacity| share < capacity);
+            pod.share = is_below_capacity.then_some(share);
         }
-        self.hand_out(woken);
+        self.grant_free_slots(woken);
     }
 
     /// Returns whether to poll a pod for free slots, because requests are queued and other activators have filled it.
-    pub fn is_worth_asking(&self, pod: PodKey) -> bool {
+    pub fn is_worth_asking(&self, key: PodKey) -> bool {
         if self.queue.is_empty() {
             return false;
         }
-        self.pods.get(pod.0).is_some_and(|pod| !pod.removed && !pod.suspended && pod.is_filled_by_others())
+        self.pods.get(key.0).is_some_and(|pod| !pod.removed && !pod.suspended && pod.is_filled_by_others())
     }
 
     /// Returns whether the pod is still tracked. A removed pod is dropped when its last request ends.
-    pub fn holds(&self, pod: PodKey) -> bool {
-        self.pods.get(pod.0).is_some()
+    pub fn holds(&self, key: PodKey) -> bool {
+        self.pods.get(key.0).is_some()
     }
 
     /// Returns the number of requests at a pod.
-    pub fn in_flight(&self, pod: PodKey) -> u32 {
-        self.pods.get(pod.0).map_or(0, |pod| pod.in_flight)
+    pub fn in_flight(&self, key: PodKey) -> u32 {
+        self.pods.get(key.0).map_or(0, |pod| pod.in_flight)
     }
 
     /// Returns the total slots of all pods that were not removed; `None` is unlimited.
@@ -175,11 +181,11 @@ impl Admission {
 
     /// Returns the number of pods that were not removed, including suspended pods.
     pub fn pod_count(&self) -> usize {
-        self.order.len()
+        self.pod_order.len()
     }
 
     /// Returns the pods that were not removed.
     pub(super) fn current_pods(&self) -> impl Iterator<Item = &Pod> {
-        self.order.iter().filter_map(|key| self.pods.get(key.0))
+        self.pod_order.iter().filter_map(|key| self.pods.get(key.0))
     }
 }
