@@ -86,8 +86,9 @@ pub const LEFT_AFTER: Duration = Duration::from_secs(10);
 
 /// Tracks this activator's position in a revision's path, from the public Endpoints.
 ///
-/// An unlisted Knative activator keeps its old share of the pods forever. The default mode instead takes a small share
-/// of every pod after [`LEFT_AFTER`].
+/// The position determines which pods this activator sends requests to. A Knative activator that the Endpoints no
+/// longer list keeps its old share of the pods forever. The default mode instead takes a small share of every pod after
+/// [`LEFT_AFTER`].
 #[derive(Clone, Debug)]
 pub struct Seat {
     /// This activator's IP address.
@@ -111,7 +112,7 @@ impl Seat {
         self.listed(addresses, now);
     }
 
-    /// Like [`Seat::observe`], given the activators' addresses.
+    /// Updates the position from the addresses of the activators that are now in the path.
     pub fn listed<'a>(&mut self, addresses: impl IntoIterator<Item = &'a str>, now: Moment) {
         let addresses: BTreeSet<&str> = addresses.into_iter().collect();
         if let Some(index) = addresses.iter().position(|&address| address == &*self.address) {

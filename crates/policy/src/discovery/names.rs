@@ -12,20 +12,20 @@ const RANDOM_LEN: usize = 5;
 /// Returns the name of the Service that selects a revision's pods. As in Knative, a name that would
 /// be too long is truncated and made unique with its MD5 digest.
 pub fn private_service(revision: &str) -> String {
-    child(revision, "-private")
+    child_name(revision, "-private")
 }
 
 /// Returns the name of an object that belongs to a revision: the revision's name, shortened if needed, and `suffix`.
-fn child(revision: &str, suffix: &str) -> String {
+fn child_name(revision: &str, suffix: &str) -> String {
     if revision.len() + suffix.len() <= NAME_LEN_MAX {
         return format!("{revision}{suffix}");
     }
-    let mut kept = NAME_LEN_MAX - suffix.len() - DIGEST_LEN;
-    while !revision.is_char_boundary(kept) {
-        kept -= 1;
+    let mut kept_len = NAME_LEN_MAX - suffix.len() - DIGEST_LEN;
+    while !revision.is_char_boundary(kept_len) {
+        kept_len -= 1;
     }
     let digest = u128::from_be_bytes(Md5::digest(revision).into());
-    format!("{}{digest:032x}{suffix}", &revision[..kept])
+    format!("{}{digest:032x}{suffix}", &revision[..kept_len])
 }
 
 /// Returns whether Kubernetes could have given this name to a pod of the revision's Deployment.
@@ -33,13 +33,15 @@ fn child(revision: &str, suffix: &str) -> String {
 /// Such a name is `DEPLOYMENT-HASH-`, truncated to 58 characters, followed by five random characters.
 pub fn is_pod_of(pod: &str, revision: &str) -> bool {
     let Some(base) = pod.get(..pod.len().saturating_sub(RANDOM_LEN)) else { return false };
-    let prefix = child(revision, "-deployment") + "-";
+    let prefix = child_name(revision, "-deployment") + "-";
     let may_be_truncated = pod.len() == NAME_LEN_MAX;
     let Some(after_prefix) = base.strip_prefix(&prefix) else {
+        // The truncation may have cut into `DEPLOYMENT-`.
         return may_be_truncated && prefix.starts_with(base);
     };
     match after_prefix.strip_suffix('-') {
         Some(hash) => !hash.contains('-'),
+        // The truncation may have cut into `HASH-`.
         None => may_be_truncated && !after_prefix.contains('-'),
     }
 }
@@ -74,7 +76,7 @@ mod tests {
         }
         for length in [35, 40, 46, 52, 63] {
             let revision = "a".repeat(length);
-            let base = child(&revision, "-deployment") + "-6b5649f94f-";
+            let base = child_name(&revision, "-deployment") + "-6b5649f94f-";
             let pod = format!("{}pxnfn", &base[..58]);
             assert!(is_pod_of(&pod, &revision) && !is_pod_of(&pod, &revision[1..]), "{pod}");
         }

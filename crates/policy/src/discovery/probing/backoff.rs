@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// This many pods can be probed at the full rate.
+/// The most pods that are probed at the full rate. The interval is multiplied by the number of such groups.
 const FULL_RATE_PODS: usize = 8;
 
 /// Returns the probe interval for a pod that has been polled for `polled_for`. A fast start is detected within a
@@ -22,6 +22,7 @@ pub fn step(polled_for: Duration) -> Duration {
 pub(super) fn shared_step(polled_for: Duration, polled_pods: usize, interval_max: Duration) -> Duration {
     let stretch = u32::try_from(polled_pods.div_ceil(FULL_RATE_PODS)).unwrap_or(u32::MAX).max(1);
     let interval_max = interval_max.max(Duration::from_millis(1));
+    // The caller's maximum replaces the last of the three steps, which begins at 10 s.
     let interval = if polled_for.as_secs() < 10 { step(polled_for) } else { interval_max };
     interval.saturating_mul(stretch).min(interval_max)
 }

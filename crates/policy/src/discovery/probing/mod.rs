@@ -1,8 +1,8 @@
 //! Decides which pods the activator probes, and which may receive requests.
 //!
-//! Each revision has a [`Watch`]. Its inputs are the private Endpoints ([`Watch::endpoints`]) and
-//! probe results ([`Watch::answered`]). After each input, the caller sends the due probes
-//! ([`Watch::next_probe`]), applies [`Watch::update`] and sleeps until [`Watch::wake_at`].
+//! Each revision has a [`Watch`]. Its inputs are probe results ([`Watch::answered`]) and the Endpoints of the
+//! *private* Service, which lists the revision's pods ([`Watch::endpoints`]). After each input, the caller sends the
+//! due probes ([`Watch::next_probe`]), applies [`Watch::update`] and sleeps until [`Watch::wake_at`].
 //!
 //! Pods are probed before Kubernetes marks them ready, which shortens cold starts. If a mesh
 //! prevents direct access to pods, requests use the cluster IP.
@@ -163,10 +163,10 @@ impl Watch {
         }
     }
 
-    /// Probes all pods that have not passed yet immediately, for example when a request starts to wait.
+    /// Immediately probes all pods that have not passed yet, for example when a request starts to wait.
     pub fn check_now(&mut self, now: Moment) {
         match &mut self.strategy {
-            Strategy::Rounds(strategy) => strategy.check(now),
+            Strategy::Rounds(strategy) => strategy.start_check(now),
             Strategy::PerPod(strategy) => strategy.check_now(now),
         }
     }
@@ -238,8 +238,8 @@ impl Watch {
     /// Returns the healthy backends, if they changed since the last call.
     pub fn update(&mut self) -> Option<Backends> {
         match &mut self.strategy {
-            Strategy::Rounds(strategy) => strategy.update.take(),
-            Strategy::PerPod(strategy) => strategy.update(),
+            Strategy::Rounds(strategy) => strategy.pending_update.take(),
+            Strategy::PerPod(strategy) => strategy.take_update(),
         }
     }
 

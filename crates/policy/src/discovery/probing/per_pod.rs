@@ -7,12 +7,12 @@
 //! 2. Once the cluster IP passes, requests use it. One pod at a time is still probed now and then.
 //! 3. If that pod passes, the other ready pods are probed too. With their results, direct routing resumes.
 //!
-//! Knative's rounds never end the fallback. The other differences from them are:
+//! Knative's rounds never end the fallback. The other differences from Knative are:
 //! - a pod is added or removed without waiting for the others;
 //! - probes back off per pod, and the number in flight is bounded;
 //! - a pod that turns unready is checked once, and unchanged state is not reported again;
-//! - with mesh pod addressability, pods are probed even in mesh mode, because there is no other
-//!   route to them.
+//! - if the mesh routes to individual pods (`passthrough`), pods are probed even in mesh mode,
+//!   because the cluster IP is then never used.
 
 use super::backoff::shared_step;
 use super::in_flight::InFlight;
@@ -35,7 +35,7 @@ struct Pod {
     ready: bool,
     /// Whether the pod may receive requests.
     healthy: bool,
-    /// When the next probe is due.
+    /// When the next probe is due; `None` if no probe is planned.
     due: Option<Moment>,
     /// The probe in flight. The result of any other probe is ignored.
     probe: Option<ProbeId>,
@@ -59,15 +59,15 @@ struct ClusterIp {
     in_use: bool,
     /// The probe in flight. The result of any other probe is ignored.
     probe: Option<ProbeId>,
-    /// The earliest time for the next probe.
-    due: Option<Moment>,
+    /// The earliest time for the next probe, after one has failed.
+    backoff_until: Option<Moment>,
     /// The time of the first failure since the last pass.
     failing_since: Option<Moment>,
     /// When to probe a pod directly, while the cluster IP is in use.
     retry_pod_at: Option<Moment>,
-    /// The index, among the ready pods, of the pod to probe then.
+    /// The index, among the ready pods, of the pod to probe at `retry_pod_at`.
     retry_pod_index: usize,
-    /// The pods whose results are awaited before direct routing resumes.
+    /// The pods that were probed in step 3 of the fallback and have no result yet.
     awaited_pods: BTreeSet<Destination>,
 }
 
@@ -84,11 +84,11 @@ pub(super) struct PerPod {
     pub(super) in_flight: InFlight,
     pods: BTreeMap<Destination, Pod>,
     cluster_ip: ClusterIp,
-    /// The backends that [`PerPod::update`] last returned.
+    /// The backends that [`PerPod::take_update`] last returned.
     published: Backends,
     /// The state of the random generator for jitter.
     random: u64,
-    /// The number of pods that the whole process is polling.
+    /// The number of pods that have a probe planned or in flight, across all revisions.
     pub(super) polled_by_process: usize,
 }
 
@@ -115,12 +115,13 @@ impl PerPod {
 
     pub(super) fn endpoints(&mut self, listed: &Listed, now: Moment) {
         let all = listed.all();
-        self.pods.retain(|name, _| all.contains(name));
-        self.cluster_ip.awaited_pods.retain(|name| all.contains(name));
-        for name in all {
-            let ready = listed.ready.contains(&name);
-            self.set_readiness(name, ready, now);
+        self.pods.retain(|address, _| all.contains(address));
+        self.cluster_ip.awaited_pods.retain(|address| all.contains(address));
+        for address in all {
+            let ready = listed.ready.contains(&address);
+            self.set_readiness(address, ready, now);
         }
+        // Without pods, the cluster IP leads nowhere.
         if self.pods.is_empty() {
             self.end_fallback(now);
         }
@@ -135,15 +136,16 @@ impl PerPod {
     }
 
     pub(super) fn check_now(&mut self, now: Moment) {
-        if self.probes_pods() {
+        if self.is_probing_all_pods() {
             for pod in self.pods.values_mut().filter(|pod| !pod.healthy) {
                 pod.due = Some(now);
             }
         }
-        self.cluster_ip.due = None;
+        self.cluster_ip.backoff_until = None;
         self.start_due_probes(now);
     }
 
+    /// Stops routing to a pod, or to the cluster IP, until it passes a probe. Only a pod's probe waits for `backoff`.
     pub(super) fn eject(&mut self, destination: &Destination, backoff: Duration, now: Moment) {
         if let Some(pod) = self.pods.get_mut(destination).filter(|pod| pod.healthy) {
             pod.healthy = false;
@@ -170,32 +172,32 @@ impl PerPod {
         let due_times = self.pods.values().filter(|pod| pod.probe.is_none()).filter_map(|pod| pod.due);
         // At the probe limit, the next probe waits for a result instead of a timer.
         let pod_due = if self.in_flight.len() < PROBES_MAX { due_times.min() } else { None };
-        let cluster_ip_due = if self.needs_fallback() { self.cluster_ip.due } else { None };
+        let cluster_ip_due = if self.needs_fallback() { self.cluster_ip.backoff_until } else { None };
         let timers = [self.in_flight.first_deadline(), pod_due, cluster_ip_due, self.cluster_ip.retry_pod_at];
         timers.into_iter().flatten().min()
     }
 
     pub(super) fn on_result(&mut self, id: ProbeId, result: Answer, now: Moment) {
-        let Some((to, subject)) = self.in_flight.take(id) else { return };
+        let Some((address, subject)) = self.in_flight.take(id) else { return };
         match subject {
-            Subject::Pod => self.on_pod_result(&to, id, result, now),
+            Subject::Pod => self.on_pod_result(&address, id, result, now),
             Subject::ClusterIp => self.on_cluster_ip_result(id, result, now),
         }
         self.start_due_probes(now);
     }
 
     /// Returns the healthy backends, if they changed since the last call.
-    pub(super) fn update(&mut self) -> Option<Backends> {
+    pub(super) fn take_update(&mut self) -> Option<Backends> {
         // Usually nothing has changed, and this test finds that out without allocating.
         if !self.cluster_ip.in_use
             && let Backends::Pods(published) = &self.published
-            && published.iter().eq(self.healthy_names())
+            && published.iter().eq(self.healthy_pods())
         {
             return None;
         }
         let backends = match &self.cluster_ip.address {
             Some(address) if self.cluster_ip.in_use => {
-                let ready = self.pods.iter().filter(|(_, pod)| pod.ready).map(|(name, _)| name.clone()).collect();
+                let ready = self.pods.iter().filter(|(_, pod)| pod.ready).map(|(key, _)| key.clone()).collect();
                 Backends::ClusterIp { address: address.clone(), ready }
             }
             _ => Backends::Pods(self.healthy()),
@@ -212,7 +214,7 @@ impl PerPod {
         if self.cluster_ip.in_use {
             return BTreeSet::new();
         }
-        self.healthy_names().cloned().collect()
+        self.healthy_pods().cloned().collect()
     }
 
     pub(super) fn uses_cluster_ip(&self) -> bool {
@@ -224,21 +226,21 @@ impl PerPod {
         self.pods.values().filter(|pod| pod.probe.is_some() || pod.due.is_some()).count()
     }
 
-    fn healthy_names(&self) -> impl Iterator<Item = &Destination> {
-        self.pods.iter().filter(|(_, pod)| pod.healthy).map(|(name, _)| name)
+    fn healthy_pods(&self) -> impl Iterator<Item = &Destination> {
+        self.pods.iter().filter(|(_, pod)| pod.healthy).map(|(address, _)| address)
     }
 
     /// Applies a pod's readiness in Kubernetes, and adds the pod if it is new.
-    fn set_readiness(&mut self, name: Destination, ready: bool, now: Moment) {
-        let probes_pods = self.probes_pods();
-        let is_awaited = self.cluster_ip.awaited_pods.contains(&name);
-        let pod = self.pods.entry(name).or_default();
+    fn set_readiness(&mut self, address: Destination, ready: bool, now: Moment) {
+        let is_probing_all_pods = self.is_probing_all_pods();
+        let is_awaited = self.cluster_ip.awaited_pods.contains(&address);
+        let pod = self.pods.entry(address).or_default();
         if pod.ready && !ready {
-            // A probe in flight may predate the change.
+            // The pod is checked once more. A probe in flight may predate the change, so its result is ignored.
             pod.probe = None;
             pod.due = Some(now);
             // The pod keeps its requests for now only if a probe can overrule Kubernetes.
-            pod.healthy &= self.settings.trust_probe && probes_pods;
+            pod.healthy &= self.settings.trust_probe && is_probing_all_pods;
         } else if ready && !pod.ready {
             pod.failing_since = None;
             // Without a mesh, a pod that Kubernetes marks ready needs no probe.
@@ -252,13 +254,14 @@ impl PerPod {
         if !pod.healthy {
             pod.due = Some(now);
         }
-        if !probes_pods && !is_awaited {
+        // This cancels the probes planned above, unless the end of the fallback waits for this pod's result.
+        if !is_probing_all_pods && !is_awaited {
             pod.due = None;
         }
     }
 
-    fn on_pod_result(&mut self, name: &Destination, id: ProbeId, result: Answer, now: Moment) {
-        let Some(pod) = self.pods.get_mut(name).filter(|pod| pod.probe == Some(id)) else { return };
+    fn on_pod_result(&mut self, address: &Destination, id: ProbeId, result: Answer, now: Moment) {
+        let Some(pod) = self.pods.get_mut(address).filter(|pod| pod.probe == Some(id)) else { return };
         pod.probe = None;
         pod.due = None;
         pod.last_result = Some(result);
@@ -267,25 +270,26 @@ impl PerPod {
         pod.failing_since = if pod.healthy { None } else { Some(failing_since) };
 
         if self.cluster_ip.in_use {
-            let was_awaited = self.cluster_ip.awaited_pods.remove(name);
+            // This is step 3 of the fallback. A pod that fails here gets no new probe until its next turn.
+            let was_awaited = self.cluster_ip.awaited_pods.remove(address);
             let is_first_to_pass = pod.healthy && !was_awaited && self.cluster_ip.awaited_pods.is_empty();
             if is_first_to_pass {
                 self.probe_remaining_pods(now);
             }
             self.end_fallback_if_pods_pass(now);
         } else if !pod.healthy {
-            self.schedule_next_probe(name, result, now.since(failing_since), now);
+            self.schedule_next_probe(address, result, now.since(failing_since), now);
         }
     }
 
     /// Schedules another probe of a pod that has not been healthy for `failing_for`.
-    fn schedule_next_probe(&mut self, name: &Destination, result: Answer, failing_for: Duration, now: Moment) {
+    fn schedule_next_probe(&mut self, address: &Destination, result: Answer, failing_for: Duration, now: Moment) {
         let mut delay = self.next_delay(failing_for);
         if result == Answer::Odd {
             // No sidecar responds this way, so the probes reach an app, and each one costs it a request.
             delay = delay.max(crate::sidecar::probe::backoff(failing_for));
         }
-        if let Some(pod) = self.pods.get_mut(name) {
+        if let Some(pod) = self.pods.get_mut(address) {
             pod.due = Some(now + delay);
         }
     }
@@ -298,16 +302,17 @@ impl PerPod {
         if result != Answer::Passed {
             let failing_since = *self.cluster_ip.failing_since.get_or_insert(now);
             let delay = self.next_delay(now.since(failing_since));
-            self.cluster_ip.due = Some(now + delay);
+            self.cluster_ip.backoff_until = Some(now + delay);
             return;
         }
         // A pod may have passed meanwhile, and direct routing is preferred.
         if !self.needs_fallback() {
             return;
         }
+        // This is step 2 of the fallback.
         self.cluster_ip.in_use = true;
         self.cluster_ip.failing_since = None;
-        self.cluster_ip.retry_pod_at = self.may_probe_pods().then_some(now + RETRY_PODS_EVERY);
+        self.cluster_ip.retry_pod_at = self.mesh_allows_pod_probes().then_some(now + RETRY_PODS_EVERY);
         for pod in self.pods.values_mut() {
             pod.healthy = false;
             pod.due = None;
@@ -327,9 +332,9 @@ impl PerPod {
 
     /// Probes the remaining ready pods, after one pod has been reached directly.
     fn probe_remaining_pods(&mut self, now: Moment) {
-        for (name, pod) in self.pods.iter_mut().filter(|(_, pod)| pod.ready && !pod.healthy) {
+        for (address, pod) in self.pods.iter_mut().filter(|(_, pod)| pod.ready && !pod.healthy) {
             pod.due = Some(now);
-            self.cluster_ip.awaited_pods.insert(name.clone());
+            self.cluster_ip.awaited_pods.insert(address.clone());
         }
     }
 
@@ -344,7 +349,7 @@ impl PerPod {
     /// Stops using the cluster IP, and probes the pods that are not healthy afresh.
     fn end_fallback(&mut self, now: Moment) {
         self.cluster_ip.reset();
-        if self.may_probe_pods() {
+        if self.mesh_allows_pod_probes() {
             for pod in self.pods.values_mut().filter(|pod| !pod.healthy) {
                 pod.due = Some(now);
                 // Results from before the switch are stale.
@@ -360,40 +365,39 @@ impl PerPod {
 
     fn start_pod_probes(&mut self, now: Moment) {
         let mut due_pods = Vec::new();
-        for (name, pod) in self.pods.iter().filter(|(_, pod)| pod.probe.is_none()) {
+        for (address, pod) in self.pods.iter().filter(|(_, pod)| pod.probe.is_none()) {
             if let Some(due) = pod.due.filter(|&due| due <= now) {
-                due_pods.push((due, name.clone()));
+                due_pods.push((due, address.clone()));
             }
         }
         // The most overdue pods go first, so that dead pods do not starve the others.
         due_pods.sort();
         due_pods.truncate(PROBES_MAX.saturating_sub(self.in_flight.len()));
-        for (_, name) in due_pods {
-            let id = self.in_flight.start(name.clone(), Subject::Pod);
-            if let Some(pod) = self.pods.get_mut(&name) {
+        for (_, address) in due_pods {
+            let id = self.in_flight.start(address.clone(), Subject::Pod);
+            if let Some(pod) = self.pods.get_mut(&address) {
                 pod.probe = Some(id);
             }
         }
     }
 
     fn start_cluster_ip_probe(&mut self, now: Moment) {
-        let is_due = self.cluster_ip.due.is_none_or(|at| at <= now);
+        let is_due = self.cluster_ip.backoff_until.is_none_or(|at| at <= now);
         if !is_due || self.cluster_ip.probe.is_some() || !self.needs_fallback() {
             return;
         }
         let Some(address) = self.cluster_ip.address.clone() else { return };
         self.cluster_ip.probe = Some(self.in_flight.start(address, Subject::ClusterIp));
-        self.cluster_ip.due = None;
+        self.cluster_ip.backoff_until = None;
     }
 
-    /// Returns whether the mesh settings allow direct probes.
-    fn may_probe_pods(&self) -> bool {
+    fn mesh_allows_pod_probes(&self) -> bool {
         self.settings.mesh != MeshMode::Enabled || self.settings.passthrough
     }
 
-    /// Returns whether every pod is currently probed directly.
-    fn probes_pods(&self) -> bool {
-        self.may_probe_pods() && !self.cluster_ip.in_use
+    /// Returns whether every pod is probed on its own schedule. During the fallback, pods are probed only in turn.
+    fn is_probing_all_pods(&self) -> bool {
+        self.mesh_allows_pod_probes() && !self.cluster_ip.in_use
     }
 
     /// Returns whether requests should switch to the cluster IP, provided that it passes a probe.
@@ -430,6 +434,7 @@ impl PerPod {
 
     /// Returns a number in `0.0..1.0`, from the top 24 bits of a linear congruential generator.
     fn next_random(&mut self) -> f64 {
+        // The constants are those of Knuth's MMIX.
         self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.random >> 40) as f64 / f64::from(1 << 24)
     }

@@ -26,16 +26,17 @@ pub(super) struct Rounds {
     previous: Listed,
     current: Listed,
     /// An Endpoints update that arrived during a check, applied afterwards.
-    next: Option<Listed>,
+    deferred: Option<Listed>,
     pub(super) healthy: BTreeSet<Destination>,
     pub(super) cluster_ip_healthy: bool,
+    /// Whether checks still probe the pods. It is false for good once the cluster IP has passed a probe.
     pub(super) pods_addressable: bool,
     stage: Stage,
     /// The backends that the caller has yet to take.
-    pub(super) update: Option<Backends>,
-    /// The ticker's origin. Like Go's ticker, it runs even while no tick is consumed.
+    pub(super) pending_update: Option<Backends>,
+    /// The time from which ticks are counted, one per probe interval. As in Go, they go on while no check needs them.
     ticker_start: Moment,
-    /// When a tick was last consumed.
+    /// When a tick last started a check.
     last_tick: Moment,
 }
 
@@ -54,7 +55,7 @@ struct Round {
     /// Whether some response cannot have come from a mesh.
     has_direct_response: bool,
     /// Whether a ready pod became unready. An update is then published whatever the results.
-    has_lost_pods: bool,
+    has_pod_turned_unready: bool,
 }
 
 impl Rounds {
@@ -65,12 +66,12 @@ impl Rounds {
             cluster_ip: None,
             previous: Listed::default(),
             current: Listed::default(),
-            next: None,
+            deferred: None,
             healthy: BTreeSet::new(),
             cluster_ip_healthy: false,
             pods_addressable: true,
             stage: Stage::Idle,
-            update: None,
+            pending_update: None,
             ticker_start: now,
             last_tick: now,
         }
@@ -78,17 +79,17 @@ impl Rounds {
 
     pub(super) fn endpoints(&mut self, listed: Listed, now: Moment) {
         if !self.is_idle() {
-            self.next = Some(listed);
+            self.deferred = Some(listed);
             return;
         }
         self.previous = std::mem::replace(&mut self.current, listed);
-        self.check(now);
+        self.start_check(now);
     }
 
     pub(super) fn end(&mut self) {
         self.in_flight.clear();
         self.stage = Stage::Idle;
-        self.next = None;
+        self.deferred = None;
         self.current = Listed::default();
     }
 
@@ -98,7 +99,7 @@ impl Rounds {
         }
         if self.is_idle() && self.needs_checks() && self.next_tick() <= now {
             self.last_tick = now;
-            self.check(now);
+            self.start_check(now);
         }
     }
 
@@ -115,16 +116,16 @@ impl Rounds {
     }
 
     /// Starts a check of all pods, unless one is running.
-    pub(super) fn check(&mut self, now: Moment) {
+    pub(super) fn start_check(&mut self, now: Moment) {
         if !self.is_idle() {
             return;
         }
         if self.current.is_empty() {
             self.cluster_ip_healthy = false;
             self.healthy.clear();
-            self.update = Some(Backends::default());
+            self.pending_update = Some(Backends::default());
         } else if self.pods_addressable && self.settings.mesh != MeshMode::Enabled {
-            self.probe_pods(now);
+            self.start_round(now);
         } else {
             self.try_cluster_ip(now);
         }
@@ -135,6 +136,7 @@ impl Rounds {
         match &mut self.stage {
             Stage::Idle => {}
             Stage::Pods(round) => {
+                // Knative takes any 502 or 503 for a mesh's response, so `Unready` does not count as direct.
                 round.has_direct_response |= matches!(result, Answer::Passed | Answer::Odd);
                 let may_be_used = self.settings.trust_probe || self.current.ready.contains(&to);
                 if result == Answer::Passed && may_be_used {
@@ -156,12 +158,14 @@ impl Rounds {
         }
     }
 
-    /// Starts a round.
-    fn probe_pods(&mut self, now: Moment) {
-        let lost: Vec<&Destination> = self.previous.ready.intersection(&self.current.not_ready).collect();
-        self.healthy.retain(|pod| !lost.contains(&pod));
-        let mut round =
-            Round { healthy: self.healthy.clone(), has_direct_response: false, has_lost_pods: !lost.is_empty() };
+    fn start_round(&mut self, now: Moment) {
+        let turned_unready: Vec<&Destination> = self.previous.ready.intersection(&self.current.not_ready).collect();
+        self.healthy.retain(|pod| !turned_unready.contains(&pod));
+        let mut round = Round {
+            healthy: self.healthy.clone(),
+            has_direct_response: false,
+            has_pod_turned_unready: !turned_unready.is_empty(),
+        };
         let all = self.current.all();
         if self.healthy != all {
             if self.settings.mesh == MeshMode::Disabled {
@@ -183,9 +187,9 @@ impl Rounds {
         let Stage::Pods(mut round) = std::mem::replace(&mut self.stage, Stage::Idle) else { return };
         let all = self.current.all();
         round.healthy.retain(|pod| all.contains(pod));
-        if round.has_lost_pods || round.healthy != self.healthy {
+        if round.has_pod_turned_unready || round.healthy != self.healthy {
             self.healthy = round.healthy;
-            self.update = Some(Backends::Pods(self.healthy.clone()));
+            self.pending_update = Some(Backends::Pods(self.healthy.clone()));
             self.end_check(now);
         } else if !self.healthy.is_empty() || round.has_direct_response {
             self.end_check(now);
@@ -211,12 +215,12 @@ impl Rounds {
     }
 
     fn publish_cluster_ip(&mut self, address: Destination) {
-        self.update = Some(Backends::ClusterIp { address, ready: self.current.ready.clone() });
+        self.pending_update = Some(Backends::ClusterIp { address, ready: self.current.ready.clone() });
     }
 
     fn end_check(&mut self, now: Moment) {
         self.stage = Stage::Idle;
-        if let Some(listed) = self.next.take() {
+        if let Some(listed) = self.deferred.take() {
             self.endpoints(listed, now);
         }
     }
@@ -230,8 +234,8 @@ impl Rounds {
         !self.current.is_empty() && !self.cluster_ip_healthy && self.current.all() != self.healthy
     }
 
-    /// Returns the first tick after the last one that was consumed. As in Go, one missed tick is buffered and the rest
-    /// are dropped.
+    /// Returns the first tick after `last_tick`, which may be in the past. As with Go's ticker, several missed ticks
+    /// thus start only one check.
     fn next_tick(&self) -> Moment {
         let every = self.settings.every.max(Duration::from_millis(1));
         let ticks = self.last_tick.since(self.ticker_start).as_nanos() / every.as_nanos() + 1;
