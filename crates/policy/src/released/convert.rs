@@ -75,7 +75,7 @@ impl From<current::Order> for Order {
     }
 }
 
-/// Returns the `old` `Arc` if its value equals `new`, because readers detect a changed spec by its pointer.
+/// Wraps `new` in an `Arc`, or reuses `old` if their values are equal, because readers compare specs by pointer.
 fn reuse_if_equal<T: PartialEq>(new: T, old: Option<&Arc<T>>) -> Arc<T> {
     match old {
         Some(old) if **old == new => old.clone(),
@@ -169,7 +169,7 @@ impl Converter {
 }
 
 /// Converts the views that differ from `last_input`, and takes the others from `last_output`. Updates both maps for
-/// the next call.
+/// the next call. `convert` also gets the revision's last converted view, if there is one.
 fn convert_changed<A, B>(
     input: &Views<A>,
     last_input: &mut Views<A>,
@@ -179,8 +179,8 @@ fn convert_changed<A, B>(
     let mut output = Views::new();
     for (id, view) in input {
         let converted = match (last_input.get(id), last_output.get(id)) {
-            (Some(old_view), Some(old)) if Arc::ptr_eq(old_view, view) => old.clone(),
-            (Some(_), Some(old)) => Arc::new(convert(id, view, Some(old))),
+            (Some(last_view), Some(last_converted)) if Arc::ptr_eq(last_view, view) => last_converted.clone(),
+            (Some(_), Some(last_converted)) => Arc::new(convert(id, view, Some(last_converted))),
             _ => Arc::new(convert(id, view, None)),
         };
         output.insert(id.clone(), converted);

@@ -20,9 +20,9 @@ use model::moment::Moment;
 pub struct ScalerState<'a> {
     /// The load windows.
     pub collection: &'a mut Collection,
-    /// The overload detector.
+    /// The storage for the backlog state. The overload detector itself is not used.
     pub overload: &'a mut Overload,
-    /// Total concurrency limit of the ready pods at the last evaluation.
+    /// Total concurrency limit of the ready pods. The evaluation neither reads nor updates it.
     pub slots: &'a mut f64,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: &'a mut Memory,
@@ -62,13 +62,15 @@ pub fn evaluate_with_signals(
     ordered: Option<u32>,
     now: Moment,
 ) -> (Evaluation, Demand) {
+    // The released types cannot express that another service needs this one.
+    let no_dependants = NeedState::default();
     current::evaluate_with_signals(
         &spec.into(),
         inputs,
         state.into_current(spec),
         signals,
         ordered,
-        &NeedState::default(),
+        &no_dependants,
         now,
     )
 }

@@ -22,9 +22,9 @@ pub struct Course<'a> {
     pub compat: Compat,
     /// The load windows.
     pub collection: Collection,
-    /// The overload detector.
+    /// The storage for the backlog state. The overload detector itself is not used.
     pub overload: Overload,
-    /// Total concurrency limit of the ready pods at the last evaluation.
+    /// Total concurrency limit of the ready pods. The forecast does not read it.
     pub slots: f64,
     /// Panic, scale-down delay and hysteresis state.
     pub memory: Memory,

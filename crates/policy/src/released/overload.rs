@@ -4,7 +4,8 @@
 //! The queue is therefore *discounted*: the load is capped at the arrival rate times the service time, plus a margin.
 //! A queue that is *stuck*, because it does not shrink, counts as load again.
 //!
-//! Evaluations now size for the backlog instead. They use an [`Overload`] only to store their state.
+//! The current evaluation does not use this cap. The released `evaluate` takes an [`Overload`] only to keep the current
+//! evaluation's backlog in it.
 
 pub use crate::scaling::wish_bounds::WishBounds;
 
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 /// Headroom over the capacity that arrivals need, which drains the queue.
 const MARGIN: f64 = 1.2;
-/// The arrival rate has jumped if it was below this fraction of its value in either of the last two seconds.
+/// The arrival rate has jumped if, in either of the last two seconds, it was below this fraction of the current rate.
 const JUMP_FRACTION: f64 = 0.6;
 /// Rates within this factor of each other count as unchanged.
 const SAME_RATE: f64 = 1.25;
@@ -24,10 +25,10 @@ const HALF_LIFE: f64 = 60.0;
 /// The service time is not sampled for this many seconds after a queue was discounted.
 const SETTLING_SECONDS: i64 = 5;
 /// Completed requests needed for a service-time estimate.
-const ENDED_MIN: f64 = 1.0;
+const COMPLETED_MIN: f64 = 1.0;
 /// A queue that does not shrink for this many seconds, with no pod starting, counts as load.
 const STUCK_SECONDS: u32 = 10;
-/// The same limit once the arrival rate has fallen again. It applies even while pods start.
+/// The limit that replaces [`STUCK_SECONDS`] once the arrival rate has fallen again. It applies even while pods start.
 const STUCK_SECONDS_AFTER_BURST: u32 = 3;
 /// A gap of more seconds than this resets the jump detection.
 const GAP_MAX: i64 = 10;
@@ -80,27 +81,27 @@ pub struct SavedOverload {
     pub stuck: u32,
     /// The last second whose queue was discounted.
     pub left_out: Option<i64>,
-    /// The values that may yet be the stable window's maximum. Each is a Unix second, and the pods that it needed with
-    /// the queue discounted.
+    /// The candidates for the stable window's maximum. Each is a Unix second, and the number of pods that this second
+    /// needed with the queue discounted.
     pub stable: Vec<(i64, i32)>,
     /// The same for the panic window.
     pub panic: Vec<(i64, i32)>,
 }
 
-/// Tracks a revision's arrival rate, service time and queue. [`SavedOverload`] describes the fields.
+/// Tracks a revision's arrival rate, service time and queue. [`SavedOverload`] describes the fields, under their
+/// released names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Overload {
-    last: [Option<Second>; 2],
-    served: f64,
-    ended: f64,
+    recent_seconds: [Option<Second>; 2],
+    request_seconds: f64,
+    completed_requests: f64,
     jump: Option<Jump>,
-    stuck: u32,
-    stable: DelayWindow,
-    panic: DelayWindow,
-    left_out: Option<i64>,
-    /// The length of the stable window.
-    window: Duration,
-    /// The state of the current evaluation, which has replaced all of the above.
+    stuck_seconds: u32,
+    stable_pods: DelayWindow,
+    panic_pods: DelayWindow,
+    last_discounted: Option<i64>,
+    stable_length: Duration,
+    /// The state of the current evaluation, which uses none of the other fields.
     pub(super) backlog: Option<Box<Backlog>>,
 }
 
@@ -108,15 +109,15 @@ impl Overload {
     /// Starts without history, for windows of these lengths.
     pub fn new(stable: Duration, panic: Duration) -> Overload {
         Overload {
-            last: [None; 2],
-            served: 0.0,
-            ended: 0.0,
+            recent_seconds: [None; 2],
+            request_seconds: 0.0,
+            completed_requests: 0.0,
             jump: None,
-            stuck: 0,
-            stable: DelayWindow::new(stable, Duration::from_secs(1)),
-            panic: DelayWindow::new(panic, Duration::from_secs(1)),
-            left_out: None,
-            window: stable,
+            stuck_seconds: 0,
+            stable_pods: DelayWindow::new(stable, Duration::from_secs(1)),
+            panic_pods: DelayWindow::new(panic, Duration::from_secs(1)),
+            last_discounted: None,
+            stable_length: stable,
             backlog: None,
         }
     }
@@ -124,14 +125,14 @@ impl Overload {
     /// Returns the state to persist.
     pub fn save(&self) -> SavedOverload {
         SavedOverload {
-            last: self.last,
-            served: self.served,
-            ended: self.ended,
+            last: self.recent_seconds,
+            served: self.request_seconds,
+            ended: self.completed_requests,
             jump: self.jump,
-            stuck: self.stuck,
-            left_out: self.left_out,
-            stable: self.stable.values(),
-            panic: self.panic.values(),
+            stuck: self.stuck_seconds,
+            left_out: self.last_discounted,
+            stable: self.stable_pods.values(),
+            panic: self.panic_pods.values(),
         }
     }
 
@@ -139,50 +140,50 @@ impl Overload {
     pub fn restore(stable: Duration, panic: Duration, saved: &SavedOverload) -> Overload {
         let empty = Overload::new(stable, panic);
         Overload {
-            last: saved.last,
-            served: saved.served,
-            ended: saved.ended,
+            recent_seconds: saved.last,
+            request_seconds: saved.served,
+            completed_requests: saved.ended,
             jump: saved.jump,
-            stuck: saved.stuck,
-            left_out: saved.left_out,
-            stable: empty.stable.with_values(&saved.stable),
-            panic: empty.panic.with_values(&saved.panic),
-            window: stable,
+            stuck_seconds: saved.stuck,
+            last_discounted: saved.left_out,
+            stable_pods: empty.stable_pods.with_values(&saved.stable),
+            panic_pods: empty.panic_pods.with_values(&saved.panic),
+            stable_length: stable,
             backlog: None,
         }
     }
 
     /// Changes the window lengths.
     pub fn resize(&mut self, stable: Duration, panic: Duration) {
-        self.stable.resize(stable);
-        self.panic.resize(panic);
-        self.window = stable;
+        self.stable_pods.resize(stable);
+        self.panic_pods.resize(panic);
+        self.stable_length = stable;
     }
 
     /// Frees expired values.
     pub fn release(&mut self, now: Moment) {
-        self.stable.release(now);
-        self.panic.release(now);
+        self.stable_pods.release(now);
+        self.panic_pods.release(now);
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.stable.heap_bytes() + self.panic.heap_bytes()
+        self.stable_pods.heap_bytes() + self.panic_pods.heap_bytes()
     }
 
-    /// Returns the next second to record.
+    /// Returns the Unix second that [`Overload::see`] expects next.
     pub fn next(&self) -> Option<i64> {
-        self.last[1].map(|last| last.index + 1)
+        self.recent_seconds[1].map(|last| last.index + 1)
     }
 
-    /// Records a completed second.
+    /// Records a completed second, unless it is already recorded.
     pub fn see(&mut self, second: Second, capacity: &Capacity) {
         if self.next().is_some_and(|next| second.index < next) {
             return;
         }
         if self.next().is_some_and(|next| second.index - next > GAP_MAX) {
-            self.last = [None; 2];
+            self.recent_seconds = [None; 2];
             self.jump = None;
-            self.stuck = 0;
+            self.stuck_seconds = 0;
         }
         self.learn_service_time(&second, capacity);
         self.track_jump(second.arrived);
@@ -191,37 +192,39 @@ impl Overload {
         let has_queue = second.inside > capacity.slots;
         let load = self.discounted_load(second.index, second.inside, capacity);
         if load < second.inside {
-            self.left_out = Some(second.index);
+            self.last_discounted = Some(second.index);
         } else if !has_queue && self.is_burst_over(&second) {
             self.jump = None;
         }
         let at = Moment::from_unix_millis(second.index.saturating_mul(1000));
         let pods = pods_for(load, capacity);
-        self.stable.record(at, pods);
-        self.panic.record(at, pods);
-        self.last = [self.last[1], Some(second)];
+        self.stable_pods.record(at, pods);
+        self.panic_pods.record(at, pods);
+        self.recent_seconds = [self.recent_seconds[1], Some(second)];
     }
 
     /// Returns the caps for the Unix second `index`, given its `concurrency` so far.
     ///
     /// There are no caps unless a queue was discounted within the stable window.
     pub fn bounds(&self, index: i64, concurrency: f64, capacity: &Capacity) -> Option<WishBounds> {
-        let window = i64::try_from(self.window.as_secs()).unwrap_or(i64::MAX);
-        let last_discounted = self.left_out?;
+        let window = i64::try_from(self.stable_length.as_secs()).unwrap_or(i64::MAX);
+        let last_discounted = self.last_discounted?;
         if index.saturating_sub(last_discounted) > window {
             return None;
         }
         let pods = pods_for(self.discounted_load(index, concurrency, capacity), capacity);
-        Some(WishBounds { stable: pods.max(self.stable.largest()?), panic: pods.max(self.panic.largest()?) })
+        Some(WishBounds { stable: pods.max(self.stable_pods.largest()?), panic: pods.max(self.panic_pods.largest()?) })
     }
 
     /// Returns `concurrency`, with the queue discounted if requests are queued after a jump, or were a second ago.
     fn discounted_load(&self, index: i64, concurrency: f64, capacity: &Capacity) -> f64 {
-        let has_queue = concurrency > capacity.slots || self.left_out == Some(index.saturating_sub(1));
-        if has_queue
+        let has_queue = concurrency > capacity.slots;
+        let was_just_discounted = self.last_discounted == Some(index.saturating_sub(1));
+        if (has_queue || was_just_discounted)
             && let Some(jump) = self.jump
             && let Some(service_time) = self.service_time()
         {
+            // By Little's law, the arrival rate times the service time is the concurrency without a queue.
             let needed = jump.most * service_time * MARGIN;
             return concurrency.min(needed.max(capacity.carried));
         }
@@ -230,24 +233,29 @@ impl Overload {
 
     /// Returns the mean service time in seconds, once enough requests have completed.
     fn service_time(&self) -> Option<f64> {
-        if self.ended >= ENDED_MIN { Some(self.served / self.ended) } else { None }
+        if self.completed_requests >= COMPLETED_MIN {
+            Some(self.request_seconds / self.completed_requests)
+        } else {
+            None
+        }
     }
 
     /// Updates the service-time estimate from a second without a queue.
     fn learn_service_time(&mut self, second: &Second, capacity: &Capacity) {
         // Samples taken while a queue grows or drains are unreliable.
-        let is_settling = self.left_out.is_some_and(|last| second.index - last < SETTLING_SECONDS);
+        let is_settling = self.last_discounted.is_some_and(|index| second.index - index < SETTLING_SECONDS);
         if is_settling || second.inside > capacity.slots {
             return;
         }
         let decay = 0.5_f64.powf(1.0 / HALF_LIFE);
-        self.served *= decay;
-        self.ended *= decay;
-        let [Some(before_last), Some(last)] = self.last else { return };
+        self.request_seconds *= decay;
+        self.completed_requests *= decay;
+        let [Some(before_last), Some(last)] = self.recent_seconds else { return };
         let growth = concurrency_at_end(&last, second) - concurrency_at_end(&before_last, &last);
-        self.served += second.inside.max(0.0);
-        // The difference may be negative. It is not clamped, so that the errors of adjacent seconds cancel.
-        self.ended += second.arrived - growth;
+        self.request_seconds += second.inside.max(0.0);
+        // Completions are not reported, but equal the arrivals minus the growth in concurrency. That estimate may be
+        // negative. It is not clamped, so that the errors of adjacent seconds cancel.
+        self.completed_requests += second.arrived - growth;
     }
 
     /// Continues the current jump, unless the arrival rate has risen above it. Otherwise tests for a new jump.
@@ -258,7 +266,7 @@ impl Overload {
             jump.most = jump.most.max(arrived);
             return;
         }
-        let recent_rates = self.last.iter().flatten().map(|last| last.arrived);
+        let recent_rates = self.recent_seconds.iter().flatten().map(|last| last.arrived);
         let lowest = recent_rates.fold(f64::INFINITY, f64::min);
         let has_jumped = arrived > 0.0 && lowest < arrived * JUMP_FRACTION;
         self.jump = has_jumped.then_some(Jump { first: arrived, most: arrived });
@@ -269,12 +277,12 @@ impl Overload {
     /// A burst's queue shrinks afterwards. Closed-loop clients wait for each response, so their queue stays.
     fn end_jump_if_stuck(&mut self, second: &Second, capacity: &Capacity) {
         let has_queue = second.inside > capacity.slots;
-        let has_shrunk = self.last[1].is_some_and(|last| second.inside < last.inside);
+        let has_shrunk = self.recent_seconds[1].is_some_and(|last| second.inside < last.inside);
         let is_burst_over = self.is_burst_over(second);
         let should_shrink = is_burst_over || capacity.starting == 0;
-        self.stuck = if has_queue && should_shrink && !has_shrunk { self.stuck + 1 } else { 0 };
+        self.stuck_seconds = if has_queue && should_shrink && !has_shrunk { self.stuck_seconds + 1 } else { 0 };
         let limit = if is_burst_over { STUCK_SECONDS_AFTER_BURST } else { STUCK_SECONDS };
-        if self.stuck > limit {
+        if self.stuck_seconds > limit {
             self.jump = None;
         }
     }
