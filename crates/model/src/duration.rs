@@ -62,7 +62,7 @@ pub fn parse_lenient(text: &str) -> Result<Duration, String> {
         Err(error) => error,
     };
     let Some(abbreviated) = abbreviate(text) else { return Err(error) };
-    // The first error quotes the text as it was typed.
+    // The first error is reported, because it quotes the text as it was typed.
     parse(&abbreviated).map_err(|_| error)
 }
 
@@ -143,7 +143,9 @@ fn first_part<'a>(text: &'a str, units: &[(&str, u64)]) -> Result<(u64, &'a str)
     Ok((nanos, rest))
 }
 
-/// Converts the `digits` after a decimal point to nanoseconds, rounded down. Digits beyond the 18th change nothing.
+/// Converts the `digits` after a decimal point to nanoseconds, rounded down.
+///
+/// Only the first 18 digits are read, so that they fit into a `u64`. The others are worth less than a nanosecond.
 fn fraction_nanos(digits: &str, unit_nanos: u64) -> u64 {
     let digits = &digits[..digits.len().min(18)];
     let scale = 10_f64.powi(i32::try_from(digits.len()).unwrap_or(0));

@@ -3,8 +3,8 @@
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
-/// A point in time: nanoseconds since the Unix epoch, signed (recorded
-/// vectors contain times before their own epoch).
+/// A point in time: nanoseconds since the Unix epoch. The number is signed, because recorded test vectors contain
+/// times before their epoch.
 ///
 /// It is wall time because the averaging windows align their buckets to wall-clock seconds.
 /// Programs anchor one wall reading to the monotonic clock at start, so a `Moment` never decreases

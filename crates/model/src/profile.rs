@@ -4,7 +4,7 @@ use crate::duration;
 use std::fmt;
 use std::time::Duration;
 
-/// Requests contradict the estimate of their duration if they take more than this many times as long.
+/// The factor by which requests may outlast their estimated duration before the estimate counts as wrong.
 pub const TOLERANCE: f64 = 2.0;
 /// A stored profile is rewritten once one of its times is off by more than this factor.
 const REWRITE_FACTOR: f64 = 1.5;
@@ -43,13 +43,14 @@ impl Profile {
 
     /// Fills in the unknown times from `other`.
     pub fn or(self, other: Profile) -> Profile {
-        // `longest` goes with `request`. If only `longest` is missing, it has decayed, and must not come back.
+        // `longest` comes from the same profile as `request`. A profile that has only `request` has let an old
+        // `longest` decay, and `other` must not bring that value back.
         let Profile { request, longest, .. } = if self.request.is_some() { self } else { other };
         Profile { request, start: self.start.or(other.start), longest }
     }
 
-    /// `longest` is stored only above [`TOLERANCE`] times `request`. A missing value counts as that threshold, so
-    /// crossing the threshold causes no write.
+    /// Returns `longest` or, if it is unset, the threshold above which it would be set. A value that merely crosses the
+    /// threshold then does not look like a change, and causes no write.
     fn longest_or_threshold(self) -> Option<Duration> {
         let threshold = self.request?.mul_f64(TOLERANCE);
         Some(self.longest.unwrap_or(threshold))
@@ -74,8 +75,9 @@ impl fmt::Display for Profile {
 pub fn rounded(seconds: f64) -> Option<Duration> {
     let time = Duration::try_from_secs_f64(seconds).ok()?;
     let nanos = time.clamp(Duration::from_micros(1), TIME_MAX).as_nanos() as u64;
-    let unit = 10_u64.pow(nanos.ilog10() - 2);
-    Some(Duration::from_nanos((nanos + unit / 2) / unit * unit))
+    let third_digit_unit = 10_u64.pow(nanos.ilog10() - 2);
+    let three_digits = (nanos + third_digit_unit / 2) / third_digit_unit;
+    Some(Duration::from_nanos(three_digits * third_digit_unit))
 }
 
 /// Returns the time that a profile's `text` gives for `name`, if it is valid and plausible.

@@ -74,7 +74,7 @@ pub struct ScaleSpec {
     pub metric: Metric,
     /// Load that one pod should carry: `total` times the target utilisation.
     pub target: f64,
-    /// Load that one pod can carry.
+    /// Load that one pod can carry. This, not `target`, is the setting that users call the target.
     pub total: f64,
     /// The spare capacity that the pods need before the activator leaves the request path (`target-burst-capacity`).
     /// With -1 the activator never leaves, and with 0 it is in the path only at zero pods.
@@ -84,7 +84,7 @@ pub struct ScaleSpec {
     /// Panic starts when the panic window's desired pods reach this multiple of the ready pods
     /// (`panic-threshold-percentage`, where 200 % is 2.0).
     pub panic_threshold: f64,
-    /// The stable window, and how long panic lasts after the threshold was last exceeded.
+    /// The length of the stable window. It is also how long panic lasts after the threshold was last exceeded.
     pub stable_window: Duration,
     /// One decision asks for at most this many times the ready pods (`max-scale-up-rate`).
     pub max_scale_up_rate: f64,

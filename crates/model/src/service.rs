@@ -1,7 +1,7 @@
 //! The model of a service that all components share: its settings, its pods and its orders.
 //!
-//! A platform publishes a [`Snapshot`] and carries out each [`Order`]. Both state the whole
-//! situation, so the next one repairs a lost one. These types may gain fields and variants; their
+//! A platform publishes a [`Snapshot`] and carries out each [`Order`]. Neither is a
+//! delta, so a lost snapshot or order is repaired by the next. These types may gain fields and variants; their
 //! frozen counterparts are in `policy::released`.
 
 use crate::doze::Doze;
@@ -36,7 +36,8 @@ pub struct ServiceSpec {
     pub scale: ScaleSpec,
     /// Whether the user has set the target, even if it equals the default.
     pub has_target: bool,
-    /// Whether the rate at which overloaded pods respond sets a minimum scale.
+    /// Whether the autoscaler learns a pod's capacity from its response rate under overload, and derives a minimum
+    /// scale from that capacity.
     pub learns_capacity: bool,
     pub windows: WindowSpec,
     pub bounds: Bounds,
@@ -59,7 +60,7 @@ pub struct ServiceSpec {
 }
 
 impl ServiceSpec {
-    /// Returns a spec with placeholder zeros, which the rows of the settings table overwrite.
+    /// Returns a spec with placeholder values, which the rows of the settings table overwrite.
     pub(super) fn blank(name: &str) -> ServiceSpec {
         let zero = Duration::ZERO;
         ServiceSpec {

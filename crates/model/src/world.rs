@@ -47,7 +47,7 @@ pub struct Trouble {
 }
 
 impl Trouble {
-    /// Creates the failure that follows `previous`. It keeps the time `since` if the kind is the same.
+    /// Creates a failure that began `now`, or when `previous` began if both are of the same kind.
     #[doc(hidden)]
     pub fn after(previous: Option<&Trouble>, kind: TroubleKind, text: impl Into<Arc<str>>, now: Moment) -> Trouble {
         let since = match previous {

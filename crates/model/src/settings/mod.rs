@@ -1,8 +1,8 @@
 //! A service's settings, defined once.
 //!
 //! `table` has a row for each setting. A *front end* is a reader of settings, such as the flags or the snapshot file.
-//! It walks [`ALL`], collects the values that it finds under its own spelling into a [`Given`], and reports each
-//! [`Problem`] at its own location.
+//! It walks [`ALL`], looks each setting up under the name that its format uses, and collects the values in a
+//! [`Given`]. It then reports each [`Problem`] at the flag or key that caused it.
 
 mod resolve;
 mod table;
@@ -17,7 +17,10 @@ pub use value::{Kind, Value};
 use crate::service::ServiceSpec;
 use std::ops::RangeInclusive;
 
-/// One row of the table. A spelling is empty where the setting does not exist.
+/// One row of the table.
+///
+/// `name`, `file`, `resource`, `annotation`, `config` and `compose` are the setting's *spellings* in the front ends. A
+/// spelling is empty if that front end lacks the setting.
 #[derive(Debug)]
 pub struct Setting {
     /// The flag without its dashes, and the key in the short form, in `simulate` and in `explain`.
@@ -26,7 +29,7 @@ pub struct Setting {
     pub kind: Kind,
     /// The valid numbers; in seconds for a duration.
     pub range: RangeInclusive<f64>,
-    default: Fallback,
+    default: DefaultValue,
     /// The defaults that differ by platform.
     except: &'static [(Platform, &'static str)],
     /// The flag's heading in `--help`; empty if there is no flag.
@@ -45,7 +48,7 @@ pub struct Setting {
     pub decides: bool,
     /// Whether a change under `up` replaces the pods, because they or their sidecars use the setting.
     pub restarts_pods: bool,
-    /// Whether the setting has no effect on a worker, which is then refused.
+    /// Whether the setting applies only to requests. A worker serves none, so it must not have the setting.
     pub needs_requests: bool,
     /// Whether the setting fits only one app, so that `up` has no flag that sets it for all.
     pub is_per_app: bool,
@@ -64,7 +67,7 @@ impl PartialEq for Setting {
 
 /// A setting's default.
 #[derive(Debug)]
-enum Fallback {
+enum DefaultValue {
     /// A value, as a user would write it.
     Fixed(&'static str),
     /// A description for the manual, and the function that computes the value from the settings above it in the table.
@@ -119,7 +122,7 @@ impl Setting {
             let max_text = if is_whole_hours { format!("{}h", max / 3600.0) } else { self.text(&max.into()) };
             return format!("between {min_text} and {max_text}");
         }
-        // The table writes an excluded lower bound as a tiny step above it.
+        // A range includes its bounds, so the table writes "more than 0" as a minimum just above 0.
         let excludes_min = min.fract() > 0.0 && min.fract() < 1e-6;
         if excludes_min {
             format!("more than {}", self.text(&min.trunc().into()))
@@ -135,25 +138,25 @@ impl Setting {
 
     /// Returns the default as it is written, or a description of how it is derived.
     pub fn default_text(&self, platform: Platform) -> &'static str {
-        let (Fallback::Fixed(usual) | Fallback::Derived(usual, _)) = self.default;
-        self.exception(platform).unwrap_or(usual)
+        let (DefaultValue::Fixed(usual) | DefaultValue::Derived(usual, _)) = self.default;
+        self.platform_default(platform).unwrap_or(usual)
     }
 
     /// Returns the default, unless it is derived from other settings.
     pub fn fixed_default(&self, platform: Platform) -> Option<Value> {
-        let is_fixed = self.exception(platform).is_some() || matches!(self.default, Fallback::Fixed(_));
+        let is_fixed = self.platform_default(platform).is_some() || matches!(self.default, DefaultValue::Fixed(_));
         if is_fixed { self.parse(self.default_text(platform)).ok() } else { None }
     }
 
     /// Returns the default that follows from the settings in `spec`, if the default is derived.
     fn derived_default(&self, spec: &ServiceSpec) -> Option<Value> {
         match self.default {
-            Fallback::Derived(_, derive) => Some(derive(spec)),
-            Fallback::Fixed(_) => None,
+            DefaultValue::Derived(_, derive) => Some(derive(spec)),
+            DefaultValue::Fixed(_) => None,
         }
     }
 
-    fn exception(&self, platform: Platform) -> Option<&'static str> {
+    fn platform_default(&self, platform: Platform) -> Option<&'static str> {
         let (_, text) = self.except.iter().find(|(only_on, _)| *only_on == platform)?;
         Some(text)
     }

@@ -7,7 +7,7 @@ use crate::service::ServiceSpec;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// The values that a front end has found. An unreadable value is kept, so that it is reported with the other problems.
+/// The values that a user gave. An unreadable value is kept, so that it is reported with the other problems.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Given {
     /// A later entry for a setting replaces an earlier one.
@@ -20,6 +20,7 @@ pub struct Problem {
     pub setting: &'static Setting,
     /// Set if the value is valid by itself, but exceeds another setting.
     pub above: Option<Conflict>,
+    /// What is wrong. If `above` is set, this is only the value, and [`Problem::message`] completes the sentence.
     pub message: String,
     /// Whether an earlier release accepted the value, so that existing files and resources must still load.
     pub is_tolerated: bool,
@@ -41,7 +42,8 @@ impl Problem {
         Problem { is_tolerated: true, ..Problem::new(setting, message) }
     }
 
-    /// Returns the message, without the name of its setting. `spell` names another setting as the front end does.
+    /// Returns the message, without the name of its setting. `spell` returns a setting's name as the user writes
+    /// it, for example as a flag.
     pub fn message(&self, spell: impl Fn(&Setting) -> String) -> String {
         let Some(Conflict { setting, value }) = &self.above else { return self.message.clone() };
         format!("{} is above {} {}", self.message, spell(setting), setting.text(value))
@@ -73,11 +75,11 @@ impl Given {
         self.entries.extend_from_slice(&other.entries);
     }
 
-    /// Returns the problems that the values have by themselves.
+    /// Returns the problems of single values. Only [`Given::resolve`] finds conflicts between settings.
     pub fn check(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         for setting in ALL {
-            self.usable(setting, &mut problems);
+            self.check_value(setting, &mut problems);
         }
         problems
     }
@@ -90,8 +92,9 @@ impl Given {
         let mut spec = ServiceSpec::blank(name);
         let mut problems = Vec::new();
         for setting in ALL {
-            let given = self.usable(setting, &mut problems);
+            let given = self.check_value(setting, &mut problems);
             let value = given.or_else(|| setting.fixed_default(platform)).or_else(|| setting.derived_default(&spec));
+            // Every row has a default, so `value` is `None` only if the table's default does not parse.
             (setting.set)(&mut spec, value.unwrap_or(Value::Number(0.0)));
         }
         spec.has_target = self.get(&TARGET).is_some();
@@ -102,10 +105,10 @@ impl Given {
             spec.learns_capacity = false;
         }
         if spec.scale.metric == Metric::Concurrency {
-            problems.extend(self.excess(&TARGET, &CONCURRENCY, &spec));
+            problems.extend(self.check_not_above(&TARGET, &CONCURRENCY, &spec));
         }
-        problems.extend(self.excess(&MIN_SCALE, &MAX_SCALE, &spec));
-        problems.extend(self.excess(&ACTIVATION_SCALE, &MAX_SCALE, &spec));
+        problems.extend(self.check_not_above(&MIN_SCALE, &MAX_SCALE, &spec));
+        problems.extend(self.check_not_above(&ACTIVATION_SCALE, &MAX_SCALE, &spec));
         (spec, problems)
     }
 
@@ -115,9 +118,9 @@ impl Given {
     }
 
     /// Returns the value to use for a setting, if a usable one was given. Adds what is wrong with it to `problems`.
-    fn usable(&self, setting: &'static Setting, problems: &mut Vec<Problem>) -> Option<Value> {
+    fn check_value(&self, setting: &'static Setting, problems: &mut Vec<Problem>) -> Option<Value> {
         match self.entry(setting)? {
-            Ok(Value::Number(number)) => usable_number(setting, *number, problems).map(Value::Number),
+            Ok(Value::Number(number)) => check_number(setting, *number, problems).map(Value::Number),
             Ok(text_or_list) => Some(text_or_list.clone()),
             Err(message) => {
                 problems.push(Problem::new(setting, message.clone()));
@@ -127,24 +130,35 @@ impl Given {
     }
 
     /// Returns a problem if the value given for `setting` is above that of `bound` in `spec`. A bound of 0 is no bound.
-    fn excess(&self, setting: &'static Setting, bound: &'static Setting, spec: &ServiceSpec) -> Option<Problem> {
+    fn check_not_above(
+        &self,
+        setting: &'static Setting,
+        bound: &'static Setting,
+        spec: &ServiceSpec,
+    ) -> Option<Problem> {
         let value = self.get(setting)?;
         let max = bound.of(spec).number();
-        if max == 0.0 || value.number().min(UNBOUNDED) <= max {
+        // A pod count in `spec` saturates at `UNBOUNDED`, so the given value must saturate too.
+        let number = value.number().min(UNBOUNDED);
+        if max == 0.0 || number <= max {
             return None;
         }
         Some(Problem {
             setting,
             above: Some(Conflict { setting: bound, value: max.into() }),
             message: setting.text(value),
+            // Earlier releases accepted an activation scale above the maximum.
             is_tolerated: *setting == ACTIVATION_SCALE,
         })
     }
 }
 
-/// Checks a number against its range, and rounds it where its setting has gaps in that range.
-fn usable_number(setting: &'static Setting, number: f64, problems: &mut Vec<Problem>) -> Option<f64> {
+/// Returns the number to use, or `None` if it is out of range. Adds what is wrong with it to `problems`.
+///
+/// A window with a fraction of a second, and a burst capacity between -1 and 0, are rounded down.
+fn check_number(setting: &'static Setting, number: f64, problems: &mut Vec<Problem>) -> Option<f64> {
     if !setting.range.contains(&number) {
+        // Earlier releases accepted a start timeout outside its range.
         let is_tolerated = *setting == START_TIMEOUT;
         problems.push(Problem { is_tolerated, ..Problem::new(setting, out_of_range(setting, number)) });
         return None;
@@ -181,8 +195,9 @@ fn out_of_range(setting: &Setting, number: f64) -> String {
 /// derived anew: a longer window has a longer panic window, and a lower limit has a lower target.
 pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     let mut new = old.clone();
+    let mut ignored_problems = Vec::new();
     for setting in ALL {
-        let value = given.usable(setting, &mut Vec::new()).or_else(|| carried_over(setting, old, &new));
+        let value = given.check_value(setting, &mut ignored_problems).or_else(|| carried_over(setting, old, &new));
         if let Some(value) = value {
             (setting.set)(&mut new, value);
         }
@@ -191,11 +206,14 @@ pub fn change(old: &ServiceSpec, given: &Given) -> ServiceSpec {
     new
 }
 
-/// Returns the value in `new` of a setting that [`change`] does not override, or `None` if `new` is right already.
+/// Returns the value to give `new` for a setting that [`change`] does not override, or `None` to leave it alone.
+///
+/// A spec does not record which values were given, so a value that equals its derived default counts as derived.
 fn carried_over(setting: &'static Setting, old: &ServiceSpec, new: &ServiceSpec) -> Option<Value> {
-    let before = setting.of(old);
-    let was_derived = *setting != INITIAL_SCALE && setting.derived_default(old).as_ref() == Some(&before);
-    let value = if was_derived { setting.derived_default(new)? } else { before };
+    let old_value = setting.of(old);
+    // The initial scale applies only while a revision is new, so it does not follow a later change of the minimum.
+    let was_derived = *setting != INITIAL_SCALE && setting.derived_default(old).as_ref() == Some(&old_value);
+    let value = if was_derived { setting.derived_default(new)? } else { old_value };
     // A percentage is stored as the value computed from it, so setting it again could add a rounding error.
     let is_percentage = [&UTILIZATION, &PANIC_WINDOW, &PANIC_THRESHOLD].contains(&setting);
     if is_percentage && setting.of(new) == value { None } else { Some(value) }
@@ -210,23 +228,24 @@ pub fn idle_time(spec: &ServiceSpec) -> Duration {
 /// pass in turn, so the retention gets the time that the other two leave. A window that is too long is shortened.
 ///
 /// # Errors
-/// If the delay, or the delay and a window that the user chose, are already longer.
+/// If the delay leaves no time for a window, or too little for a window that the user chose (`window_is_chosen`).
 pub fn sleep_after(spec: &mut ServiceSpec, time: Duration, window_is_chosen: bool) -> Result<(), String> {
     let windows = &mut spec.windows;
     let delay = spec.scale.scale_down_delay;
-    let available = Duration::from_secs(time.saturating_sub(delay).as_secs());
-    if available.is_zero() {
+    // A window is a whole number of seconds.
+    let window_max = Duration::from_secs(time.saturating_sub(delay).as_secs());
+    if window_max.is_zero() {
         return Err(format!("{time:?} is not longer than the scale-down delay of {delay:?}"));
     }
-    if windows.stable > available {
+    if windows.stable > window_max {
         if window_is_chosen {
             let least = windows.stable + delay;
             return Err(format!("{time:?} is shorter than the window and the scale-down delay, {least:?} together"));
         }
         let panic_percentage = 100.0 * windows.panic.div_duration_f64(windows.stable);
-        windows.panic = WindowSpec::panic_of(available, panic_percentage);
-        windows.stable = available;
-        spec.scale.stable_window = available;
+        windows.panic = WindowSpec::panic_of(window_max, panic_percentage);
+        windows.stable = window_max;
+        spec.scale.stable_window = window_max;
     }
     spec.bounds.retention = time - delay - windows.stable;
     Ok(())

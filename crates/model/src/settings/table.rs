@@ -1,6 +1,6 @@
 //! The settings. They are applied in this order, so a row may depend on those above it.
 
-use super::Fallback::{Derived, Fixed};
+use super::DefaultValue::{Derived, Fixed};
 use super::Kind::{Choice, Count, Duration, List, Number, Percent, Text};
 use super::Platform::{File, Local, Simulator};
 use super::{Setting, Value};
@@ -13,6 +13,7 @@ pub const UNBOUNDED: f64 = i32::MAX as f64;
 const ANY: f64 = u32::MAX as f64;
 /// The lower bound of a duration that must be more than zero.
 const ABOVE_ZERO: f64 = 1e-9;
+/// The smallest target, both before and after the utilization is applied.
 const TARGET_MIN: f64 = 0.01;
 
 /// The fields that a row has unless it sets them.
@@ -38,6 +39,7 @@ const ROW: Setting = Setting {
     set: |_, _| {},
 };
 
+/// Declares a static [`Setting`] for each row, and `ALL`, which lists the rows in order.
 macro_rules! table {
     ($($id:ident { $($field:ident: $value:expr),* $(,)? })*) => {
         $(pub static $id: Setting = Setting { $($field: $value,)* ..ROW };)*
@@ -67,6 +69,7 @@ table! {
         default: Derived("the concurrency limit, else 100; 200 for rps", |spec| {
             spec.scale.metric.default_total(spec.container_concurrency).into()
         }),
+        // The user's target is `scale.total`. `scale.target` is the share of it that the next row sets.
         get: |spec| spec.scale.total.into(),
         set: |spec, value| spec.scale.total = match (spec.scale.metric, spec.container_concurrency) {
             (Metric::Concurrency, limit @ 1..) => value.number().min(limit.into()),
@@ -321,7 +324,9 @@ table! {
 /// brackets and quotes.
 fn split_paths(text: &str) -> Vec<String> {
     let list = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    // A comma separates paths only before a slash, because a path may contain commas too.
     let list = list.replace(",/", " /").replace(",\"/", " /").replace(",'/", " /");
     let words = list.split_whitespace().map(|word| word.trim_end_matches(',').trim_matches(['"', '\'']));
+    // A lone dash marks an item of a YAML list.
     words.filter(|word| !["", "-"].contains(word)).map(str::to_owned).collect()
 }

@@ -18,7 +18,7 @@ fn resolved(values: &str) -> ServiceSpec {
 fn every_default_is_valid_and_reads_back() {
     for platform in [Platform::Local, Platform::File, Platform::Kubernetes, Platform::Simulator] {
         let spec = Given::default().resolve("shop", platform).0;
-        for setting in ALL.iter().filter(|setting| matches!(setting.default, Fallback::Fixed(_))) {
+        for setting in ALL.iter().filter(|setting| matches!(setting.default, DefaultValue::Fixed(_))) {
             assert_eq!(Some(setting.of(&spec)), setting.fixed_default(platform), "{}", setting.name);
         }
     }

@@ -13,12 +13,12 @@ pub enum Kind {
     Duration,
     /// One of these words, in any case.
     Choice(&'static [&'static str]),
-    /// A text. `parse` checks it and returns its one spelling, and `what` names it in the help.
+    /// A text. `parse` checks it and returns its canonical form, and `what` names it in the help.
     Text {
         what: &'static str,
         parse: fn(&str) -> Result<String, String>,
     },
-    /// A list of texts. `split` finds them in a single text, and `what` names one of them in the help.
+    /// A list of texts. `split` divides the user's text into items, and `what` names an item in the help.
     List {
         what: &'static str,
         split: fn(&str) -> Vec<String>,
@@ -72,7 +72,7 @@ impl Kind {
 }
 
 impl Value {
-    /// Returns zero for a text or a list.
+    /// Returns the number, or zero for a text or a list.
     pub fn number(&self) -> f64 {
         match self {
             Value::Number(number) => *number,
@@ -84,12 +84,12 @@ impl Value {
         Duration::try_from_secs_f64(self.number()).unwrap_or_default()
     }
 
-    /// Returns `None` for zero, which turns a timeout off.
+    /// Returns the duration, or `None` for zero, which turns a timeout off.
     pub(super) fn timeout(&self) -> Option<Duration> {
         Some(self.duration()).filter(|timeout| !timeout.is_zero())
     }
 
-    /// Returns a pod count. The conversion saturates, because released files could hold larger counts.
+    /// Returns a pod count. The conversion saturates, because earlier releases accepted counts beyond `i32`.
     pub(super) fn pods(&self) -> i32 {
         self.number() as i32
     }
@@ -99,12 +99,12 @@ impl Value {
         self.number() != 0.0
     }
 
-    /// Returns an empty text for a number or a list.
+    /// Returns the text, which is empty for a number or a list.
     pub(super) fn as_text(&self) -> &str {
         if let Value::Text(text) = self { text } else { "" }
     }
 
-    /// Returns an empty list for a number or a text.
+    /// Returns the list, which is empty for a number or a text.
     pub(super) fn into_list(self) -> Vec<String> {
         if let Value::List(items) = self { items } else { Vec::new() }
     }
