@@ -120,7 +120,7 @@ impl Writer {
                 continue;
             }
             match table.revisions.get(id) {
-                Some(revision) if revision.matches_view(view) => revision.apply(view),
+                Some(revision) if revision.can_apply_view(view) => revision.apply(view),
                 // The revision is new, has been recreated, or has moved to another port.
                 _ => {
                     let revision = self.start_revision(id, view);
@@ -155,7 +155,7 @@ impl Writer {
         let mut removed = Vec::new();
         for revision in table.revisions.all() {
             match snapshot.revisions.get(&revision.id) {
-                Some(view) if revision.matches_view(view) => live.push(revision.clone()),
+                Some(view) if revision.can_apply_view(view) => live.push(revision.clone()),
                 _ => removed.push(revision.clone()),
             }
         }

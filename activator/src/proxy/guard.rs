@@ -247,7 +247,7 @@ pub(super) fn challenge(
 ) -> Box<Response<Body>> {
     if !is_encrypted(session, head) && guards.spec.https_redirect != Some(HttpsRedirect::Never) {
         let table = session.activator.shared.table.load();
-        if let Some(port) = table.ports.values().find(|port| port.serves_encrypted(head, guards)) {
+        if let Some(port) = table.ports.values().find(|port| port.can_serve_over_tls(head, guards)) {
             return redirect_to_https(session, Some(port), head);
         }
     }

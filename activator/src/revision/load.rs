@@ -55,7 +55,7 @@ impl Revision {
 
     /// Claims another report of a burst that has grown since its last report. If this returns true, the caller must
     /// send that report.
-    pub(crate) fn burst_begins(&self) -> bool {
+    pub(crate) fn try_begin_burst_report(&self) -> bool {
         let counted_requests = self.meter.lock().in_progress();
         self.burst.begins(counted_requests, self.state.read().capacity)
     }

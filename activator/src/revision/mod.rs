@@ -252,7 +252,7 @@ impl Revision {
         let failure = if self.pods.is_empty() { view.trouble.as_ref() } else { None };
         if view.ready_pods().next().is_some() {
             // This call ends a series of failed starts.
-            self.events.lock().starts.has_ready_pod();
+            self.events.lock().starts.note_ready_pod();
         }
         if let Some(kind) = self.start_failures.update(failure) {
             self.events.lock().starts.failed();
@@ -271,7 +271,7 @@ impl Revision {
 
     /// Returns whether `view` can be applied to this revision. A view with another own port describes a revision that
     /// was recreated or moved, and needs a new `Revision`.
-    pub(crate) fn matches_view(&self, view: &ServiceView) -> bool {
+    pub(crate) fn can_apply_view(&self, view: &ServiceView) -> bool {
         self.port == view.port
     }
 

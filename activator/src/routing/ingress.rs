@@ -122,7 +122,7 @@ impl PortTable {
     }
 
     /// Returns whether this port could serve the request over TLS, with the same `guards`.
-    pub(crate) fn serves_encrypted(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
+    pub(crate) fn can_serve_over_tls(&self, head: &mut impl RequestHead, guards: &LiveGuards) -> bool {
         if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
             return false;
         }
@@ -163,7 +163,7 @@ impl PortTable {
 
     /// Normalizes the path and finds the rule, without the SNI check of [`PortTable::find`]. This serves probes, and
     /// requests that another port has passed on. `host`, if given, is matched in place of the request's host.
-    pub(super) fn find_passed_on(
+    pub(super) fn find_without_sni(
         &self,
         head: &mut impl RequestHead,
         host: Option<&str>,

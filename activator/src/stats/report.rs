@@ -138,7 +138,7 @@ pub(crate) fn follow_burst(activator: &Activator, revision: &Arc<Revision>, work
             }
             wheel.sleep(BURST_INTERVAL).await;
             revision.burst.finish();
-            let has_grown = revision.burst_begins();
+            let has_grown = revision.try_begin_burst_report();
             if !has_grown {
                 return;
             }

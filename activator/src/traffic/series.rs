@@ -95,7 +95,7 @@ impl Starts {
     }
 
     /// Records that a pod is ready, which ends a series of failed starts.
-    pub(crate) fn has_ready_pod(&mut self) {
+    pub(crate) fn note_ready_pod(&mut self) {
         self.is_failing = false;
     }
 }

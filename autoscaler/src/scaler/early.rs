@@ -56,7 +56,7 @@ impl EarlyReports {
 
     /// Moves each early load to the following second, if that second has a sample yet. `samples` has one entry per
     /// second, and ends with the second of `now`.
-    pub(crate) fn correct(&self, mut samples: Vec<Option<f64>>, now: Moment) -> Vec<Option<f64>> {
+    pub(crate) fn shift_to_next_second(&self, mut samples: Vec<Option<f64>>, now: Moment) -> Vec<Option<f64>> {
         let index_of_now = samples.len() as i64 - 1;
         for report in &self.reports {
             let age = now.unix_seconds() - report.second;
@@ -94,7 +94,7 @@ mod tests {
         let stored = [20.0, 0.0, 45.0, 0.0, 55.0].map(Some);
         let shown = [0.0, 20.0, 20.0, 25.0, 55.0].map(Some);
         for first in 0..stored.len() {
-            assert_eq!(early.correct(stored[first..].to_vec(), at(14)), shown[first..]);
+            assert_eq!(early.shift_to_next_second(stored[first..].to_vec(), at(14)), shown[first..]);
         }
         early.expire(at(75));
         assert_eq!(early.heap_bytes(), 0);

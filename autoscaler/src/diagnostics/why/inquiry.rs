@@ -237,7 +237,7 @@ impl Inquiry {
         Window {
             seconds: length.as_secs(),
             average: snap_to_zero(load.average(now)),
-            samples: self.early_reports.correct(load.seconds(now), now),
+            samples: self.early_reports.shift_to_next_second(load.seconds(now), now),
         }
     }
 

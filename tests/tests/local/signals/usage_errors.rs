@@ -8,7 +8,11 @@ use tests::support::local::instance::run_to_end;
 async fn a_mistake_is_a_usage_error_that_names_its_place() {
     let redis = "- {type: redis, metadata: {address: '127.0.0.1:1', listName: a";
     for (flags, file, expected) in [
-        ("", "- {type: kafka}", "ScaledObject with Zeroscale's external scaler (docs/moving/keda.md)"),
+        (
+            "",
+            "- {type: kafka}",
+            "ScaledObject with Zeroscale's external scaler (docs/moving/keda.md#keda-calls-zeroscale)",
+        ),
         (
             "",
             &format!("{redis}, passwordFromEnv: hunter2}}}}"),
