@@ -99,22 +99,30 @@ impl Activator {
 
 /// Serves until `shutdown` drains and the last request has ended, or until it stops.
 pub async fn run(activator: Activator, sockets: Sockets, Links { world, workers }: Links, shutdown: Shutdown) {
-    let served_routes = activator.shared.released.routes.get();
-    let released_routes = match served_routes {
-        Some(routes) => routes.updates.clone(),
+    let (world, routes) = to_current_formats(&activator, world);
+    let links = serve::Links { world, workers };
+    // Some setters may be called on a running activator, so their values are read again for each snapshot.
+    serve::run_reconfigurable(move || activator.with_inputs(routes.clone()), sockets, links, shutdown).await;
+}
+
+/// Converts each snapshot, and the routes that [`Activator::serve_routes`] was given.
+fn to_current_formats(
+    activator: &Activator,
+    old_snapshots: watch::Receiver<Arc<Snapshot>>,
+) -> (watch::Receiver<Arc<model::service::Snapshot>>, Option<Routes>) {
+    let served = activator.shared.released.routes.get();
+    let old_routes = match served {
+        Some(served) => served.updates.clone(),
         None => serve::unchanging(Arc::default()),
     };
     let shared = activator.shared.clone();
     let mut converter = Converter::default();
-    // The routes pass through the mirror too, so that they never overtake the converted snapshot with their revisions.
-    let (world, mirrored_routes) = bridge::mirror(world, released_routes, move |snapshot| {
+    // Routes name revisions, so they are held back until the snapshot before them has been converted.
+    let (snapshots, old_routes) = bridge::mirror(old_snapshots, old_routes, move |snapshot| {
         let frontends = shared.released.frontends.get().map(|frontends| frontends.updates.borrow().clone());
         converter.import(snapshot, &frontends.unwrap_or_default())
     });
-    let routes = served_routes.map(|served| {
-        let converted = bridge::convert(mirrored_routes.clone(), routes::released::import);
-        Routes::new(converted, served.bind)
-    });
-    let links = serve::Links { world, workers };
-    serve::run_reconfigurable(move || activator.with_inputs(routes.clone()), sockets, links, shutdown).await;
+    let Some(served) = served else { return (snapshots, None) };
+    let current_routes = bridge::convert(old_routes, routes::released::import);
+    (snapshots, Some(Routes::new(current_routes, served.bind)))
 }

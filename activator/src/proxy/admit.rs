@@ -34,7 +34,7 @@ pub(super) fn admit(
         return Err(Box::new(memory::refuse(session)));
     };
     let mut admission = request_slot(session, revision, head)
-        .map_err(|refusal| Box::new(reject::response(&session.activator, Some(revision), refusal)))?;
+        .map_err(|refusal| Box::new(reject::refuse(&session.activator, Some(revision), refusal)))?;
     admission.memory = Some(memory);
     let has_slot = matches!(admission.slot, Slot::Requested(Acquisition::Go(_)));
     if !has_slot {

@@ -153,9 +153,10 @@ fn apply_verdict(
         return Ok(server_headers);
     }
     if status == StatusCode::FORBIDDEN {
-        return Err(Box::new(reject::counted(session, ReasonCode::AuthDenied)));
+        return Err(Box::new(reject::by_policy(session, ReasonCode::AuthDenied)));
     }
-    let mut response = reject::counted(session, Refusal::because(ReasonCode::Unauthorized, "the client must sign in"));
+    let mut response =
+        reject::by_policy(session, Refusal::because(ReasonCode::Unauthorized, "the client must sign in"));
     if let Some(sign_in_url) = &auth.sign_in
         && let Ok(location) = HeaderValue::try_from(variables::expand(sign_in_url, head))
     {
@@ -268,5 +269,5 @@ where
 }
 
 fn unavailable(session: &Session, text: &'static str) -> Box<Response<Body>> {
-    Box::new(reject::counted(session, Refusal::because(ReasonCode::AuthUnavailable, text)))
+    Box::new(reject::by_policy(session, Refusal::because(ReasonCode::AuthUnavailable, text)))
 }

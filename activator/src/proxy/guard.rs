@@ -56,10 +56,10 @@ pub(super) fn check(
     let spec = &*guards.spec;
     let client = client::address(session, head);
     if spec.refuses_all() {
-        return Err(Box::new(reject::counted(session, ReasonCode::RouteClosed)));
+        return Err(Box::new(reject::by_policy(session, ReasonCode::RouteClosed)));
     }
     if is_address_denied(spec, client) {
-        return Err(Box::new(reject::counted(session, ReasonCode::AddressDenied)));
+        return Err(Box::new(reject::by_policy(session, ReasonCode::AddressDenied)));
     }
     let has_address_list = spec.allow.is_some() || spec.deny.is_some();
     if has_address_list && client::is_unlisted_local_proxy(session, head) {
@@ -174,7 +174,7 @@ fn limit_client(session: &mut Session, guards: &LiveGuards, client: IpAddr) -> C
 
 fn over_limit(session: &Session, spec: &Guards, mut refusal: Refusal) -> Box<Response<Body>> {
     refusal.status = spec.limit_status.unwrap_or(refusal.status);
-    Box::new(reject::counted(session, refusal))
+    Box::new(reject::by_policy(session, refusal))
 }
 
 /// Stores the CORS headers for the response, and returns whether the request is a preflight.
@@ -251,7 +251,7 @@ pub(super) fn challenge(
             return redirect_to_https(session, Some(port), head);
         }
     }
-    let mut response = reject::counted(session, ReasonCode::Unauthorized);
+    let mut response = reject::by_policy(session, ReasonCode::Unauthorized);
     response.headers_mut().insert(WWW_AUTHENTICATE, auth.challenge.clone());
     Box::new(response)
 }

@@ -64,5 +64,5 @@ pub(super) fn add_pass(
 
 #[cold]
 fn refuse(session: &Session) -> Box<Response<Body>> {
-    Box::new(reject::counted(session, ReasonCode::LoopDetected))
+    Box::new(reject::by_policy(session, ReasonCode::LoopDetected))
 }

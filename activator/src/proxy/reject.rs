@@ -1,4 +1,8 @@
 //! Turns a failure in any phase into an error response, and counts it.
+//!
+//! There are two kinds. [`refuse`] is for a service that could not serve the request: the revision counts it, and
+//! strict mode gives Knative's response. [`by_policy`] is for a rule of the owner's, such as a guard: it says nothing
+//! about the service's health, and Knative has no such response.
 
 use super::context::{RequestContext, Session};
 use super::respond;
@@ -21,7 +25,7 @@ pub(super) fn reject(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bod
     respond::finish(&mut ctx.session, response)
 }
 
-/// Like [`response`], for a request whose body may have been read. A body that was too large or too slow is the real
+/// Like [`refuse`], for a request whose body may have been read. A body that was too large or too slow is the real
 /// cause of the failure, so its reason replaces `refusal`.
 pub(super) fn after_upload(session: &Session, revision: &Revision, refusal: Refusal) -> Response<Body> {
     if session.upload.as_ref().is_some_and(Upload::is_too_large) {
@@ -29,13 +33,13 @@ pub(super) fn after_upload(session: &Session, revision: &Revision, refusal: Refu
     }
     if session.upload.as_ref().is_some_and(Upload::has_timed_out) {
         revision.note_failure(ReasonCode::BodyTimeout);
-        return counted(session, Refusal::new(ReasonCode::BodyTimeout).closing());
+        return by_policy(session, Refusal::new(ReasonCode::BodyTimeout).closing());
     }
-    response(&session.activator, Some(revision), refusal)
+    refuse(&session.activator, Some(revision), refusal)
 }
 
 /// Counts a refusal and builds its response. A `Retry-After` is replaced with the revision's estimate.
-pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut refusal: Refusal) -> Response<Body> {
+pub(super) fn refuse(activator: &Activator, revision: Option<&Revision>, mut refusal: Refusal) -> Response<Body> {
     if let Some(retry_after) = &mut refusal.retry_after
         && let Some(revision) = revision
     {
@@ -49,15 +53,15 @@ pub(super) fn response(activator: &Activator, revision: Option<&Revision>, mut r
     if activator.shared.behavior.knative_responses { as_knative(refusal) } else { refusal.response() }
 }
 
-/// Like [`response`], for a request that has no revision.
+/// Like [`refuse`], for a request that has no revision.
 #[inline]
 pub(super) fn without_revision(session: &Session, refusal: Refusal) -> Response<Body> {
-    response(&session.activator, None, refusal)
+    refuse(&session.activator, None, refusal)
 }
 
-/// Counts a refusal in the activator's metrics alone, and builds its response, which strict mode does not change.
+/// Counts a refusal in the activator's metrics alone, and builds its response.
 #[cold]
-pub(super) fn counted(session: &Session, refusal: impl Into<Refusal>) -> Response<Body> {
+pub(super) fn by_policy(session: &Session, refusal: impl Into<Refusal>) -> Response<Body> {
     let refusal = refusal.into();
     session.activator.shared.metrics.responded(refusal.reason);
     refusal.response()
@@ -65,7 +69,7 @@ pub(super) fn counted(session: &Session, refusal: impl Into<Refusal>) -> Respons
 
 /// Refuses a body that is too large. The response closes the connection, so that the rest of the body need not be read.
 pub(super) fn body_too_large(session: &Session) -> Response<Body> {
-    counted(session, Refusal::new(ReasonCode::BodyTooLarge).closing())
+    by_policy(session, Refusal::new(ReasonCode::BodyTooLarge).closing())
 }
 
 pub(super) fn timed_out(reason: ReasonCode) -> Refusal {

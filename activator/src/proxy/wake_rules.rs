@@ -43,7 +43,7 @@ pub(super) fn paused(session: &mut Session, revision: &Revision) -> Response<Bod
         return waiting_page::while_paused(session, revision);
     }
     revision.note_failure(ReasonCode::Paused);
-    let mut response = reject::counted(session, ReasonCode::Paused);
+    let mut response = reject::by_policy(session, ReasonCode::Paused);
     response.headers_mut().insert(RETRY_AFTER, PAUSED_RETRY.as_secs().into());
     response
 }

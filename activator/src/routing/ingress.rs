@@ -75,7 +75,7 @@ impl PortTable {
         self.certificates.get(server_name.trim_end_matches('.'))
     }
 
-    /// Normalizes the request's path and returns its rule. `server_name` is the SNI name of the connection.
+    /// Normalizes the request and returns its rule. `server_name` is the SNI name of the connection.
     pub(crate) fn find(
         &self,
         head: &mut impl RequestHead,
@@ -95,7 +95,8 @@ impl PortTable {
             let refusal = Refusal::because(ReasonCode::NoRoute, "this connection was opened for another host");
             return Err(Box::new(refusal.with_status(StatusCode::MISDIRECTED_REQUEST)));
         }
-        // Most requests can be matched as they are, without allocating.
+        // Most requests can be matched as they are, without allocating. The others first get a normalized path, and
+        // lose headers such as `X_Team` that an app could take for a rule's `X-Team`.
         if path::is_plain(path) && !self.has_ambiguous_headers(listener, host) {
             return matching::find(listener, host, head, path).ok_or_else(no_route);
         }
@@ -151,7 +152,8 @@ impl PortTable {
         Some((rule, matched_length))
     }
 
-    /// Finds the rule as [`PortTable::find`] does, but skips rules that are only for clients on this machine.
+    /// Finds the next rule that is not only for clients on this machine. [`PortTable::find`] must have checked and
+    /// normalized the request.
     pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
         let host = bare_host(head.host());
         let host = host.trim_end_matches('.');

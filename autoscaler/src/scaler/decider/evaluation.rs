@@ -126,7 +126,10 @@ impl Decider {
         if self.capacity.is_some() && !self.watches_capacity() {
             self.capacity = None;
         }
-        self.capacity.as_mut()?.floor(&self.view.spec, ready(&self.view), now)
+        let capacity = self.capacity.as_mut()?;
+        let ready = ready(&self.view);
+        capacity.advance(&self.view.spec, ready, now);
+        capacity.min_scale(&self.view.spec, ready)
     }
 
     /// Runs the scaling policy, which advances the windows, panic mode and the state of scaling to zero.

@@ -48,8 +48,17 @@ pub(super) struct RecordedCapacity {
 
 impl RecordedCapacity {
     pub(super) fn of(capacity: &Capacity) -> RecordedCapacity {
-        let Capacity { seconds, evaluated, last_arrival, best, record, has_slowed, learned, needed, response_times } =
-            capacity;
+        let Capacity {
+            seconds,
+            evaluated,
+            last_arrival,
+            best_rate_per_pod,
+            record,
+            has_slowed,
+            learned,
+            pods_needed,
+            response_times,
+        } = capacity;
         RecordedCapacity {
             seconds: seconds
                 .iter()
@@ -57,11 +66,11 @@ impl RecordedCapacity {
                 .collect(),
             evaluated: *evaluated,
             last_arrival: *last_arrival,
-            best: Number(*best),
+            best: Number(*best_rate_per_pod),
             record: (Number(record.rate), record.pods),
             learned: learned.map(|learned| (Number(learned.rate), learned.max_pods)),
-            needed: needed.values(),
-            overloaded: learned.map_or(0, |learned| learned.overloaded),
+            needed: pods_needed.values(),
+            overloaded: learned.map_or(0, |learned| learned.pods_at_onset),
             has_slowed: *has_slowed,
             response_times: *response_times,
         }
@@ -76,18 +85,18 @@ impl RecordedCapacity {
             seconds.push(Second { at: checked_second("seconds", at)?, ready, reports, sum: sum.into() });
         }
         let (record_rate, record_pods) = self.record;
-        let overloaded = self.overloaded;
+        let pods_at_onset = self.overloaded;
         // A new capacity supplies the length of the sliding window, which is not recorded.
         let empty = Capacity::new(spec, Moment::default());
         Ok(Capacity {
             seconds: seconds.into(),
             evaluated: checked_second("evaluated", self.evaluated)?,
             last_arrival: checked_second("last_arrival", self.last_arrival)?,
-            best: self.best.get(),
+            best_rate_per_pod: self.best.get(),
             record: RecordRate { rate: record_rate.get(), pods: record_pods },
             has_slowed: self.has_slowed,
-            learned: self.learned.map(|(rate, max_pods)| Learned { rate: rate.get(), max_pods, overloaded }),
-            needed: empty.needed.with_values(&checked_candidates("needed", self.needed)?),
+            learned: self.learned.map(|(rate, max_pods)| Learned { rate: rate.get(), max_pods, pods_at_onset }),
+            pods_needed: empty.pods_needed.with_values(&checked_candidates("needed", self.needed)?),
             response_times: self.response_times,
         })
     }

@@ -214,7 +214,7 @@ impl Limiter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum RequeueCause {
-    /// The pod is gone, and is removed.
+    /// The pod is gone, or did not accept the connection in time. The limiter holds nothing against it.
     Gone,
     /// Other activators have filled it: see [`Admission::note_full`].
     Full,

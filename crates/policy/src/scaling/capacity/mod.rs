@@ -44,7 +44,7 @@ const GROWTH_MAX: u32 = 4;
 /// A pod whose responses have slowed counts as saturated from this many requests in flight.
 const SATURATION: f64 = 4.0;
 /// A response time is typical for the app only if it would keep at least this share of one worker busy. Quicker
-/// responses belong to another kind of request.
+/// responses belong to another kind of request, such as health checks among slow pages.
 const WORKERS_MIN: f64 = 0.25;
 
 /// What one revision has learned about its pods' capacity. Rates are per second.
@@ -57,15 +57,15 @@ pub struct Capacity {
     /// The Unix second of the last arrival.
     pub last_arrival: i64,
     /// The highest rate of responses per pod. It fades with time.
-    pub best: f64,
+    pub best_rate_per_pod: f64,
     /// The highest rate of all pods together, and the number of pods that reached it. The rate fades with time.
     pub record: RecordRate,
     /// Whether responses had slowed in the last window that had any response.
     pub has_slowed: bool,
-    /// The capacity, from when the pods fall behind until `needed` is empty again.
+    /// The capacity, from when the pods fall behind until `pods_needed` is empty again.
     pub learned: Option<Learned>,
     /// The pods that each recent evaluation needed during an overload.
-    pub needed: DelayWindow,
+    pub pods_needed: DelayWindow,
     /// The response times that have occurred, as a set of logarithmic buckets. Bit `n` is set if the quickest response
     /// of some report took about 2^(n/2) µs.
     pub response_times: u64,
@@ -79,7 +79,7 @@ pub struct Learned {
     /// The most pods that this rule may order.
     pub max_pods: u32,
     /// The number of pods that first fell behind. The overload is over once so few pods could serve the arrivals.
-    pub overloaded: u32,
+    pub pods_at_onset: u32,
 }
 
 /// Evidence that the service's owner should set a concurrency limit or a target.
@@ -129,21 +129,21 @@ impl Capacity {
             seconds: VecDeque::new(),
             evaluated: now.unix_seconds(),
             last_arrival: now.unix_seconds(),
-            best: 0.0,
+            best_rate_per_pod: 0.0,
             record: RecordRate { rate: 0.0, pods: 1 },
             has_slowed: false,
             learned: None,
-            needed: DelayWindow::new(retention(spec), Duration::from_secs(1)),
+            pods_needed: DelayWindow::new(retention(spec), Duration::from_secs(1)),
             response_times: 0,
         }
     }
 
     pub fn resize(&mut self, spec: &ServiceSpec) {
-        self.needed.resize(retention(spec));
+        self.pods_needed.resize(retention(spec));
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.seconds.capacity() * size_of::<Second>() + self.needed.heap_bytes()
+        self.seconds.capacity() * size_of::<Second>() + self.pods_needed.heap_bytes()
     }
 
     /// Whether a report would change nothing, because the service is idle.
@@ -172,26 +172,30 @@ impl Capacity {
         }
     }
 
-    /// Advances the state to `now`. Returns the minimum scale, if `learn-capacity` is on and an overload needs more
-    /// than one pod.
-    pub fn floor(&mut self, spec: &ServiceSpec, ready: u32, now: Moment) -> Option<i32> {
+    /// Evaluates the reports up to `now`, and forgets an overload that is over.
+    pub fn advance(&mut self, spec: &ServiceSpec, ready: u32, now: Moment) {
         let idle_for = now.unix_seconds().abs_diff(self.last_arrival);
         if now.unix_seconds() > self.evaluated {
             self.evaluate(ready, now);
         }
         // The minimum must not delay scaling to zero.
         if ready == 0 || idle_for >= spec.windows.stable.as_secs() {
-            self.needed = DelayWindow::new(retention(spec), Duration::from_secs(1));
+            self.pods_needed = DelayWindow::new(retention(spec), Duration::from_secs(1));
         }
-        let is_overload_over = self.needed.largest().is_none();
+        let is_overload_over = self.pods_needed.largest().is_none();
         if is_overload_over {
             self.learned = None;
         }
+        // No window reaches back to the last arrival, so an idle service gives the reports' memory back.
         if idle_for > WINDOW_MAX.unsigned_abs() {
             self.seconds = VecDeque::new();
         }
+    }
+
+    /// Returns the minimum scale, if `learn-capacity` is on and an overload needs more than one pod.
+    pub fn min_scale(&self, spec: &ServiceSpec, ready: u32) -> Option<i32> {
         let max_by_scale_up_rate = (f64::from(ready) * spec.scale.max_scale_up_rate).ceil() as i32;
-        let pods = self.needed.largest()?.min(max_by_scale_up_rate);
+        let pods = self.pods_needed.largest()?.min(max_by_scale_up_rate);
         let applies = pods > 1 && spec.scale.reachable && spec.learns_capacity;
         applies.then_some(pods)
     }
@@ -201,7 +205,7 @@ impl Capacity {
         let elapsed = now.unix_seconds().abs_diff(self.evaluated) as f64;
         self.evaluated = now.unix_seconds();
         self.fade(elapsed);
-        self.needed.release(now);
+        self.pods_needed.release(now);
 
         let Some(window) = Window::before(now, &self.seconds) else { return };
         let mut is_behind = false;
@@ -214,11 +218,11 @@ impl Capacity {
 
         let Some(learned) = self.learned else { return };
         let arrival_rate = window.arrival_rate();
-        let capacity_before_overload = learned.rate * f64::from(learned.overloaded);
+        let capacity_before_overload = learned.rate * f64::from(learned.pods_at_onset);
         if is_behind || arrival_rate > capacity_before_overload {
             // `as` saturates, and maps NaN to 0.
             let pods = (arrival_rate / (UTILIZATION * learned.rate)).ceil() as u32;
-            self.needed.record(now, i32::try_from(pods.min(learned.max_pods)).unwrap_or(i32::MAX));
+            self.pods_needed.record(now, i32::try_from(pods.min(learned.max_pods)).unwrap_or(i32::MAX));
         }
     }
 
@@ -226,7 +230,7 @@ impl Capacity {
     fn fade(&mut self, elapsed: f64) {
         let factor = (elapsed / FORGET_AFTER).exp2();
         self.record.rate /= factor;
-        self.best /= (elapsed / BEST_HALF_LIFE).exp2();
+        self.best_rate_per_pod /= (elapsed / BEST_HALF_LIFE).exp2();
         if let Some(learned) = &mut self.learned {
             learned.rate *= factor;
             if !learned.rate.is_finite() {
@@ -242,28 +246,29 @@ impl Capacity {
             self.record = RecordRate { rate: total_rate, pods: ready.max(1) };
         }
         let max_pods = self.record.pods.saturating_mul(GROWTH_MAX);
-        self.best = self.best.max(total_rate / window.pods);
+        self.best_rate_per_pod = self.best_rate_per_pod.max(total_rate / window.pods);
 
         if window.has_response_time() {
-            // The arrival rate stands in for the best rate, which is unknown if the pods have always been behind.
+            // Pods that have always been behind complete few responses in time, so their best rate understates their
+            // capacity. The arrival rate is used in its place.
             let unloaded_time = self.unloaded_time(window.arrival_rate() / window.pods);
             self.has_slowed = unloaded_time.is_some_and(|time| window.has_slowed(time));
         }
         let is_behind = window.is_mostly_abandoned() && self.has_slowed;
         if is_behind {
-            let overloaded = self.learned.map_or(ready, |learned| learned.overloaded);
-            self.learned = Some(Learned { rate: self.best, max_pods, overloaded });
+            let pods_at_onset = self.learned.map_or(ready, |learned| learned.pods_at_onset);
+            self.learned = Some(Learned { rate: self.best_rate_per_pod, max_pods, pods_at_onset });
         } else if let Some(learned) = &mut self.learned {
-            learned.rate = learned.rate.max(self.best);
+            learned.rate = learned.rate.max(self.best_rate_per_pod);
         }
         is_behind
     }
 
     /// Returns advice for the owner if the pods are overloaded or saturated. `concurrency` is the total of all pods.
     pub fn finding(&self, spec: &ServiceSpec, concurrency: f64, now: Moment) -> Option<Finding> {
-        let needs_more_pods = self.needed.largest().is_some_and(|pods| pods > 1);
+        let needs_more_pods = self.pods_needed.largest().is_some_and(|pods| pods > 1);
         if needs_more_pods && let Some(Learned { rate, .. }) = self.learned {
-            let suggested = self.unloaded_time(rate).map_or(1, |time| requests_at_a_time(rate, time));
+            let suggested = self.unloaded_time(rate).map_or(1, |time| suggested_limit(rate, time));
             return Some(Finding { rate, scales: spec.learns_capacity, suggested });
         }
         // Clients that wait for each response, such as a load tool's, never give up. Only the response times show that
@@ -272,14 +277,14 @@ impl Capacity {
         let rate = window.response_rate() / window.pods;
         let time = self.unloaded_time(rate)?;
         let is_saturated = concurrency / window.pods >= SATURATION && window.has_slowed(time);
-        is_saturated.then_some(Finding { rate, scales: false, suggested: requests_at_a_time(rate, time) })
+        is_saturated.then_some(Finding { rate, scales: false, suggested: suggested_limit(rate, time) })
     }
 
     /// Returns the seconds that a request takes when it does not wait. That is the quickest recorded response time that
     /// is typical for a pod with `rate` responses per second.
     fn unloaded_time(&self, rate: f64) -> Option<f64> {
         let recorded = (0..u64::BITS).filter(|bucket| self.response_times & (1 << bucket) != 0);
-        recorded.map(bucket_seconds).find(|time| rate * time >= WORKERS_MIN)
+        recorded.map(bucket_seconds).find(|&time| busy_workers(rate, time) >= WORKERS_MIN)
     }
 }
 
@@ -294,7 +299,12 @@ fn bucket_seconds(bucket: u32) -> f64 {
     ((f64::from(bucket) + 0.5) / 2.0).exp2() / 1e6
 }
 
-/// Applies Little's law to a pod that completes `rate` per second and each takes `time` seconds.
-fn requests_at_a_time(rate: f64, time: f64) -> u32 {
-    (rate * time).round().max(1.0) as u32
+/// Applies Little's law to a pod that completes `rate` requests per second, of `time` seconds each.
+fn busy_workers(rate: f64, time: f64) -> f64 {
+    rate * time
+}
+
+/// Returns the concurrency limit that suits such a pod.
+fn suggested_limit(rate: f64, time: f64) -> u32 {
+    busy_workers(rate, time).round().max(1.0) as u32
 }

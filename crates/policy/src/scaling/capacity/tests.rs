@@ -24,7 +24,8 @@ impl Rig {
             self.second += 1;
             let now = self.now();
             (0..reporting).for_each(|_| self.capacity.report(each, ready, now));
-            floor = self.capacity.floor(&self.spec, ready, now);
+            self.capacity.advance(&self.spec, ready, now);
+            floor = self.capacity.min_scale(&self.spec, ready);
         }
         floor
     }
