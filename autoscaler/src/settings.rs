@@ -156,7 +156,7 @@ fn read_grpc_limits(env: &mut Env) -> Limits {
         connections: read_positive(env, CONNECTIONS).unwrap_or(default.connections),
         streams: read_positive(env, STREAMS).unwrap_or(default.streams),
         message_bytes: read_positive(env, MESSAGE_BYTES).unwrap_or(default.message_bytes),
-        rate: read_positive(env, RATE).and_then(|rate| rate.try_into().ok()).unwrap_or(default.rate),
+        rate: read_positive(env, RATE).map_or(default.rate, |rate| rate.try_into().unwrap_or(u32::MAX)),
     }
 }
 
@@ -313,6 +313,12 @@ mod tests {
             let errors = read(flags, &files).unwrap_err().to_string();
             assert!(errors.contains(named), "{named}: {errors}");
         }
+    }
+
+    #[test]
+    fn a_huge_rate_does_not_become_the_default() {
+        let variables = [(SNAPSHOTS, "a"), (ORDERS, "b"), (RATE, "99999999999")];
+        assert!(matches!(read(&[], &variables), Ok(Action::Run(settings)) if settings.limits.rate == u32::MAX));
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(super) struct RecordedCapacity {
     /// The `rate` and the `max_pods` of [`Learned`].
     learned: Option<(Number, u32)>,
     needed: Vec<(i64, i32)>,
-    /// The `overloaded` of [`Learned`]. Recordings of release 0.4.0 lack this field and the next two.
+    /// The `pods_at_onset` of [`Learned`]. Recordings of release 0.4.0 lack this field and the next two.
     #[serde(default)]
     overloaded: u32,
     #[serde(default)]
