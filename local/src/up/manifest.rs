@@ -177,13 +177,13 @@ fn meant_for_other(document: &Field<'_>) -> Option<&'static str> {
     let ingress = document.get("ingress");
     if document.get("revisions").exists() || ["routes", "upstreams"].iter().any(|key| ingress.get(key).exists()) {
         return Some(
-            "this is a route file of the `activator` program (docs/ingress.md); \
+            "this is a route file of the `activator` program (docs/reference/routes.md); \
              `up` routes by its services' hosts, and takes only ingress.listeners",
         );
     }
     document.get("services").exists().then_some(
         "this looks like a Compose file; run `docker compose create`, and then `zeroscale up --compose PROJECT` \
-         (docs/containers.md). To run commands, list them under `apps`",
+         (docs/machine/containers.md). To run commands, list them under `apps`",
     )
 }
 
