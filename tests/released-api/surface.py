@@ -145,7 +145,10 @@ class Surface:
         facts: set[Fact] = set()
         for key, paths in self.paths.items():
             if key not in self.items:
-                facts |= {(path, f"= {key[0]}") for path in paths}
+                # A constant or function that `drop_hidden` has removed is no re-export from another project.
+                is_dropped = not self.with_hidden and key[0].split("::")[0] in self.crates
+                if not is_dropped:
+                    facts |= {(path, f"= {key[0]}") for path in paths}
             elif key[1] in NOMINAL:
                 name = self.name(key)
                 facts |= {(path, f"= {name}") for path in paths if path != name}

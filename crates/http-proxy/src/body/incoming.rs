@@ -24,7 +24,7 @@ impl Incoming {
             Incoming::Http1(body) => Some(body.interim()),
             Incoming::Http2(body) => body.interim.clone(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(never) => match *never {},
+            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -34,7 +34,7 @@ impl Incoming {
             Incoming::Http1(body) => body.on_upgrade(),
             Incoming::Http2(_) => None,
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(never) => match *never {},
+            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 }
@@ -48,7 +48,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             Incoming::Http2(body) => Pin::new(body).poll_frame(cx).map_err(BodyError::from),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(never) => match *never {},
+            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -57,7 +57,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => body.is_end_stream(),
             Incoming::Http2(body) => body.is_end_stream(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(never) => match *never {},
+            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 
@@ -66,7 +66,7 @@ impl HttpBody for Incoming {
             Incoming::Http1(body) => body.size_hint(),
             Incoming::Http2(body) => body.size_hint(),
             #[cfg(feature = "hyper-http1")]
-            Incoming::Hyper(never) => match *never {},
+            Incoming::Hyper(requested) => match requested.never {},
         }
     }
 }

@@ -9,7 +9,9 @@ use runtime::shutdown::Shutdown;
 
 /// The content of `Incoming::Hyper`, which cannot be built.
 #[cfg(feature = "hyper-http1")]
-pub enum Requested {}
+pub struct Requested {
+    pub(crate) never: std::convert::Infallible,
+}
 
 #[doc(hidden)]
 impl Pool {
