@@ -70,7 +70,7 @@ pub struct ProgramSettings {
     pub autoscaler: Autoscaler,
     /// Where snapshots come from.
     pub platform: Platform,
-    /// The obsolete `ZEROSCALE_HTTP1`, which only causes a warning.
+    /// The obsolete `ZEROSCALE_HTTP1`. `hyper` is an error, or only a warning with the feature `hyper-http1`.
     pub http1: Http1,
     /// The number of threads that serve requests.
     pub workers: usize,

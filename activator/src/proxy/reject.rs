@@ -1,8 +1,8 @@
 //! Turns a failure in any phase into an error response, and counts it.
 //!
 //! There are two kinds. [`refuse`] is for a service that could not serve the request: the revision counts it, and
-//! strict mode gives Knative's response. [`by_policy`] is for a rule of the owner's, such as a guard: it says nothing
-//! about the service's health, and Knative has no such response.
+//! strict mode gives Knative's response. [`by_policy`] is for a refusal that is the same in both modes, such as a
+//! guard's: it counts only in the activator's metrics.
 
 use super::context::{RequestContext, Session};
 use super::respond;

@@ -24,7 +24,7 @@ pub struct Settings {
     pub autoscaler: Autoscaler,
     /// Where snapshots come from.
     pub platform: Platform,
-    /// The HTTP/1 implementation (`ZEROSCALE_HTTP1`).
+    /// The obsolete `ZEROSCALE_HTTP1`, which selects nothing.
     pub http1: Http1,
     /// The number of threads that serve requests.
     pub workers: usize,

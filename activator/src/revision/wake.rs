@@ -27,7 +27,7 @@ pub(crate) struct Wake {
     signalled: OnceLock<Instant>,
     /// When the platform first listed a starting pod.
     ordered: OnceLock<Instant>,
-    /// When the first pod became ready.
+    /// When the first pod became active.
     ready: OnceLock<Instant>,
     /// How long the app took to start, according to the platform.
     app_start: OnceLock<Duration>,
@@ -64,7 +64,7 @@ impl Wake {
         let _ = self.ordered.set(Instant::now());
     }
 
-    /// Records that a pod is ready, and how long its app took to start.
+    /// Records that a pod is active, and how long its app took to start.
     pub(crate) fn mark_ready(&self, app_start: Option<Duration>) {
         // The pod may never have been listed as starting.
         self.mark_ordered();
@@ -95,7 +95,7 @@ impl Wake {
         tracing::info!(%revision, took_ms = self.took().as_millis() as u64, app_ms, "woke up");
     }
 
-    /// Returns the time from the first request to the first ready pod, or until now if no pod is ready yet.
+    /// Returns the time from the first request to the first active pod, or until now if no pod is active yet.
     pub(crate) fn took(&self) -> Duration {
         match self.ready.get() {
             Some(ready) => *ready - self.began,

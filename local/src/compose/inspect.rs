@@ -15,7 +15,7 @@ pub(super) const CONFIG_HASH: &str = "com.docker.compose.config-hash";
 
 /// The Engine API's defaults for a health check.
 const USUAL_INTERVAL: Duration = Duration::from_secs(30);
-const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const USUAL_TIMEOUT: Duration = Duration::from_secs(30);
 const USUAL_RETRIES: u32 = 3;
 
 /// What changes while a container exists.
@@ -215,7 +215,7 @@ fn health_check(config: &Value) -> Option<HealthCheck> {
     let duration = |key: &str| number(&check[key]).filter(|nanos| *nanos > 0).map(Duration::from_nanos);
     Some(HealthCheck {
         command,
-        timeout: duration("Timeout").unwrap_or(DEFAULT_REQUEST_TIMEOUT),
+        timeout: duration("Timeout").unwrap_or(USUAL_TIMEOUT),
         interval: duration("Interval").unwrap_or(USUAL_INTERVAL),
         start_period: duration("StartPeriod").unwrap_or_default(),
         retries: number(&check["Retries"]).filter(|retries| *retries > 0).unwrap_or(USUAL_RETRIES),
