@@ -45,7 +45,7 @@ pub struct Settings {
     pub identity: Identity,
     /// Request metrics, traces and logs.
     pub observe: observe::Config,
-    /// The obsolete `ZEROSCALE_HTTP1`, which only causes a warning.
+    /// The obsolete `ZEROSCALE_HTTP1`. `hyper` is an error, or only a warning with the feature `hyper-http1`.
     pub http1: Http1,
     pub log: Log,
 }
