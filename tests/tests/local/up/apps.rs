@@ -116,7 +116,9 @@ fn the_same_mistakes_in_a_knative_service_are_warnings() {
 fn every_trigger_in_the_manual_is_valid() {
     let manual = std::fs::read_to_string(repository().join("docs/reference/triggers.md")).unwrap();
     let examples = Vec::from_iter(manual.split("```yaml\n").skip(1).map(|rest| rest.split_once("```").unwrap().0));
-    assert!(examples.len() >= 9);
+    for kind in ["prometheus", "metrics-api", "redis", "redis-streams", "cron", "external-push", "cpu", "memory"] {
+        assert!(examples.iter().any(|example| example.contains(&format!("type: {kind}\n"))), "{kind} has no example");
+    }
     for triggers in examples {
         let app = json!({"command": "sleep 1", "memory-request": "1Gi", "triggers": triggers});
         let (code, output) = check(&File::with(json!({"apps": {"web": app}}).to_string()));
