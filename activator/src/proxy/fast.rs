@@ -64,7 +64,7 @@ async fn attempt(mut ctx: Box<RequestContext>, mut request: FastRequest, mut per
         return attempt_on_general_path(ctx, request, permit).await;
     };
     ctx.session.telemetry.at_pod_fast(&mut request, &attempt.pod.name, attempt.pod.address, clock::at(ctx.granted));
-    // The sidecar is told whether the activator has counted the request as load.
+    // The request tells the sidecar whether the activator has counted it as load.
     let counted = ctx.admission.in_flight.is_some();
     if attempt.pod.condition.has_sidecar() {
         request.address_sidecar(&attempt.pod.host, attempt.pod.secret.as_ref(), attempt.nonce.as_ref(), counted);

@@ -5,7 +5,7 @@
 //! 1. `wish_stable` and `wish_panic` are the pods that each window's load needs.
 //! 2. `desired` is the count after the decision's `limits`.
 //! 3. `want` is the count after the scale `bounds`.
-//! 4. `ordered` is the count that the platform is told. It includes retained pods and those that dependants need.
+//! 4. `ordered` is the count sent to the platform. It includes retained pods and those that dependants need.
 
 use super::number::Number;
 use crate::scaler::decider::Evaluated;

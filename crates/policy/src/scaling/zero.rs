@@ -5,7 +5,7 @@
 //! one instant, and [`ZeroState::step`] applies it on each tick.
 //!
 //! The pod count has three stages here. `desired` comes from the decision, and `want` is that count after the bounds.
-//! `order` is what the platform is told, which lags behind a `want` of 0 while the last pods are retained.
+//! `order` is the count sent to the platform, which lags behind a `want` of 0 while the last pods are retained.
 
 use crate::scaling::active::{Active, Activity, Standing};
 use crate::scaling::limit::{LimitKind, Steps};
