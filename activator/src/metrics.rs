@@ -115,11 +115,15 @@ fn response_counter(reason: ReasonCode) -> Counter {
     }
 }
 
-/// The number of lost WebSocket connections to the autoscaler. It is a static, because a process has only one link.
+/// The number of lost connections to autoscalers, by WebSocket or by gRPC.
 static LOST_CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) fn lost_connections() -> u64 {
     LOST_CONNECTIONS.load(Ordering::Relaxed)
+}
+
+pub(crate) fn count_lost_connection() {
+    LOST_CONNECTIONS.fetch_add(1, Ordering::Relaxed);
 }
 
 /// The metrics of the WebSocket link to the autoscaler.
@@ -130,10 +134,6 @@ pub(crate) struct LinkMetrics {
 impl LinkMetrics {
     pub(crate) fn new() -> LinkMetrics {
         LinkMetrics { dropped: counter!(REPORTS_DROPPED) }
-    }
-
-    pub(crate) fn count_lost_connection(&self) {
-        LOST_CONNECTIONS.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn count_dropped(&self, reports: u64) {

@@ -91,6 +91,15 @@ async fn it_is_healthy_once_the_autoscaler_is_reached_and_stays_so_when_that_is_
 }
 
 #[tokio::test]
+async fn a_lost_grpc_connection_to_the_autoscaler_is_counted_too() {
+    let autoscaler = AutoscalerProcess::start(&PlatformFiles::default(), &[], &[]);
+    let program = start(&[("ZEROSCALE_AUTOSCALER", &format!("grpc://{}", autoscaler.port("stats")))]);
+    metrics_with(program.metrics, "a connection", |page| shows(page, "kn_activator_stats_conn_reachable", "1")).await;
+    drop(autoscaler);
+    metrics_with(program.metrics, "an error", |page| shows(page, "kn_activator_stats_conn_errors_total", "1")).await;
+}
+
+#[tokio::test]
 async fn an_unknown_revision_gets_knatives_404_and_the_side_ports_respond() {
     let program = start(&[]);
     let unknown = "GET / HTTP/1.1\r\nhost: rev.ns.svc.cluster.local\r\nconnection: close\r\n\r\n";

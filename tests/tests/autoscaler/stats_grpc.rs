@@ -171,12 +171,15 @@ async fn a_report_from_a_clock_that_is_slightly_ahead_counts_for_its_own_second(
 async fn an_activator_flushes_its_stats_at_shutdown() {
     pace_clock();
     let mut ingest = Ingest::start("127.0.0.1:0", Limits::default()).await;
-    let mut uplink = Uplink::start(ingest.address);
-    uplink.connected(true).await;
-    uplink.sink.send(batch(7.0, "a", false));
-    uplink.end.drain();
-    timeout(TIMEOUT, uplink.task).await.unwrap().unwrap();
-    assert_eq!(counts(&ingest.next().await), [7.0]);
+    // The uplink sees the batch and the shutdown in a random order.
+    for is_connected in [true, false].repeat(10) {
+        let mut uplink = Uplink::start(ingest.address);
+        uplink.connected(is_connected).await;
+        uplink.sink.send(batch(7.0, "a", false));
+        uplink.end.drain();
+        timeout(TIMEOUT, uplink.task).await.unwrap().unwrap();
+        assert_eq!(counts(&ingest.next().await), [7.0]);
+    }
 }
 
 async fn report(address: SocketAddr) -> Stream<TcpStream> {

@@ -10,6 +10,7 @@ mod call;
 mod generated;
 mod outbox;
 
+use crate::metrics::count_lost_connection;
 use call::{Call, Event};
 use metrics::{Counter, Gauge, counter, gauge};
 use model::duration;
@@ -79,6 +80,7 @@ pub async fn run_with_token(
         };
         let lost_connection = uplink.set_connected(false);
         if lost_connection {
+            count_lost_connection();
             // The previous attempt had succeeded, so the backoff starts over.
             failures = 0;
         }
@@ -162,7 +164,10 @@ impl Uplink {
                     Some(batch) => self.enqueue(batch),
                     None => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
                 },
-                () = &mut end, if flush_deadline.is_none() => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
+                () = &mut end, if flush_deadline.is_none() => {
+                    self.enqueue_available();
+                    flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT);
+                }
             }
         };
         match opened {

@@ -9,7 +9,7 @@ mod backlog;
 mod backoff;
 mod connection;
 
-use crate::metrics::LinkMetrics;
+use crate::metrics::{LinkMetrics, count_lost_connection};
 use backlog::Backlog;
 use backoff::{Backoff, Delay};
 use connection::Connection;
@@ -67,7 +67,7 @@ pub async fn run(settings: Settings, stats: StatSource, reach: watch::Sender<Rea
                 let result = connection.run(&mut link, &shutdown).await;
                 reach.send_replace(Reach::Lost);
                 let Err(why) = result else { return };
-                link.metrics.count_lost_connection();
+                count_lost_connection();
                 tracing::warn!(autoscaler, why, "lost the connection to the autoscaler");
                 backoff.after_lost_connection(connected_at.elapsed())
             }
