@@ -89,6 +89,7 @@ impl PortTable {
         let host = host.trim_end_matches('.');
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         // Browsers reuse a connection for all hosts in its certificate. Status 421 makes them open another.
+        // A connection without SNI was opened for no particular host.
         if let Some(server_name) = server_name
             && self.is_misdirected(server_name, host, listener)
         {
@@ -173,7 +174,7 @@ impl PortTable {
         if !head.target().starts_with('/') {
             return Ok(None);
         }
-        let host = bare_host(host.unwrap_or(head.host())).into_owned();
+        let host = bare_host(host.unwrap_or(head.host())).trim_end_matches('.').to_owned();
         let Some(listener) = self.listeners.covering(&host).next() else { return Ok(None) };
         matching::normalize_and_find(listener, &host, head)
     }
@@ -197,4 +198,24 @@ fn index_listener(
         by_host.entry(host).or_default().extend_from_slice(rules);
     }
     by_host.into_iter().map(|(host, rules)| (host.clone(), RuleIndex::new(&rules))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use routes::rule::{Route, Rule};
+
+    #[test]
+    fn each_lookup_takes_a_host_in_any_case_with_a_port_and_a_final_dot() {
+        let route = Arc::new(Route { name: "r".into(), rules: vec![Rule::default()], probe_hash: None });
+        let listener = Listener { host: Host::Any, routes: vec![(Host::Exact("a.test".into()), route)] };
+        let spec = Arc::new(Port { listeners: vec![listener], ..Port::default() });
+        let port = PortTable::new(&spec, &PortTable::default(), &mut Registry::default());
+        for (host, is_routed) in [("a.test", true), ("A.Test.", true), ("a.test.:80", true), ("b.test.", false)] {
+            let (mut head, ()) = http::Request::get("/").header("host", host).body(()).unwrap().into_parts();
+            assert_eq!(port.find(&mut head, None).is_ok(), is_routed, "{host}");
+            assert_eq!(port.find_public(&head).is_ok(), is_routed, "{host}");
+            assert_eq!(matches!(port.find_without_sni(&mut head, None), Ok(Some(_))), is_routed, "{host}");
+        }
+    }
 }
