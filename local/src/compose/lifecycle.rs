@@ -23,6 +23,9 @@ use tracing::{info, warn};
 
 /// How long a start or a stop waits for an engine that restarts.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a start or a stop retries calls that time out. After a crash, Docker listens at once, but responds only
+/// when it has dealt with the containers that it finds.
+pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(60);
 /// How long a container may take to become ready if it may be upgrading its data, as in its first run.
 pub(super) const UPGRADE_TIME: Duration = Duration::from_secs(3600);
 /// The wait for the last output of a container that has stopped.

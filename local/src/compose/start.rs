@@ -5,7 +5,7 @@ use super::claims::{Cause, Ending};
 use super::container::{Condition, Container, Phase};
 use super::endpoint;
 use super::engine::RETRY_PAUSE;
-use super::lifecycle::{Lifecycle, Origin, PATIENCE, Run};
+use super::lifecycle::{Lifecycle, Origin, PATIENCE, RECOVERY_TIME, Run};
 use super::lingering::LINGER_TIME;
 use super::listing::{Listed, Listing};
 use jiff::Timestamp;
@@ -19,9 +19,6 @@ use tokio_util::sync::CancellationToken;
 /// How long a project is left alone after somebody else has stopped one of its containers. They may be about to
 /// stop, replace or start more.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
-/// How long a start retries calls that time out. After a crash, Docker listens at once, but responds only when it has
-/// dealt with the containers that it finds.
-const RECOVERY_TIME: Duration = Duration::from_secs(60);
 
 pub(super) const PAUSED: &str = "its container is paused, and requests are held until it is unpaused";
 const STOPPED: &str = "its container was stopped, and not by zeroscale; the next request starts it again";
@@ -192,10 +189,11 @@ impl Lifecycle {
 /// The message with which a start fails, or `None` if it is tried again.
 fn failure(error: &Error, lasted: Duration) -> Option<String> {
     let text = error.to_string();
+    // The engines give no code for the errors that are recognised by their text here.
+    if text.contains("network") && text.contains("not found") {
+        return Some(format!("{text}; if the network was pruned, run `docker compose create --force-recreate`"));
+    }
     match error {
-        _ if text.contains("network") && text.contains("not found") => {
-            Some(format!("{text}; if the network was pruned, run `docker compose create --force-recreate`"))
-        }
         // Compose may be removing the container, or starting it too.
         Error::Refused(_) if ["marked for removal", "state improper"].iter().any(|part| text.contains(part)) => {
             (lasted >= PATIENCE).then_some(text)

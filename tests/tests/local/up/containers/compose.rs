@@ -118,7 +118,13 @@ pub(super) async fn what_goes_wrong_is_named_and_passes(engine: Engine) {
     assert_eq!(tokio::join!(page(&instance, "web"), comes_back).0, "hello");
 
     // An engine that recovers from a crash accepts calls, and may leave them waiting until they time out.
-    output(&instance, "sleep web").await;
+    kill(engine.daemon_pid(), Signal::STOP).unwrap();
+    let recovers = async {
+        poll(TIMEOUT, async || instance.output(), |log| log.contains("trying again to stop")).await.unwrap();
+        kill(engine.daemon_pid(), Signal::CONT).unwrap();
+    };
+    tokio::join!(output(&instance, "sleep web"), recovers);
+    assert_eq!(engine.inspect("odd-web-1")["State"]["Running"], false);
     kill(engine.daemon_pid(), Signal::STOP).unwrap();
     let recovers = async {
         poll(TIMEOUT, async || instance.output(), |log| log.contains("timed out revision=")).await.unwrap();
