@@ -88,6 +88,9 @@ pub(crate) async fn send(
     } else {
         pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
     };
+    if result.is_ok() {
+        return result;
+    }
     let result = match result {
         // An HTTP/2 app has replaced an app that spoke HTTP/1. Only a request without a body gets this error, so its
         // head is enough to send it again.

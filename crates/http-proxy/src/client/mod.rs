@@ -37,6 +37,7 @@ use runtime::net::fds::Budget;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::time::Instant;
+use tokio_util::either::Either;
 
 /// The outcome of sending a fast request.
 pub enum FastOutcome {
@@ -80,16 +81,17 @@ impl Pool {
     /// A dead pooled connection is no error, but is retried where that is safe. [`SendError::NotSent`] describes the
     /// last attempt only, and `delivery` has the earlier ones.
     #[doc(hidden)]
-    pub async fn deliver(
+    #[inline]
+    pub fn deliver(
         &self,
         address: SocketAddr,
         request: Request<Body>,
         delivery: &mut Delivery,
-    ) -> Result<Response<Received>, SendError> {
+    ) -> impl Future<Output = Result<Response<Received>, SendError>> {
         if request.version() == Version::HTTP_2 {
-            return self.shared.http2.send(address, request, delivery).await;
+            return Either::Left(self.shared.http2.send(address, request, delivery));
         }
-        self.shared.http1.send(address, request, delivery, self).await
+        Either::Right(self.shared.http1.send(address, request, delivery, self))
     }
 
     /// Makes a fast request's first attempts, on pooled connections, and counts them in `attempts`.
