@@ -12,6 +12,7 @@ spec:
       - http01:
           ingress:
             ingressClassName: zeroscale
+            # The activators connect to the solver's pod, and need no node port.
             serviceType: ClusterIP
             ingressTemplate:
               metadata:

@@ -12,6 +12,7 @@ use std::io::{self, Read, Write};
 const ABSENT_MAX: usize = 10_000;
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
+/// Profiles do not expire with time, unlike the scaling state and the history.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Profiles {
     /// The keys are `namespace/configuration`, which all revisions of a service share.

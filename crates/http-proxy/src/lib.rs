@@ -4,7 +4,10 @@
 //! [`scheduling`], [`config`], [`net`], [`admission`] and [`message`].
 //!
 //! The upper layer moves requests: [`server`] accepts them, [`client`] sends them upstream,
-//! [`protocol`] holds the codecs that both use, and [`body`] streams between them.
+//! [`protocol`] holds the codecs that both use, and [`body`] streams between them. These four import
+//! each other, because their types do: a response body owns its upstream connection, which owns the
+//! request body that it still sends. Only trait objects could part them, with a call through a
+//! pointer for each frame.
 //!
 //! This crate is no API, and may change in any release. `plumbing` has the released paths.
 #![doc(hidden)]

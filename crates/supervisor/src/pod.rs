@@ -102,6 +102,7 @@ pub(super) struct PodTask {
 /// This many consecutive crashes at startup are reported as a start failure. An app that was ready
 /// for `READY_MIN` is able to start, so requests keep waiting for it.
 const CRASHES_MAX: u32 = 3;
+/// An app that exits before it has been ready for this long has crashed, even with the code 0.
 pub(super) const READY_MIN: Duration = Duration::from_millis(500);
 
 /// Why a process's run ends.

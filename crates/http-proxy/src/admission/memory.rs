@@ -298,6 +298,7 @@ impl Drop for Blocked {
     }
 }
 
+/// A blocked transfer holds two buffers of at most this size.
 const LARGEST_TRANSFER_BYTES: usize = 120 << 10;
 const SMALLEST_TRANSFER_BYTES: usize = 4 << 10;
 

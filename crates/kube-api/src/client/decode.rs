@@ -22,7 +22,8 @@ pub(crate) const UNDECODABLE: &str = "zeroscale_kubernetes_undecodable_objects_t
 const LOG_LINES_MAX: usize = 10;
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 
-/// An object of any kind, of which only the identity is decoded. Decoding it never fails.
+/// An object of any kind, of which only the identity is decoded. Decoding it never fails. The watcher needs that
+/// identity even of an object that the cache rejects, so the cache parses the text a second time.
 #[derive(Clone, Debug)]
 pub struct Raw {
     /// It has only the name, namespace, UID and resource version.

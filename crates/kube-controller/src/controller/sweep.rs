@@ -55,6 +55,7 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
             continue;
         }
         let is_gone = pod.terminating || pod.node_is_down || pod.is_silent();
+        // An activator in a crash loop has a failure, and is not waited for.
         if is_gone || pod.exited.is_none() || pod.failure.is_some() {
             return None;
         }

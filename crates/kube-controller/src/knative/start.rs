@@ -37,7 +37,8 @@ pub struct Platform {
 /// Starts the platform, which runs until `stop`. Resolves once the first lists are complete.
 ///
 /// # Errors
-/// Outside a pod, or when a config map is invalid at startup.
+/// Outside a pod, or when a config map is invalid at startup. A rollout then keeps the old replica, which still has
+/// the last valid values.
 pub fn start(config: Config, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, Result<Platform, String>> {
     Box::pin(connect(config, stop))
 }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 /// How long a restricted port stays closed and unused after its service has given it up. A stale proxy may still
 /// send requests to it, and an activator that is cut off from the API server may still serve it.
+/// The time is kept only in memory, so a restart of the autoscalers ends it early.
 const RETIRED_FOR: Duration = Duration::from_secs(600);
 
 /// The callers of each activator port of one service.

@@ -58,7 +58,7 @@ pub(super) struct Cluster {
     pub(super) nodes: Option<Nodes>,
     pub(super) events: Events,
     pub(super) wanted: u32,
-    /// Whether the last pod is ordered to doze.
+    /// Whether the last pod is ordered to doze. It keeps its place on its node, so dozing saves no node-seconds.
     pub(super) dozes: bool,
     pub(super) peak: u32,
     pub(super) scale_changes: u32,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// How long an idle connection may send a last request once its port has closed.
+/// How long an idle connection may send a last request once its port has closed, or after its idle timeout.
 pub const LINGER: Duration = Duration::from_secs(2);
 
 /// A drain that warns clients before it closes their connections.

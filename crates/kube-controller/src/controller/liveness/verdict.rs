@@ -55,6 +55,7 @@ pub(super) fn decide(
     if nodes.len() > 1 && !nodes.values().any(|is_heard| *is_heard) {
         return Verdict { is_cut_off: true, changes };
     }
+    // The last activator is never taken out of service.
     let one_remains = replicas.iter().any(|it| it.is_activator && it.pod.is_serving() && it.is_heard());
     let cause = |it: &Replica| match it.is_stale {
         true => "it cannot reach the API server",

@@ -183,6 +183,7 @@ impl Webhook {
             let ranges = context.caches.limit_ranges.find(namespace);
             let quotas = context.caches.quotas.find(namespace);
             let original = scaled.status.binding.as_ref().map_or(1, |binding| binding.original_replicas);
+            // The quota must leave room for the replicas at the adoption, or for `minScale` pods if those are more.
             let usual = original.max(scaled.settings.revision.bounds.min_scale.into());
             let live = context.cluster.pods_of(scaled).iter().filter(|pod| !pod.terminating).count() as i64;
             resources::fit(&self.injector.resources, (&pod["spec"], (usual - live).max(1)), &ranges, &quotas)
