@@ -33,7 +33,6 @@ impl<'i> Lines<'i> {
     }
 
     /// `None` at the end of the head.
-    #[inline(always)]
     pub(super) fn next(&mut self) -> Result<Option<Line<'i>>, Unparsed> {
         let rest = self.input.get(self.read..).unwrap_or_default();
         let Some(length) = rest.iter().position(|byte| !NAME_BYTES[usize::from(*byte)]) else {
