@@ -97,6 +97,9 @@ impl Calling<'_> {
 
     /// The unwritten part of the request.
     fn pieces(&self) -> [&[u8]; 3] {
+        if self.written == 0 {
+            return self.request.pieces();
+        }
         if self.left == 0 {
             return [&[]; 3];
         }
