@@ -249,7 +249,7 @@ fn impatient_clients_few_workers_and_a_failing_pod_show_in_the_share_that_is_ser
     let common =
         "duration: 3m\nrequest-duration: 100ms\napp-workers: 1\nclient-timeout: 2s\nload: {unit: rps, constant: 20}\n";
     for more in [
-        "",
+        "learn-capacity: true\n",
         "client-tries: 3\ncontainer-concurrency: 1\nmax-scale: 1\n",
         "container-concurrency: 1\nmin-scale: 4\nmax-scale: 4\nfailing-pods: {count: 1, from: 10s}\n",
     ] {
