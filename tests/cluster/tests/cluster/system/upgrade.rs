@@ -1,4 +1,4 @@
-//! An upgrade from an earlier release's chart and programs, which `tests/cluster/run --upgrade-from` builds.
+//! An upgrade from an earlier release, which `tests/cluster/run --upgrade-from` builds, and the rollback to it.
 
 use crate::support::*;
 
@@ -11,6 +11,11 @@ fn install_release() {
     sh(&format!(
         "helm install zeroscale '{release}/deploy/helm/zeroscale' -n {SYSTEM} --set image.tag=released --wait"
     ));
+    until_settled();
+}
+
+fn roll_back() {
+    sh(&format!("helm rollback zeroscale -n {SYSTEM} --wait"));
     until_settled();
 }
 
@@ -32,7 +37,7 @@ fn pod_names(ns: &Namespace) -> Vec<String> {
 }
 
 #[test]
-fn an_upgrade_from_release_loses_nothing_and_keeps_what_was_stored() {
+fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_stored() {
     install_release();
     let proxied = awake("activator");
     let direct = awake("direct");
@@ -55,7 +60,7 @@ fn an_upgrade_from_release_loses_nothing_and_keeps_what_was_stored() {
     sleeping.kubectl("delete scaledservice other --timeout 100s");
     assert_eq!(sleeping.get("services/other")["spec"]["selector"], json!({"app": "other"}));
 
-    for (ns, path) in [(proxied, "activator"), (direct, "direct")] {
+    for (ns, path) in [(&proxied, "activator"), (&direct, "direct")] {
         ns.switch_to(path);
         let report = ns.under_load(|| {
             ns.kubectl("rollout restart deploy/web");
@@ -65,4 +70,12 @@ fn an_upgrade_from_release_loses_nothing_and_keeps_what_was_stored() {
         assert_none_lost(&format!("replacing the release's sidecars, {path} path"), &report);
         assert!(ns.pods("web").iter().all(|pod| has_sidecar(pod) && !runs_release(pod)));
     }
+
+    // The release now gets this version's sidecars, and the statuses that this version has written.
+    let proxied_report = proxied.under_load(|| direct_report = direct.under_load(roll_back));
+    assert!(list(SYSTEM, "pods", "").iter().all(runs_release));
+    assert_none_lost("rollback to the release, activator path", &proxied_report);
+    assert_none_lost("rollback to the release, direct path", &direct_report);
+    assert_eq!(sleeping.curl("web")["via"], "activator");
+    helm_upgrade("");
 }
