@@ -4,6 +4,8 @@ use crate::support::*;
 
 /// Seconds that stand for a minute of the rules.
 const MINUTE: u64 = 4;
+/// Prometheus runs on the first node and in no pod, so the default policy keeps it from the pods of other nodes.
+const OPEN_METRICS: &str = "--set 'networkPolicy.monitoring[0].ipBlock.cidr=0.0.0.0/0'";
 
 /// Shortens each duration in minutes, such as `for: 10m` and `[5m]`.
 fn faster(text: &str) -> String {
@@ -29,7 +31,7 @@ fn scale(program: &str, replicas: u32) {
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
 fn six_failures_fire_their_alerts_and_clients_mistakes_fire_none_on_own_node() {
-    helm_upgrade("--set ingress.enabled=true,activator.terminationGracePeriodSeconds=60");
+    helm_upgrade(&format!("{OPEN_METRICS} --set ingress.enabled=true,activator.terminationGracePeriodSeconds=60"));
     until_quiet();
     let prometheus = Prometheus::of_system(&faster(&sh("cat deploy/monitoring/alerts.yaml")));
     let ns = Namespace::new("alerts");
@@ -118,7 +120,7 @@ fn six_failures_fire_their_alerts_and_clients_mistakes_fire_none_on_own_node() {
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
 fn an_alert_lasts_as_long_as_its_outage_whatever_is_restarted_on_own_node() {
-    until_settled();
+    helm_upgrade(OPEN_METRICS);
     let prometheus = Prometheus::of_system(&faster(&sh("cat deploy/monitoring/alerts.yaml")));
     let ns = Namespace::new("lasting");
     sh("kubectl label nodes --all --overwrite pool=lasting");
@@ -153,4 +155,6 @@ fn an_alert_lasts_as_long_as_its_outage_whatever_is_restarted_on_own_node() {
     ns.curl("pooled");
     until("the alerts to end", || prometheus.labels(&critical, "alertname").is_empty());
     sh("kubectl label nodes --all pool-");
+    drop(ns);
+    helm_upgrade("");
 }
