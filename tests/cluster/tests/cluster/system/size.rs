@@ -5,8 +5,20 @@ use std::ops::Range;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+/// A Node object, which is deleted on drop because other tests wait for all nodes to be ready.
+struct Node {
+    name: String,
+    _running: mpsc::Sender<()>,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = request("DELETE", &format!("/api/v1/nodes/{}", self.name), "");
+    }
+}
+
 /// Reports the node as ready until the result is dropped, or Kubernetes would evict its pods.
-fn add_node(ns: &Namespace) -> mpsc::Sender<()> {
+fn add_node(ns: &Namespace) -> Node {
     ns.apply(&object("v1", "Node", &ns.0, json!({"unschedulable": true})).to_string());
     let (status, (running, dropped)) = (format!("/api/v1/nodes/{}/status", ns.0), mpsc::channel());
     let report = move || {
@@ -20,7 +32,7 @@ fn add_node(ns: &Namespace) -> mpsc::Sender<()> {
             report();
         }
     });
-    running
+    Node { name: ns.0.clone(), _running: running }
 }
 
 fn add_services(ns: &Namespace, indexes: Range<usize>) {
