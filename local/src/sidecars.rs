@@ -62,6 +62,8 @@ impl Sidecars {
         options.activity = Some(self.activities.open(&request.pod, lease_port));
         options.app_exited.clone_from(&request.exited);
         options.owner_stops = Some(self.stopping.clone());
+        options.stream_grace = Some(request.app.spec.stop_timeout);
+        options.hurry = Some(request.hurry.clone());
         // The activator applies the limits on clients.
         options.client_timeouts = ClientTimeouts::OFF;
         options.hold_slot = self.settings.hold_slot;

@@ -1,5 +1,5 @@
-//! Tracks what the pod of an embedded sidecar is doing, so that the sidecar's owner (the program that embeds it)
-//! can decide which pods to stop.
+//! Tracks what a pod is doing, so that a drain can tell streams from other requests, and so that the sidecar's owner
+//! (the program that embeds it) can decide which pods to stop.
 
 use model::moment::Moment;
 use parking_lot::Mutex;

@@ -3,12 +3,11 @@
 //! The sidecar keeps serving until no request has arrived for the quiet period. It then closes the main port, and waits
 //! for the requests, the upgraded connections (tunnels) and the busy lease, in that order. The side ports close last:
 //! first the lease port, then the admin port, and at the end the stats port.
+//!
+//! The drain's deadline bounds all of those waits. An embedded sidecar's owner keeps that deadline itself.
 
-use crate::activity::Activity;
 use crate::sidecar::Sidecar;
 use http_proxy::server::tunnel;
-use model::revision::NO_LIMIT;
-use model::service::DEFAULT_REQUEST_TIMEOUT;
 use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
 use std::future::pending;
@@ -24,38 +23,69 @@ const SIDE_PORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a drain checks whether only event streams are left.
 const STREAMS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits for a drain, and then ends the requests that would make the drain last for ever. Never returns.
-pub(crate) async fn end_endless_requests(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
+/// Waits for a drain, and keeps it from lasting for ever. Never returns.
+pub(crate) async fn limit(sidecar: &Sidecar, shutdown: &Shutdown) -> Infallible {
     shutdown.draining().await;
-    // Only an embedded sidecar records its activity.
-    if let Some(activity) = &sidecar.options.activity {
-        end_tunnels_and_streams(sidecar, activity).await;
-    } else if sidecar.config.timeouts.total == NO_LIMIT && sidecar.options.is_injected() {
-        // The requests have no timeout of their own. They are cut off anyway, because the app needs the rest of the
-        // pod's termination grace period for its own shutdown.
-        sleep(DEFAULT_REQUEST_TIMEOUT).await;
-        tracing::warn!("requests did not finish within the drain's bound");
-        sidecar.connections.stop();
-        sidecar.tunnels.stop();
+    let options = &sidecar.options;
+    if options.embedded {
+        end_tunnels_and_streams(sidecar).await;
+        return pending().await;
     }
+    let only_streams_left = async {
+        wait_until_only_streams_are_left(sidecar).await;
+        sidecar.drain.released().await;
+    };
+    tokio::select! {
+        () = sleep_if_set(options.drain_deadline) => {}
+        () = only_streams_left => {}
+    }
+    tracing::warn!("the drain has reached its deadline, and no longer waits for what is open");
+    let_go(sidecar);
     pending().await
 }
 
-/// Ends an embedded sidecar's tunnels, and its event streams once no other request is left.
+/// Closes the main port and releases the app's preStop hook.
+fn let_go(sidecar: &Sidecar) {
+    sidecar.drain.close();
+    let _ = sidecar.drain_finished.set(());
+    // An injected sidecar's app gets SIGTERM now. It decides what becomes of the open requests, as it does without us.
+    if !sidecar.options.is_injected() {
+        sidecar.connections.stop();
+        sidecar.tunnels.stop();
+    }
+}
+
+/// Ends an embedded sidecar's tunnels, and later its event streams, whose clients reconnect.
 ///
-/// The sidecar's owner limits the length of the drain, and starts a drain early only to make room for another pod. So
-/// tunnels end even while a busy lease delays the drain. Event streams end too, because their clients reconnect.
-async fn end_tunnels_and_streams(sidecar: &Sidecar, activity: &Activity) {
+/// The owner starts a drain early only to make room for another pod, so they end even during a busy lease.
+async fn end_tunnels_and_streams(sidecar: &Sidecar) {
+    let Some(activity) = &sidecar.options.activity else { return };
     sleep(sidecar.config.tunnel_timeout).await;
     sidecar.tunnels.drain();
-    while activity.requests() > 0 {
-        sleep(STREAMS_POLL_INTERVAL).await;
-    }
+    wait_until_only_streams_are_left(sidecar).await;
     // The tunnels get time for their closing handshakes.
     sleep(tunnel::LAST_WORDS).await;
     if activity.requests() == 0 && activity.endless() > 0 {
         sidecar.connections.stop();
         sidecar.tunnels.stop();
+    }
+}
+
+/// Waits until the tunnels and event streams have had their grace, and no other request is open.
+async fn wait_until_only_streams_are_left(sidecar: &Sidecar) {
+    let options = &sidecar.options;
+    let hurry = options.hurry.clone().unwrap_or_default();
+    hurry.run_until_cancelled(sleep_if_set(options.stream_grace)).await;
+    while options.activity.as_ref().is_some_and(|activity| activity.requests() > 0) {
+        sleep(STREAMS_POLL_INTERVAL).await;
+    }
+}
+
+/// Never returns without a duration.
+async fn sleep_if_set(duration: Option<Duration>) {
+    match duration {
+        Some(duration) => sleep(duration).await,
+        None => pending().await,
     }
 }
 
@@ -73,8 +103,11 @@ pub(crate) async fn wait_for_quiet_period(sidecar: &Sidecar, shutdown: &Shutdown
 /// Waits for the requests, the tunnels and the busy lease, each within its own timeout. The main port must have closed.
 pub(crate) async fn finish(sidecar: &Sidecar) {
     finish_connections(sidecar).await;
-    // The drain is released when the busy lease ends.
-    sidecar.drain.released().await;
+    // The busy lease holds the drain back only until the deadline.
+    tokio::select! {
+        () = sidecar.drain.released() => {}
+        _ = sidecar.drain_finished.wait() => {}
+    }
 }
 
 /// Waits for the requests and the tunnels. After `tunnel_timeout` the tunnels are asked to close. Those that have

@@ -38,6 +38,8 @@ use http_proxy::server::serve::Port;
 use http_proxy::server::serve::port::{DrainRules, LINGER};
 use http_proxy::server::worker::{Worker, Workers};
 use model::compat::Compat;
+use model::revision::NO_LIMIT;
+use model::service::DEFAULT_REQUEST_TIMEOUT;
 use observe::Observer;
 use ports::{admin, autometric, usermetric};
 use push::Push;
@@ -101,10 +103,24 @@ pub async fn run(config: Config, sockets: Sockets, links: Links, shutdown: Shutd
 ///
 /// When `shutdown` drains, the sidecar keeps serving until no request has arrived for the quiet period, and returns
 /// after its last request has ended. When `shutdown` stops, it returns at once.
-pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets, links: Links, shutdown: Shutdown) {
+pub async fn run_with(
+    mut config: Config,
+    mut options: Options,
+    mut sockets: Sockets,
+    links: Links,
+    shutdown: Shutdown,
+) {
     if options.is_injected() {
         config.drain.hook_watch = INJECTED_HOOK_WATCH;
         config.drain.longest = Some(config.drain.quiet.max(INJECTED_QUIET_MAX));
+        // A pod template that an earlier release has injected names no deadline.
+        if config.timeouts.total == NO_LIMIT {
+            options.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
+        }
+    }
+    if options.stream_grace.is_some() {
+        // Only this record tells streams from other requests.
+        options.activity.get_or_insert_default();
     }
     let sidecar = Arc::new(Sidecar::new(config, options, links.observer));
     let latest_report = Arc::new(Latest::new(&sidecar.config.pod));
@@ -125,7 +141,7 @@ pub async fn run_with(mut config: Config, options: Options, mut sockets: Sockets
         };
         tokio::select! {
             () = drained => {}
-            never = drain::end_endless_requests(&sidecar, &shutdown) => match never {},
+            never = drain::limit(&sidecar, &shutdown) => match never {},
         }
         let _ = sidecar.drain_finished.set(());
         drain::close_side_ports(&side_ports).await;

@@ -41,7 +41,14 @@ pub struct Options {
     pub embedded: bool,
     /// The longest wait for the app while no data moves in either direction (`ZEROSCALE_PROGRESS_TIMEOUT`).
     pub progress_timeout: Option<Duration>,
-    /// The place in which an embedded sidecar records what its pod is doing.
+    /// How long after SIGTERM a drain stops waiting, whatever is open (`ZEROSCALE_DRAIN_DEADLINE`).
+    pub drain_deadline: Option<Duration>,
+    /// The same for a drain that waits only for tunnels and event streams (`ZEROSCALE_DRAIN_STREAM_GRACE`).
+    pub stream_grace: Option<Duration>,
+    /// A token that an embedded sidecar's owner cancels to cut `stream_grace` short.
+    #[doc(hidden)]
+    pub hurry: Option<CancellationToken>,
+    /// The place in which the sidecar records what its pod is doing.
     #[doc(hidden)]
     pub activity: Option<Arc<Activity>>,
     /// A token that an embedded sidecar's owner cancels when the app has exited. Requests without a connection then
@@ -86,6 +93,9 @@ impl Options {
             client_timeouts: ClientTimeouts::read(env),
             embedded: false,
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
+            drain_deadline: env.duration("ZEROSCALE_DRAIN_DEADLINE"),
+            stream_grace: env.duration("ZEROSCALE_DRAIN_STREAM_GRACE"),
+            hurry: None,
             activity: None,
             app_exited: None,
             owner_stops: None,

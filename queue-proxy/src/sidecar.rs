@@ -54,7 +54,7 @@ pub(crate) struct Sidecar {
     pub(crate) connections: Shutdown,
     /// The shutdown handle of upgraded connections. Draining asks them to close, and stopping cuts them off.
     pub(crate) tunnels: Shutdown,
-    /// Set when the last request and tunnel of a drain have ended.
+    /// Set when the last request and tunnel of a drain have ended, or at its deadline.
     pub(crate) drain_finished: SetOnce<()>,
     /// The requests in flight over time, from which the reports are made.
     timeline: Mutex<Timeline>,

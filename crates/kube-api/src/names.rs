@@ -39,6 +39,8 @@ pub const INJECT_LABEL: &str = "zeroscale.dev/inject";
 pub const SELECTOR_ANNOTATION: &str = "zeroscale.dev/selector";
 /// Annotation of an injected pod: the settings that its sidecar was given.
 pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
+/// Annotation of an injected pod: its grace period in seconds, before and after the injection.
+pub(crate) const GRACE_ANNOTATION: &str = "zeroscale.dev/grace-period";
 /// Annotation of a pod that the webhook has seen: `true`, or why it got no sidecar.
 pub const INJECTED_ANNOTATION: &str = "zeroscale.dev/injected";
 /// The name of the sidecar's port for requests.

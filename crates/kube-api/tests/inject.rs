@@ -24,7 +24,7 @@ fn the_sidecar_gets_the_services_settings_and_the_app_keeps_its_own() {
     for (name, value) in [("USER_PORT", "3000"), ("CONTAINER_CONCURRENCY", "4"), ("ZEROSCALE_APP_PROTOCOL", "h2c")] {
         assert_eq!(variable(&pod, name), value);
     }
-    assert_eq!(pod["terminationGracePeriodSeconds"], 120);
+    assert_eq!(pod["terminationGracePeriodSeconds"], 140);
     assert_eq!(pod["volumes"][0]["configMap"]["defaultMode"], 0o644);
     assert_eq!(pod["containers"][1]["args"], json!(["on", "0755", "1e3", "null", "a: b # c", "two\nlines\n"]));
     assert_eq!(pod["containers"][1]["resources"]["limits"]["cpu"], 0.5);
@@ -37,7 +37,70 @@ fn without_a_request_timeout_the_sidecar_requires_progress_and_the_drain_is_boun
     assert_eq!(names.map(|name| variable(&limited, name)), [json!("90"), json!("1m30s"), Value::Null]);
     let unlimited = pod(&SAMPLE.replace("total: 90s", "wait: 90s"));
     assert_eq!(names.map(|name| variable(&unlimited, name)), ["0", "0s", "5m0s"]);
-    assert_eq!(unlimited["terminationGracePeriodSeconds"], 330);
+    assert_eq!(unlimited["terminationGracePeriodSeconds"], 335);
+}
+
+/// The sample without its request timeout, and with these changes to the specs of the workload and the ScaledService.
+fn variant(workload: &Value, scaled: &Value) -> Vec<Value> {
+    let mut objects = manifests::parse(SAMPLE.replace("total: 90s", "wait: 90s").as_bytes()).unwrap();
+    json_patch::merge(&mut objects[0]["spec"], workload);
+    let scaled_service = objects.iter_mut().find(|object| object["kind"] == "ScaledService").unwrap();
+    json_patch::merge(&mut scaled_service["spec"], scaled);
+    objects
+}
+
+fn injected(objects: Vec<Value>) -> Vec<Value> {
+    manifests::parse(manifests::inject(objects, &Injector::default()).unwrap().as_bytes()).unwrap()
+}
+
+fn seconds(pod: &Value, name: &str) -> Option<u64> {
+    Some(model::duration::parse(variable(pod, name).as_str()?).unwrap().as_secs())
+}
+
+#[test]
+fn the_app_keeps_its_whole_grace_period_after_the_drains_deadline() {
+    let claim = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
+    for (workload, max_scale, is_awaited) in [
+        (json!({}), 5, false),
+        (json!({}), 1, true),
+        (json!({"strategy": {"type": "Recreate"}}), 5, true),
+        (json!({"replicas": 1, "template": {"spec": {"volumes": claim}}}), 5, true),
+        (json!({"replicas": 2, "template": {"spec": {"volumes": claim}}}), 5, false),
+    ] {
+        for own in [0, 20, 30, 50, 335, 3600] {
+            for total in [None, Some("1s"), Some("10m")] {
+                let scaled = json!({"scaling": {"maxScale": max_scale}, "timeouts": {"total": total}});
+                let case = format!("{workload}, {scaled}, {own} s");
+                let mut objects = variant(&workload, &scaled);
+                objects[0]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = own.into();
+                let app = &mut objects[0]["spec"]["template"]["spec"]["containers"][0];
+                app["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
+                let objects = injected(objects);
+                let pod = &objects[0]["spec"]["template"]["spec"];
+                let deadline = seconds(pod, "ZEROSCALE_DRAIN_DEADLINE").unwrap();
+                assert_eq!(pod["terminationGracePeriodSeconds"], deadline + 5 + own, "{case}");
+                let for_streams = seconds(pod, "ZEROSCALE_DRAIN_STREAM_GRACE").unwrap_or(deadline);
+                assert_eq!(for_streams, if is_awaited { 15 } else { deadline }, "{case}");
+                if total == Some("10m") {
+                    assert!(deadline >= own.min(600), "{case}");
+                }
+                assert_eq!(injected(objects.clone()), objects, "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_second_injection_tells_the_owners_grace_period_from_an_extended_one() {
+    for (has_note, given, expected) in [(true, 60, 125), (false, 330, 335), (false, 60, 125)] {
+        let mut objects = injected(variant(&json!({}), &json!({})));
+        let template = &mut objects[0]["spec"]["template"];
+        template["spec"]["terminationGracePeriodSeconds"] = given.into();
+        if !has_note {
+            template["metadata"]["annotations"]["zeroscale.dev/grace-period"].take();
+        }
+        assert_eq!(injected(objects)[0]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"], expected);
+    }
 }
 
 #[test]
@@ -74,7 +137,7 @@ fn liveness_and_startup_probes_keep_the_pods_original_grace_period() {
     let probes = "          livenessProbe: {exec: {command: [x]}}
           startupProbe: {exec: {command: [x]}, terminationGracePeriodSeconds: 7}
       initContainers: [{name: helper, restartPolicy: Always, startupProbe: {exec: {command: [x]}}}]";
-    for (given, of_pod, of_probe) in [("null", 120, 30), ("30", 120, 30), ("5", 20, 5), ("0", 20, 1), ("120", 120, 120)]
+    for (given, of_pod, of_probe) in [("null", 140, 30), ("30", 140, 30), ("5", 25, 5), ("0", 20, 1), ("120", 230, 120)]
     {
         let added = format!("{probes}\n      terminationGracePeriodSeconds: {given}\n      volumes:");
         let text = SAMPLE.replace("      volumes:", &added);

@@ -63,7 +63,7 @@ pub fn resolve_with(context: &Context, scaled: &Scaled, scale: Result<Scale, Inv
 fn check_copies(context: &Context, scaled: &Scaled, scale: &Scale) -> Option<Invalid> {
     let workload = context.caches.workload(&scaled.name, &scale.target)?;
     let is_single = match stored_binding(scaled) {
-        Some(_) => scaled.status.single_replica,
+        Some(_) => scaled.status.shared_claim.is_some(),
         None => scale.replicas <= 1,
     };
     one_copy::refusal(scaled, &workload, is_single)

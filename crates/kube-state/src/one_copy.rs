@@ -5,15 +5,13 @@
 use crate::checks::Warning;
 use crate::inputs::{Cause, Inputs};
 use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::SHARED_CLAIM;
 use kube_api::resource::status::{Binding, Status};
 use kube_api::resource::{Invalid, Pause};
 use kube_api::workload::WorkloadInfo;
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use std::sync::Arc;
-
-/// The entry of `spec.acknowledge` by which the owner says that several pods can share a claim.
-pub(crate) const ACKNOWLEDGEMENT: &str = "shared-claim";
 
 /// `status.singleReplica` for the status that follows `stored`, and has this binding.
 pub fn is_bound_as_single(stored: &Status, binding: &Binding) -> bool {
@@ -23,20 +21,33 @@ pub fn is_bound_as_single(stored: &Status, binding: &Binding) -> bool {
     }
 }
 
-/// For the status: whether the workload counts as adopted with one copy.
-///
-/// Releases without that field have given such workloads several pods. One of theirs counts once it has at most
-/// one pod, unless its spec asks for more.
+/// For the status: whether the workload counts as one copy, so that a claim limits it.
 pub fn is_single(inputs: &Inputs<'_>) -> bool {
-    let scaled = inputs.scaled;
-    if scaled.status.single_replica {
+    match &inputs.workload.info {
+        Some(workload) => counts_as_single(inputs.scaled, workload),
+        // The workloads may not have been listed yet.
+        None => inputs.scaled.status.single_replica,
+    }
+}
+
+/// Until a claim limits the workload, the result follows its replicas and its spec. So a new claim never takes pods
+/// from a workload that runs several or asks for them.
+fn counts_as_single(scaled: &Scaled, workload: &WorkloadInfo) -> bool {
+    let status = &scaled.status;
+    if status.shared_claim.is_some() {
         return true;
     }
-    let was_single = scaled.status.binding.as_ref().is_some_and(|binding| binding.original_replicas <= 1);
-    let asks_for_several = field_with_several(scaled).is_some()
-        || scaled.spec.scaling.own_maximum().is_some_and(|maximum| maximum != 1)
+    if workload.has_several_replicas || field_with_several(scaled).is_some() {
+        return false;
+    }
+    let Some(binding) = &status.binding else { return true };
+    // A spec that merely allows several pods does not count against a claim that was there at the adoption.
+    if status.single_replica && workload.storage.shared_claim.is_some() {
+        return true;
+    }
+    let allows_several = scaled.spec.scaling.own_maximum().is_some_and(|maximum| maximum != 1)
         || matches!(scaled.pause, Some(Pause::At(2..)));
-    was_single && !asks_for_several && inputs.pods.live().count() <= 1
+    binding.original_replicas <= 1 && !allows_several
 }
 
 /// For the status: the claim for whose sake the workload gets only one pod.
@@ -53,10 +64,25 @@ pub fn claim<'a>(inputs: &'a Inputs<'_>) -> Option<&'a str> {
 }
 
 /// Whether the pod after a new one is likely to wait for it. The first pod can be older than the status.
-pub fn will_run_once(scaled: &Scaled, workload: Option<&WorkloadInfo>) -> bool {
-    let has_claim = workload.is_some_and(|workload| workload.storage.shared_claim.is_some());
-    let may_be_single = scaled.status.single_replica || scaled.status.binding.is_none();
-    scaled.runs_once() || (has_claim && may_be_single && !is_exempt(scaled))
+pub fn is_awaited(scaled: &Scaled, workload: Option<&WorkloadInfo>) -> bool {
+    if scaled.runs_once() || scaled.spec.scale_target_ref.kind == "StatefulSet" {
+        return true;
+    }
+    let Some(workload) = workload else { return false };
+    let has_claim = workload.storage.shared_claim.is_some();
+    workload.recreates || (has_claim && counts_as_single(scaled, workload) && !is_exempt(scaled))
+}
+
+/// Limits the replicas that are `wanted` of a workload with such a [`claim`].
+pub fn limit(inputs: &Inputs<'_>, wanted: i64, current: i64) -> i64 {
+    if claim(inputs).is_none() {
+        return wanted;
+    }
+    // Further pods that others have started stay until the order falls, but we add none.
+    let limited = wanted.min(current.max(1));
+    // The order ignores a `minScale` that is refused, and a refusal must take no pod away.
+    let is_refused = inputs.scaled.pause.is_none() && field_with_several(inputs.scaled).is_some();
+    if is_refused { limited.max(current) } else { limited }
 }
 
 /// The pod that must be gone before the replicas rise from zero.
@@ -93,7 +119,7 @@ pub(crate) fn warning(inputs: &Inputs<'_>) -> Option<Warning> {
     let scaled = inputs.scaled;
     let Binding { target, original_replicas, .. } = scaled.status.binding.as_ref()?;
     let name = inputs.workload.info.as_ref()?.storage.shared_claim.as_ref()?;
-    let is_settled = is_acknowledged(scaled) || scaled.spec.scaling.own_maximum() == Some(1);
+    let is_settled = scaled.spec.acknowledges_shared_claim() || scaled.spec.scaling.own_maximum() == Some(1);
     if is_settled || *original_replicas > 1 {
         return None;
     }
@@ -106,16 +132,12 @@ pub(crate) fn warning(inputs: &Inputs<'_>) -> Option<Warning> {
 }
 
 fn how_to_lift() -> String {
-    format!("if they can share it, add {ACKNOWLEDGEMENT} to spec.acknowledge")
+    format!("if they can share it, add {SHARED_CLAIM} to spec.acknowledge")
 }
 
 /// Whether the owner has allowed several pods, has given a StatefulSet several members, or leaves the number to KEDA.
 fn is_exempt(scaled: &Scaled) -> bool {
-    is_acknowledged(scaled) || scaled.status.members > Some(1) || scaled.spec.is_scaled_by_keda()
-}
-
-fn is_acknowledged(scaled: &Scaled) -> bool {
-    scaled.spec.acknowledge.iter().any(|name| name == ACKNOWLEDGEMENT)
+    scaled.spec.may_share_claim() || scaled.status.members > Some(1)
 }
 
 /// The field that one pod cannot satisfy.

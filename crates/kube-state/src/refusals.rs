@@ -3,9 +3,10 @@
 use crate::context::Context;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{checks, network, one_copy, routers};
+use crate::{checks, network, routers};
 use kube_api::cache::Key;
 use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::SHARED_CLAIM;
 use kube_api::resource::spec::ServiceRef;
 use kube_api::resource::status::ScaledPort;
 use kube_api::resource::{self, Invalid, Pause};
@@ -106,7 +107,7 @@ fn check_needs(context: &Context, scaled: &Scaled) -> Vec<Invalid> {
 
 fn check_acknowledged(scaled: &Scaled) -> Option<Invalid> {
     let mut known = vendors::names();
-    known.insert(one_copy::ACKNOWLEDGEMENT);
+    known.insert(SHARED_CLAIM);
     let index = scaled.spec.acknowledge.iter().position(|name| !known.contains(name.as_str()))?;
     let problem = format!("must be one of {}", Vec::from_iter(known).join(", "));
     Some(Invalid::new(Reason::InvalidSpec, format!("spec.acknowledge[{index}]"), problem))

@@ -299,6 +299,8 @@ pub struct SidecarRequest {
     pub lease: Option<Arc<std::net::TcpListener>>,
     /// Cancelled when the container has exited. A process needs none, because its port then refuses connections.
     pub exited: Option<CancellationToken>,
+    /// Cancelled when the pod's event streams get no further grace.
+    pub hurry: CancellationToken,
     /// If the pod is gone by then, the [`RunningSidecar`] is dropped, which stops the sidecar.
     pub reply: oneshot::Sender<io::Result<RunningSidecar>>,
 }

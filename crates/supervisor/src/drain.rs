@@ -33,7 +33,10 @@ pub(super) enum Desired {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     None,
-    /// Its WebSockets and event streams are closed, because they may never end. Its requests finish.
+    /// Its service's next pod waits for it. Its requests finish, but its WebSockets are closed, because they may never
+    /// end. Its event streams get a short grace first, because one may carry the result of a job.
+    Awaited,
+    /// Its event streams get no grace.
     Blocking,
     /// Its requests are aborted too, because others cannot wait longer for its place, or the user says so.
     Overdue,
@@ -78,6 +81,7 @@ pub(super) async fn stop(pod: &mut PodTask, launched: &mut Launched, sidecar: Op
             () = drained(pod, &sidecar) => {}
         }
         sidecar.shutdown.cancel();
+        pod.hurry.cancel();
         let mut desired = pod.desired.clone();
         tokio::select! {
             biased;
@@ -105,10 +109,12 @@ async fn drained(pod: &PodTask, sidecar: &RunningSidecar) {
     let mut urgency = desired.clone();
     let mut applied = holding.clone();
     let overdue = async {
-        let _ = urgency.wait_for(|desired| desired.urgency() >= Urgency::Blocking).await;
+        let _ = urgency.wait_for(|desired| desired.urgency() >= Urgency::Awaited).await;
         let _ = applied.wait_for(|holding| holding.version >= version).await;
         tokio::time::sleep(DISPATCH_TIME).await;
         sidecar.shutdown.cancel();
+        let _ = urgency.wait_for(|desired| desired.urgency() >= Urgency::Blocking).await;
+        pod.hurry.cancel();
         let _ = urgency.wait_for(|desired| desired.urgency() == Urgency::Overdue).await;
     };
     tokio::select! {

@@ -97,6 +97,8 @@ pub(super) struct PodTask {
     pub(super) failed_starts: u32,
     /// Closes the sidecar of the process that ended last.
     pub(super) previous_sidecar: Option<CancellationToken>,
+    /// Ends the grace that its sidecar gives event streams.
+    pub(super) hurry: CancellationToken,
 }
 
 /// This many consecutive crashes at startup are reported as a start failure. An app that was ready
@@ -337,8 +339,16 @@ impl PodTask {
         exited: Option<CancellationToken>,
     ) -> io::Result<RunningSidecar> {
         let (reply, sidecar) = oneshot::channel();
-        let request =
-            SidecarRequest { pod: self.name.clone(), app: self.app.clone(), upstream, readiness, lease, exited, reply };
+        let request = SidecarRequest {
+            pod: self.name.clone(),
+            app: self.app.clone(),
+            upstream,
+            readiness,
+            lease,
+            exited,
+            hurry: self.hurry.clone(),
+            reply,
+        };
         let gone = || io::Error::new(io::ErrorKind::BrokenPipe, "the sidecar launcher has stopped");
         self.shared.links.sidecars.send(request).await.map_err(|_| gone())?;
         sidecar.await.unwrap_or_else(|_| Err(gone()))

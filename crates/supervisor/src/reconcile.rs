@@ -272,7 +272,7 @@ impl Reconciler {
             if revision.has_only_quiet_connections() {
                 revision.signal_terminating(Desired::Drain(self.version, Urgency::Blocking));
             }
-            self.hurry_blockers(revision, Urgency::Blocking);
+            self.hurry_blockers(revision, Urgency::Awaited);
         }
     }
 
@@ -312,7 +312,12 @@ impl Reconciler {
                 leaving.min_by_key(|(since, _)| *since).map(|(_, it)| it).into_iter().collect()
             }
         };
-        blockers.into_iter().for_each(|blocker| blocker.signal_terminating(Desired::Drain(self.version, urgency)));
+        for blocker in blockers {
+            // A service does not wait for the event streams of another.
+            let is_foreign = blocker.app.spec.service != revision.app.spec.service;
+            let urgency = if is_foreign { urgency.max(Urgency::Blocking) } else { urgency };
+            blocker.signal_terminating(Desired::Drain(self.version, urgency));
+        }
     }
 
     /// Adds each pod to the revision that has the fewest, so that a large revision cannot starve
@@ -360,6 +365,7 @@ impl Reconciler {
             failures: 0,
             failed_starts: 0,
             previous_sidecar: None,
+            hurry: CancellationToken::new(),
         };
         info!(pod = %name, "pod starting");
         let handle = self.tasks.spawn(task.run());

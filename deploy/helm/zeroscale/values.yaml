@@ -65,7 +65,7 @@ doze:
     resources:
       requests: {cpu: 10m, memory: 16Mi}
       limits: {memory: 128Mi}
-    # The nodes that run an agent.
+    # The Linux nodes that run an agent.
     nodeSelector: {}
     # The agent's tolerations.
     tolerations: []
@@ -177,7 +177,7 @@ activator:
   podAnnotations: {}
   # Replaces the PriorityClass zeroscale.
   priorityClassName: ""
-  # The nodes that may run the pods.
+  # The Linux nodes that may run the pods.
   nodeSelector: {}
   # Beside these, a pod tolerates a lost node for 30 s.
   tolerations: []
@@ -205,7 +205,7 @@ autoscaler:
   nodeSelector: {}
   # As for the activators.
   tolerations: []
-  # As for the activators.
+  # If empty, replicas prefer different nodes, and nodes without an activator.
   affinity: {}
   # As for the activators.
   topologySpreadConstraints: []

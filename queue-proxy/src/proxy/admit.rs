@@ -22,8 +22,8 @@ pub(super) fn is_event_stream(media_type: &[u8]) -> bool {
 
 /// Accepts the request, and counts it unless `is_uncounted`. An activator's offer also takes its slot here.
 ///
-/// `is_proxied` says that an activator counts the request too. `lifespan` is a function because only an embedded
-/// sidecar needs its result.
+/// `is_proxied` says that an activator counts the request too. `lifespan` is a function because only a sidecar that
+/// records its activity needs the result.
 #[inline]
 pub(super) fn admit(
     ctx: &mut RequestContext<'_>,

@@ -86,8 +86,9 @@ fn new_delivery(
     let sidecar = ctx.sidecar;
     let has_body = !body.is_end_stream();
     let repeat = head::repeat(&parts.method, idempotent, has_body, sidecar.config.compat);
-    // An offer is handed back instead of waiting for the app, because another pod may be free.
-    let waits_for_app = ctx.offer.is_none();
+    // An offer is handed back instead of waiting for the app, because another pod may be free. After a drain's
+    // deadline, the app stops for good.
+    let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
     Delivery {
         reuses_unproven: sidecar.settings.reuse_unproven_connections,
         connect_retry: if waits_for_app { sidecar.config.connect_retry } else { Duration::ZERO },

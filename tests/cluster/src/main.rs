@@ -3,6 +3,7 @@
 //! | command | what |
 //! | --- | --- |
 //! | none | an app on ports 8080 and 9090 |
+//! | `stopping` | an app that measures its time to stop |
 //! | `once URL` | one timed request |
 //! | `burst URL N` | N requests at once |
 //! | `impatient URL RATE SECONDS` | RATE requests a second, each given up after 2 s |
@@ -13,6 +14,7 @@ mod app;
 mod client;
 mod ledger;
 mod pool;
+mod stopping;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -21,6 +23,7 @@ async fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let report = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => return app::serve().await,
+        ["stopping"] => return stopping::serve().await,
         ["once", url] => client::once(url.parse()?).await?,
         ["burst", url, count] => client::burst(url.parse()?, count.parse()?).await,
         ["impatient", url, rate, seconds] => client::impatient(url.parse()?, rate.parse()?, seconds.parse()?).await,

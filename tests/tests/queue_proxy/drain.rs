@@ -336,24 +336,67 @@ async fn a_stalled_metrics_reader_does_not_delay_shutdown() {
     assert_at_least(began, 490);
 }
 
+const INJECTED: (&str, &str) = ("ZEROSCALE_TOKEN_FILE", "/no/such/token");
+const EVENTS: &str = "GET / HTTP/1.1\r\nhost: a\r\naccept: text/event-stream\r\n\r\n";
+
+/// A sidecar with these variables that has begun to drain, and a client whose request waits at the app.
+async fn draining(request: &str, variables: &[(&str, &str)]) -> (App, SidecarProcess, TcpStream) {
+    let app = App::gated().await;
+    let common = [("ZEROSCALE_DRAIN_SETTLE", "0s"), ("ZEROSCALE_APP_PROTOCOL", "http1"), LEASE_PORT];
+    let program = SidecarProcess::start(app.address, &[&common, variables].concat());
+    let client = send(program.main, request).await;
+    until("the request is at the app", || app.in_flight() == 1).await;
+    program.terminate();
+    until_closed(program.main).await;
+    (app, program, client)
+}
+
 #[tokio::test]
-async fn an_injected_sidecar_ends_a_request_without_a_timeout_at_the_drains_bound() {
-    let app = listen(|mut stream| async move {
-        read_until(&mut stream, "\r\n\r\n").await;
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n.").await.unwrap();
-        std::future::pending().await
-    });
-    let sidecar = TestSidecar::with(app.await, 0, |config, options| {
-        config.timeouts.total = model::revision::NO_LIMIT;
-        options.token_file = Some("/no/such/token".into());
-        options.app_protocol = http_proxy::client::AppProtocol::Http1;
-    });
-    let sidecar = sidecar.await;
-    let mut client = send(sidecar.address, GET).await;
-    read_until(&mut client, "\r\n\r\n.").await;
-    tokio::time::pause();
-    let began = Instant::now();
-    sidecar.shutdown.drain();
-    timeout(Duration::from_secs(330), sidecar.ended).await.expect("it ends in the grace period").unwrap();
-    assert!(began.elapsed() >= Duration::from_secs(300), "{:?}", began.elapsed());
+async fn at_its_deadline_an_injected_sidecar_releases_the_hook_and_leaves_open_requests_to_the_app() {
+    for (request, limit) in [
+        (GET, "ZEROSCALE_DRAIN_DEADLINE"),
+        (EVENTS, "ZEROSCALE_DRAIN_DEADLINE"),
+        (EVENTS, "ZEROSCALE_DRAIN_STREAM_GRACE"),
+    ] {
+        let began = Instant::now();
+        let (app, program, mut client) = draining(request, &[INJECTED, (limit, "700ms")]).await;
+        assert!(status(program.admin, HOOK).await.starts_with("HTTP/1.1 200"));
+        assert_at_least(began, 700);
+        app.release();
+        assert_ok(&mut client).await;
+        drop(client);
+        assert_eq!(program.exit_code().await, 0);
+    }
+}
+
+#[tokio::test]
+async fn neither_a_tunnel_nor_a_lease_holds_the_hook_beyond_the_deadline() {
+    let variables =
+        [INJECTED, LEASE_PORT, ("ZEROSCALE_DRAIN_DEADLINE", "500ms"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "1h")];
+    let program = SidecarProcess::start(App::start().await.address, &variables);
+    let mut tunnel = send(program.main, UPGRADE).await;
+    assert!(read_until(&mut tunnel, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
+    program.lease("1h").await;
+    program.terminate();
+    until_closed(program.main).await;
+    assert!(status(program.admin, HOOK).await.starts_with("HTTP/1.1 200"));
+    tunnel.write_all(b"still").await.unwrap();
+    assert_eq!(read_until(&mut tunnel, "still").await, "still");
+    drop(tunnel);
+    assert_eq!(program.exit_code().await, 0);
+}
+
+#[tokio::test]
+async fn the_grace_for_streams_does_not_shorten_a_request() {
+    let (app, program, mut client) = draining(GET, &[("ZEROSCALE_DRAIN_STREAM_GRACE", "0s")]).await;
+    app.release();
+    assert_ok(&mut client).await;
+    drop(client);
+    assert_eq!(program.exit_code().await, 0);
+}
+
+#[tokio::test]
+async fn any_other_sidecar_exits_at_its_deadline() {
+    let (_app, program, _client) = draining(GET, &[("ZEROSCALE_DRAIN_DEADLINE", "200ms")]).await;
+    assert_eq!(program.exit_code().await, 0);
 }

@@ -4,6 +4,7 @@ use super::{Injection, Injector, Secrets, resources};
 use crate::resource::spec::{AppAddress, PortRef, Spec};
 use crate::resource::status::ScaledPort;
 use crate::resource::{self, Invalid, Settings};
+use crate::workload::{self, storage::Storage};
 use input::dialect::Dialect;
 use k8s_openapi::api::core::v1::ServiceSpec;
 use serde::de::DeserializeOwned;
@@ -93,9 +94,12 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     let fitted = || resources::fit(&injector.resources, (&template["spec"], 1), &[], &[]);
     let resources = &settings.sidecar_resources.clone().map_or_else(fitted, Ok)?;
     let secrets = Secrets::of_template(template);
-    let runs_once = spec.has_one_pod();
+    let has_claim = Storage::of(&workload["spec"]).shared_claim.is_some();
+    let runs_once = spec.has_one_pod()
+        || (has_claim && !workload::has_several_replicas(&workload["spec"]) && !spec.may_share_claim());
+    let is_awaited = runs_once || target.kind == "StatefulSet" || workload::recreates(&workload["spec"]);
     let injection =
-        Injection { service: name, settings: &settings, port: &port, targets, resources, secrets, runs_once };
+        Injection { service: name, settings: &settings, port: &port, targets, resources, secrets, is_awaited };
     let injected = injector.inject(template, &injection);
     objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
     Ok(())

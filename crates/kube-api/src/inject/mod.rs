@@ -2,6 +2,7 @@
 //!
 //! Pods are edited as JSON, so that fields newer than our API types survive.
 
+mod grace;
 pub mod manifests;
 pub mod ports;
 pub mod probes;
@@ -15,6 +16,7 @@ use crate::resource::spec::{AppAddress, PortRef};
 use crate::resource::status::ScaledPort;
 use crate::resource::{self, Settings};
 use crate::{names, vendors};
+use grace::Grace;
 use model::duration;
 use model::world::Protocol;
 use ports::Ports;
@@ -29,10 +31,6 @@ const DRAIN_PATH: &str = "/wait-for-drain";
 const TOKEN_VOLUME: &str = "zeroscale-token";
 const TOKEN_FOLDER: &str = "/var/run/secrets/zeroscale.dev";
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
-/// Kubernetes' default, which the API server fills in before a webhook sees the pod.
-const DEFAULT_GRACE_SECONDS: i64 = 30;
-/// Covers the sidecar's wait for proxies to drop the pod.
-const GRACE_SECONDS_MIN: i64 = 20;
 
 /// The installation's settings for sidecars. The defaults are the chart's.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -87,20 +85,7 @@ pub struct Injection<'a> {
     pub resources: &'a Value,
     pub secrets: Secrets,
     /// The next pod waits until this one is gone.
-    pub runs_once: bool,
-}
-
-impl Injection<'_> {
-    /// The seconds that take the place of Kubernetes' default grace period.
-    fn grace_seconds(&self) -> i64 {
-        let revision = &self.settings.revision;
-        // An app that ignores SIGTERM uses all of that time, and no later request to Kubernetes can shorten it.
-        let drain = match self.runs_once {
-            true => revision.request_timeout().unwrap_or(Duration::from_secs(GRACE_SECONDS_MIN.cast_unsigned())),
-            false => revision.drain_timeout(),
-        };
-        (drain + revision.stop_timeout).as_secs().cast_signed()
-    }
+    pub is_awaited: bool,
 }
 
 fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> Vec<(&'static str, String)> {
@@ -156,7 +141,7 @@ impl Injector {
         let targets = injection.targets.iter().filter_map(|port| port.to_string().parse().ok());
         let all = containers.iter().chain(pod["spec"]["initContainers"].as_array().into_iter().flatten());
         let ports = Ports::avoiding(all, &targets.chain([app_port]).collect::<Vec<_>>())?;
-        // The kubelet sends TERM once the hook returns, which is after the last request.
+        // The kubelet sends TERM once the hook returns, which is after the last request or at the deadline.
         let call = json!({"path": DRAIN_PATH, "port": ports.drain, "httpHeaders": injection.secrets.hook_headers()});
         let hook = json!({"lifecycle": {"preStop": {"httpGet": call}}});
         for container in containers.iter_mut().filter(|container| container["lifecycle"]["preStop"].is_null()) {
@@ -164,38 +149,29 @@ impl Injector {
         }
         let chosen = pod["metadata"]["annotations"].get(DEFAULT_CONTAINER);
         let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
+        let grace = Grace::new(pod, injection);
         // Containers start in order: the sidecar must be up when the app listens.
-        containers.insert(0, self.container(self.env(&spec, app_port, ports, injection), ports, injection));
+        containers.insert(0, self.container(self.env(&spec, app_port, ports, &grace, injection), ports, injection));
         // Any other user is left to the image or the pod, since OpenShift assigns each namespace a range.
         if pod["spec"]["securityContext"]["runAsUser"] == 0 {
             containers[0]["securityContext"]["runAsUser"] = USER.into();
         }
         let token = json!({"audience": names::AUDIENCE, "expirationSeconds": 86_400, "path": "token"});
         volumes.push(json!({"name": TOKEN_VOLUME, "projected": {"sources": [{"serviceAccountToken": token}]}}));
-        let extended = injection.grace_seconds();
-        let original = match spec.termination_grace_period_seconds {
-            Some(ours) if is_injected(pod) && ours == extended => DEFAULT_GRACE_SECONDS,
-            given => given.unwrap_or(DEFAULT_GRACE_SECONDS),
-        };
-        let grace = if original == DEFAULT_GRACE_SECONDS { extended } else { original };
         let changes = json!({
             "metadata": {"annotations": {
                 names::SIDECAR_ANNOTATION: summary(service, settings, port),
                 DEFAULT_CONTAINER: default_container,
             }},
-            "spec": {
-                "containers": containers,
-                "volumes": volumes,
-                "terminationGracePeriodSeconds": grace.max(GRACE_SECONDS_MIN),
-            },
+            "spec": {"containers": containers, "volumes": volumes},
         });
         let mut pod = pod.clone();
         json_patch::merge(&mut pod, &changes);
-        set_probe_grace(&mut pod["spec"], original);
+        grace.apply(&mut pod);
         Ok(pod)
     }
 
-    fn env(&self, spec: &PodSpec, app_port: i64, ports: Ports, injection: &Injection<'_>) -> Vec<Value> {
+    fn env(&self, spec: &PodSpec, app_port: i64, ports: Ports, grace: &Grace, injection: &Injection<'_>) -> Vec<Value> {
         let Injection { service, settings, port, .. } = *injection;
         // The final dot spares the resolver its search list.
         let address = |name, port| format!("{name}.{}.svc.{}.:{port}", self.namespace, self.cluster_domain);
@@ -236,6 +212,7 @@ impl Injector {
             values.insert("ZEROSCALE_APP_FALLBACK_ADDRS", "$(POD_IPS),127.0.0.1,::1".to_owned());
         }
         values.extend(service_env(service, settings, port));
+        values.extend(grace.variables());
         values.extend(injection.secrets.variables());
         values.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.clone())));
         let fields = [
@@ -274,25 +251,6 @@ impl Injector {
             },
             "volumeMounts": [{"name": TOKEN_VOLUME, "mountPath": TOKEN_FOLDER, "readOnly": true}],
         })
-    }
-}
-
-/// Gives the app's liveness and startup probes a grace period of their own. The kubelet would
-/// otherwise wait for the pod's, which we extend, before it restarts an app that hangs.
-fn set_probe_grace(spec: &mut Value, seconds: i64) {
-    for list in ["initContainers", "containers"] {
-        let containers = spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
-        for container in containers.filter(|container| container["name"] != names::SIDECAR) {
-            for kind in ["livenessProbe", "startupProbe"] {
-                let probe = container.get_mut(kind).filter(|probe| probe.is_object());
-                if let Some(grace) = probe.map(|probe| &mut probe["terminationGracePeriodSeconds"])
-                    && grace.is_null()
-                {
-                    // A pod's may be 0, but the API server rejects that in a probe.
-                    *grace = seconds.max(1).into();
-                }
-            }
-        }
     }
 }
 

@@ -20,6 +20,10 @@ use std::borrow::Cow;
 use std::fmt;
 use triggers::{Behavior, Fallback, Trigger};
 
+/// The entry of `spec.acknowledge` by which the owner says that several pods can share a claim.
+#[doc(hidden)]
+pub const SHARED_CLAIM: &str = "shared-claim";
+
 /// Names end up in API paths, so they must not contain a slash or be `..`.
 const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
@@ -143,6 +147,17 @@ impl Spec {
     /// Whether the owner has limited the workload to one pod, which also counts one that is stopping.
     pub fn has_one_pod(&self) -> bool {
         self.scaling.max_scale == 1 && !self.is_scaled_by_keda()
+    }
+
+    /// Whether the owner has allowed several pods on one claim, or leaves their number to KEDA.
+    #[doc(hidden)]
+    pub fn may_share_claim(&self) -> bool {
+        self.acknowledges_shared_claim() || self.is_scaled_by_keda()
+    }
+
+    #[doc(hidden)]
+    pub fn acknowledges_shared_claim(&self) -> bool {
+        self.acknowledge.iter().any(|name| name == SHARED_CLAIM)
     }
 
     pub fn is_scaled_by_keda(&self) -> bool {

@@ -71,7 +71,7 @@ pub struct Status {
     /// The pods that a needed StatefulSet runs with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<i64>,
-    /// Set if the workload had at most one replica when it was adopted.
+    /// Set if the workload had at most one replica when it was adopted, and still counts as one copy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub single_replica: bool,
     /// The volume claim for whose sake such a workload gets only one pod at a time.

@@ -20,6 +20,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ pub fn kinds() -> [ApiResource; 2] {
     [ApiResource::erase::<Deployment>(&()), ApiResource::erase::<StatefulSet>(&())]
 }
 
-/// It leaves out the replicas, whose every change would cause another pass.
+/// It leaves out the number of replicas, whose every change would cause another pass.
 #[derive(Debug, PartialEq)]
 pub struct WorkloadInfo {
     pub name: Name,
@@ -52,6 +53,9 @@ pub struct WorkloadInfo {
     pub controller: Option<String>,
     /// Its strategy lets a new pod run beside an old one.
     pub may_surge: bool,
+    /// Its strategy starts new pods only when all old ones are gone.
+    pub recreates: bool,
+    pub has_several_replicas: bool,
     /// The message of a Deployment's ReplicaFailure condition.
     pub replica_failure: Option<String>,
     /// How long a rollout may make no progress.
@@ -124,7 +128,9 @@ impl Entry for WorkloadInfo {
             replicas_applier: replicas_applier(&object, previous.and_then(|old| old.replicas_applier.as_ref())),
             last_applied_replicas: last_applied_replicas(&object),
             controller: controller.map(|owner| format!("{} {}", owner.kind, owner.name)),
-            may_surge: spec["strategy"]["type"] != "Recreate" && *surge != 0 && *surge != "0%",
+            may_surge: !recreates(spec) && *surge != 0 && *surge != "0%",
+            recreates: recreates(spec),
+            has_several_replicas: has_several_replicas(spec),
             pod_facts: PodFacts {
                 marks: Marks { labels: labels.clone(), annotations },
                 meshes: containers().filter_map(|it| vendors::mesh_of(it["name"].as_str()?)).collect(),
@@ -147,6 +153,14 @@ impl Entry for WorkloadInfo {
     fn keys(&self) -> Vec<Key> {
         self.labels.iter().map(|(key, value)| Key::label(&self.name.namespace, Some((key, value)))).collect()
     }
+}
+
+pub(crate) fn recreates(spec: &Value) -> bool {
+    spec["strategy"]["type"] == "Recreate"
+}
+
+pub(crate) fn has_several_replicas(spec: &Value) -> bool {
+    spec["replicas"].as_i64() > Some(1)
 }
 
 /// The number of a Service port's target, unless that has a name which no known template shows.

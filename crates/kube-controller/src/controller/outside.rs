@@ -38,6 +38,9 @@ fn new_change(latest: &Latest, current: i64) -> Option<OutsideChange> {
 /// How much longer the last change is left alone. `None` if it is not.
 pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration> {
     let change = latest.progress.outside_change?;
+    if is_withdrawn(inputs, change) {
+        return None;
+    }
     // Requests need the pods that a lowering has taken, and a pause must act at once, so those yield only briefly.
     let period = if change.is_raise && inputs.scaled.pause.is_none() {
         idle_time(&inputs.scaled.settings.revision).max(LEFT_MIN)
@@ -45,6 +48,12 @@ pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration
         change.is_repeated.then_some(LEFT_MIN)?
     };
     Some(period.saturating_sub(latest.age(Some(change.to.time)))).filter(|left| !left.is_zero())
+}
+
+/// Whether a later manifest has asked for less than a raise. The webhook has left that step to the load.
+fn is_withdrawn(inputs: &Inputs<'_>, change: OutsideChange) -> bool {
+    let Some(overruled) = inputs.workload.info.as_ref().and_then(|info| info.overruled) else { return false };
+    change.is_raise && overruled.time > change.to.time && overruled.replicas < change.to.replicas
 }
 
 /// The replicas to keep, if `wanted` would undo a change that is left alone.

@@ -46,11 +46,7 @@ fn wanted_after(
         Some(members) if is_ours_to_choose && (1..members).contains(&wanted) => (members, "members"),
         _ => (wanted, reason),
     };
-    // Further pods that others have started stay until the order falls, but we add none.
-    let (wanted, reason) = match one_copy::claim(inputs) {
-        Some(_) => (wanted.min(current.max(1)), reason),
-        None => (wanted, reason),
-    };
+    let wanted = one_copy::limit(inputs, wanted, current);
     if wanted < current && stateful::risks_claims(inputs) {
         return Some((current, "claims"));
     }

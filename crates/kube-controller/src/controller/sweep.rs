@@ -55,8 +55,8 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
             continue;
         }
         let is_gone = pod.terminating || pod.node_is_down || pod.is_silent();
-        // An activator in a crash loop has a failure, and is not waited for.
-        if is_gone || pod.exited.is_none() || pod.failure.is_some() {
+        // An activator in a crash loop is not waited for.
+        if is_gone || pod.exited.is_none() || pod.has_exited_again || pod.failure.is_some() {
             return None;
         }
         crashed.push(pod.uid.clone());

@@ -4,7 +4,7 @@ use super::sidecar::SidecarInfo;
 use crate::doze::Dozing;
 use crate::signals::usage::Resources;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Toleration};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ObjectMeta;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
@@ -16,6 +16,9 @@ use kube_api::{names, vendors};
 use policy::scaling::needs::NEEDS_MAX;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+
+/// A container that fails again within this time is in a crash loop, before the kubelet says so.
+const SHORT_RUN: SignedDuration = SignedDuration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodInfo {
@@ -57,6 +60,8 @@ pub struct PodInfo {
     pub(crate) has_failed: bool,
     /// When a container last ended.
     pub exited: Option<Timestamp>,
+    /// A container that was restarted before has ended, so the kubelet may back off.
+    pub has_exited_again: bool,
     /// The ScaledServices that its annotation names.
     pub needs: Box<[Box<str>]>,
     /// The annotation has more names than `needs` can hold.
@@ -130,6 +135,7 @@ impl Entry for PodInfo {
             finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
             has_failed: status.phase.as_deref() == Some("Failed"),
             exited: statuses().filter_map(|container| Some(last_exit(container)?.finished_at.as_ref()?.0)).max(),
+            has_exited_again: statuses().any(|container| repeated_exit(container).is_some()),
             has_too_many_needs: needed_names(&needs).nth(NEEDS_MAX).is_some(),
             needs: needed_names(&needs).take(NEEDS_MAX).map(Box::from).collect(),
             deletion_cost: annotation(DELETION_COST),
@@ -257,8 +263,31 @@ fn needed_names(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| !["", "-"].contains(word))
 }
 
-fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+pub(super) fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.state.iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref())
+}
+
+fn repeated_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    if container.restart_count > 0 { container.state.as_ref()?.terminated.as_ref() } else { None }
+}
+
+fn is_failed_start(exit: &ContainerStateTerminated) -> bool {
+    exit.exit_code != 0 && !has_run_long(exit) && !is_from_outside(exit)
+}
+
+fn has_run_long(exit: &ContainerStateTerminated) -> bool {
+    let Some((started, finished)) = exit.started_at.as_ref().zip(exit.finished_at.as_ref()) else { return false };
+    // A container whose command could not be run has the epoch as its start.
+    started.0 != Timestamp::UNIX_EPOCH && finished.0.duration_since(started.0) >= SHORT_RUN
+}
+
+/// Whether the container got SIGKILL, other than for its memory, or vanished as it does in a reboot.
+pub(super) fn is_from_outside(exit: &ContainerStateTerminated) -> bool {
+    match exit.reason.as_deref() {
+        Some("Unknown" | "ContainerStatusUnknown") => true,
+        Some("OOMKilled") => false,
+        _ => exit.exit_code == 128 + 9,
+    }
 }
 
 /// The cause reaches callers, so it leaves out the kubelet's message, which can
@@ -270,8 +299,7 @@ pub(super) fn failure(container: &ContainerStatus) -> Option<String> {
         Some(exit) => format!("CrashLoopBackOff (exit code {})", exit.exit_code),
         None => "CrashLoopBackOff".to_owned(),
     };
-    let crashed_again =
-        container.restart_count > 0 && state.terminated.as_ref().is_some_and(|exit| exit.exit_code != 0);
+    let crashed_again = repeated_exit(container).is_some_and(is_failed_start);
     let cause = match state.waiting.as_ref().and_then(|waiting| waiting.reason.as_deref()) {
         Some("ErrImagePull" | "ImagePullBackOff") => "ImagePullBackOff".to_owned(),
         Some("CrashLoopBackOff") => crash_loop(),

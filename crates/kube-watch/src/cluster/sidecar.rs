@@ -1,6 +1,6 @@
 //! What is kept of a pod's sidecar.
 
-use super::pod::failure;
+use super::pod::{failure, is_from_outside, last_exit};
 use k8s_openapi::api::core::v1::ContainerStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -53,7 +53,7 @@ impl SidecarInfo {
             |container: &ContainerStatus| Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0);
         let starting = || Starting {
             running_since: all.iter().map(since).collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max()),
-            app_crashes: apps().any(|app| app.restart_count > 0 && failure(app).is_some()),
+            app_crashes: apps().any(|app| app.restart_count > 0 && own_failure(app).is_some()),
             app_is_ready: apps().all(|app| app.ready),
             app_has_probe: spec.containers.iter().any(|container| container.readiness_probe.is_some()),
         };
@@ -66,7 +66,7 @@ impl SidecarInfo {
             port: port.and_then(|port| port.container_port.try_into().ok()).unwrap_or(names::SIDECAR_PORT),
             knows_readiness: app_probes(spec).is_some(),
             is_optional: annotation(names::INJECTED_ANNOTATION).is_some_and(|value| value == "true"),
-            failure: own.and_then(failure),
+            failure: own.and_then(own_failure),
             starting: own.is_none_or(|own| own.started != Some(true)).then(starting),
         })
     }
@@ -82,4 +82,15 @@ impl SidecarInfo {
         let app_crashes = self.starting.as_ref().is_some_and(|app| app.app_crashes);
         self.is_optional && (self.failure.is_some() || app_crashes && !is_proven)
     }
+}
+
+/// The container's failure, unless it only waits out the kubelet's back-off after a reboot or a shutdown of its node.
+fn own_failure(container: &ContainerStatus) -> Option<String> {
+    let waiting = container.state.as_ref()?.waiting.as_ref();
+    let is_backing_off = waiting.is_some_and(|waiting| waiting.reason.as_deref() == Some("CrashLoopBackOff"));
+    // The sidecar exits with 0 only after a signal.
+    let is_sidecar = container.name == names::SIDECAR;
+    let was_stopped =
+        last_exit(container).is_some_and(|exit| is_from_outside(exit) || is_sidecar && exit.exit_code == 0);
+    if is_backing_off && was_stopped { None } else { failure(container) }
 }

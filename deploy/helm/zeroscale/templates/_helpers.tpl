@@ -29,6 +29,11 @@
 {{ toYaml $all }}
 {{- end }}
 
+{{/* Takes a component's values. */}}
+{{- define "zeroscale.nodeSelector" -}}
+{{ mergeOverwrite (dict "kubernetes.io/os" "linux") (.nodeSelector | default dict) | toJson }}
+{{- end }}
+
 {{/* The rest take (list $ COMPONENT), and these two also maps of further labels. None can change a selector's. */}}
 {{- define "zeroscale.objectLabels" -}}
 {{- $root := first . -}}
@@ -76,7 +81,12 @@ metadata:
 {{- $spread = append $spread (dict "maxSkew" 1 "topologyKey" . "whenUnsatisfiable" "ScheduleAnyway") -}}
 {{- end -}}
 {{- /* The scheduler skips all spread constraints on nodes without a zone. */ -}}
-{{- $apart := dict "weight" 100 "podAffinityTerm" (merge (dict "topologyKey" "kubernetes.io/hostname") $own) -}}
+{{- $apart := list (dict "weight" 100 "podAffinityTerm" (merge (dict "topologyKey" "kubernetes.io/hostname") $own)) -}}
+{{- /* A leader that is lost with an activator cannot unlist it. The scheduler applies the term in both directions. */ -}}
+{{- if eq (last .) "autoscaler" -}}
+{{- $activators := dict "matchLabels" (include "zeroscale.labels" "activator" | fromYaml) -}}
+{{- $apart = append $apart (dict "weight" 30 "podAffinityTerm" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $activators)) -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: Deployment
 {{ include "zeroscale.metadata" . }}
@@ -93,7 +103,7 @@ spec:
         {{- include "zeroscale.strings" (list $annotations $values.podAnnotations) | nindent 8 }}
     spec:
       serviceAccountName: zeroscale-{{ last . }}
-      affinity: {{ $values.affinity | default (dict "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $apart))) | toJson }}
+      affinity: {{ $values.affinity | default (dict "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $apart)) | toJson }}
       topologySpreadConstraints:
         {{- range $values.topologySpreadConstraints | default $spread }}
         - {{ hasKey . "labelSelector" | ternary . (merge (deepCopy .) $own) | toJson }}
@@ -112,9 +122,7 @@ spec:
       {{- with $values.priorityClassName | default (dig "priorityClass" "create" true (first .).Values.AsMap | ternary "zeroscale" "") }}
       priorityClassName: {{ quote . }}
       {{- end }}
-      {{- with $values.nodeSelector }}
-      nodeSelector: {{ toJson . }}
-      {{- end }}
+      nodeSelector: {{ include "zeroscale.nodeSelector" $values }}
       tolerations:
         {{- range $values.tolerations }}
         - {{ toJson . }}

@@ -58,7 +58,7 @@ spec:
       {{- if dig "priorityClass" "create" true $.Values.AsMap }}
       priorityClassName: zeroscale
       {{- end }}
-      nodeSelector: {{ $values.nodeSelector | default dict | toJson }}
+      nodeSelector: {{ include "zeroscale.nodeSelector" $values }}
       tolerations: {{ $values.tolerations | default list | toJson }}
       {{- with $.Values.image.pullSecrets }}
       imagePullSecrets:

@@ -32,6 +32,7 @@ mod services {
     mod twin;
     mod twin_with_claim;
     mod twin_with_state;
+    mod twin_with_streams;
     mod wake_rules;
 }
 mod support;

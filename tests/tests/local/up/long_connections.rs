@@ -95,7 +95,7 @@ async fn sleep_says_what_it_waits_for_and_can_be_forced() {
 #[tokio::test]
 async fn a_restart_ends_an_event_source_once_the_running_requests_have_finished() {
     let file = File::with(yaml(&[&app("web", "", "max-scale=1")]));
-    let instance = file.up("").await;
+    let instance = file.up("--stop-timeout 1s").await;
     let old = pid(&instance, "web").await;
     let mut events = begin(&instance, "/stream/100000", "accept: text/event-stream\r\n").await;
     let running = tokio::spawn(post(instance.address, "web", "/wait"));
@@ -109,6 +109,29 @@ async fn a_restart_ends_an_event_source_once_the_running_requests_have_finished(
         assert!(running.await.unwrap().text.ends_with(&format!("{old} ")) && held.await.unwrap().is_good());
     });
     rest(events).await;
+}
+
+#[tokio::test]
+async fn a_restart_lets_an_event_stream_deliver_its_result_within_the_stop_timeout() {
+    let file = File::with(yaml(&[&app("web", "", "")]));
+    let instance = file.up("--stop-timeout 1h").await;
+    let mut events = begin(&instance, "/stream/0", "accept: text/event-stream\r\n").await;
+    let tab = websocket(&instance).await;
+    tokio::join!(output(&instance, "restart web"), async {
+        assert_eq!(rest(tab).await, GOING_AWAY);
+        // The sidecar gets the time to cut the stream, which it must not use.
+        tokio::time::sleep(Duration::from_millis(1500)).await;
+        create(&instance, "go");
+        assert!(read_until(&mut events, "0\r\n\r\n").await.contains('!'));
+    });
+}
+
+#[tokio::test]
+async fn another_service_does_not_wait_for_the_grace_of_an_event_stream() {
+    let file = File::with(yaml(&[&app("web", "", ""), &app("other", "", "")]));
+    let instance = file.up("--max-pods 1 --stop-timeout 1h --wait-limit 1h").await;
+    let events = begin(&instance, "/stream/0", "accept: text/event-stream\r\n").await;
+    tokio::join!(output(&instance, "sleep web"), pid(&instance, "other"), rest(events));
 }
 
 #[tokio::test]

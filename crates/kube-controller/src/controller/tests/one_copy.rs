@@ -13,11 +13,10 @@ fn adopted(deployment: Value, spec: Value) -> Simulation {
     simulation
 }
 
-/// Like [`adopted`], but with `pods` running, and with the status of a release that knew nothing of claims.
-fn adopted_earlier(spec: Value, pods: u32) -> Simulation {
+/// Adopted without a claim, which a release adds while `pods` are running.
+fn with_later_claim(spec: Value, pods: u32) -> Simulation {
     let mut simulation = adopted(deployment(0), spec);
     under_load(&mut simulation, pods);
-    simulation.patch("web", &json!({"status": {"singleReplica": null}}));
     simulation.update_deployment(with_claim(simulation.deployment.clone()));
     simulation.settle();
     simulation
@@ -68,7 +67,7 @@ async fn the_rule_follows_the_template_and_spares_a_workload_that_had_several_re
     assert_eq!(under_load(&mut several, 4), 4);
     assert!(several.condition("Compatible").contains("NoWarnings"));
 
-    let mut later = adopted(deployment(0), json!({"scaling": {"maxScale": 5}}));
+    let mut later = adopted(deployment(0), json!({}));
     later.update_deployment(with_claim(later.deployment.clone()));
     assert_eq!(under_load(&mut later, 4), 1);
     later.update_deployment(deployment(1));
@@ -95,18 +94,43 @@ async fn a_spec_that_needs_several_pods_is_refused() {
 }
 
 #[tokio::test]
-async fn a_service_of_an_earlier_release_keeps_the_pods_that_it_has_or_asks_for() {
-    assert_eq!(under_load(&mut adopted_earlier(json!({}), 1), 4), 1);
+async fn a_service_that_gets_a_claim_keeps_the_pods_that_it_has_or_asks_for() {
+    assert_eq!(under_load(&mut with_later_claim(json!({}), 1), 4), 1);
     for scaling in
         [json!({"minScale": 2}), json!({"activationScale": 2}), json!({"maxScale": 5}), json!({"maxScale": 0})]
     {
-        let mut simulation = adopted_earlier(json!({"scaling": scaling}), 1);
+        let mut simulation = with_later_claim(json!({"scaling": scaling}), 1);
         assert_eq!(under_load(&mut simulation, 4), 4, "{scaling}");
         assert!(simulation.condition("Compatible").contains("can get several"), "{scaling}");
         assert!(simulation.condition("Ready").contains("Managed"), "{scaling}");
     }
-    let mut busy = adopted_earlier(json!({}), 3);
+    let mut busy = with_later_claim(json!({}), 3);
     assert_eq!([3, 4, 1, 4].map(|pods| under_load(&mut busy, pods)), [3, 4, 1, 1]);
+}
+
+#[tokio::test]
+async fn a_release_that_adds_a_claim_and_replicas_is_not_cut() {
+    let mut simulation = adopted(deployment(0), json!({}));
+    simulation.wake(3);
+    simulation.update_deployment(with_claim(deployment(3)));
+    assert_eq!([3, 4].map(|pods| under_load(&mut simulation, pods)), [3, 4]);
+}
+
+#[tokio::test]
+async fn withdrawing_the_acknowledgement_takes_no_pod_away() {
+    let spec = json!({"acknowledge": ["shared-claim"], "scaling": {"minScale": 3}});
+    let mut simulation = adopted(with_claim(deployment(0)), spec);
+    under_load(&mut simulation, 3);
+    simulation.patch("web", &json!({"spec": {"acknowledge": null}}));
+    assert_eq!(under_load(&mut simulation, 4), 4);
+    assert!(simulation.condition("Compatible").contains("can get several"));
+}
+
+#[test]
+fn a_refusal_keeps_the_replicas_that_the_owner_has_set() {
+    let raised = Model::single().scaled_by_hand(3);
+    assert_eq!(raised.clone().run(70).replicas, 1);
+    assert_eq!(raised.spec(json!({"scaling": {"minScale": 3}})).run(70).replicas, 3);
 }
 
 #[tokio::test]
@@ -138,12 +162,15 @@ async fn a_wake_up_waits_for_the_stopping_pod_only_with_a_maximum_of_one() {
 
 #[tokio::test]
 async fn a_pod_that_the_next_must_wait_for_has_a_short_grace_period() {
+    let mut recreated = deployment(0);
+    recreated["spec"]["strategy"] = json!({"type": "Recreate"});
     for (workload, spec, seconds) in [
+        (recreated, json!({}), 50),
         (with_claim(deployment(0)), json!({}), 50),
-        (with_claim(deployment(0)), json!({"timeouts": {"total": "60s"}}), 90),
-        (with_claim(deployment(0)), json!({"acknowledge": ["shared-claim"]}), 330),
+        (with_claim(deployment(0)), json!({"timeouts": {"total": "60s"}}), 110),
+        (with_claim(deployment(0)), json!({"acknowledge": ["shared-claim"]}), 335),
         (deployment(0), json!({"scaling": {"maxScale": 1}}), 50),
-        (deployment(0), json!({}), 330),
+        (deployment(0), json!({}), 335),
     ] {
         let woken = adopted(workload.clone(), spec.clone());
         let mut applied_together = Simulation::new(workload, service());

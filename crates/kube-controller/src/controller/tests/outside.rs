@@ -41,6 +41,9 @@ fn a_raise_stays_for_the_idle_time_and_load_can_add_to_it() {
         ("with a retention", raised(json!({"window": "10s", "retention": "25s"})), "35: replicas 0"),
         ("with a short window", raised(json!({"window": "6s"})), "20: replicas 0"),
         ("under load", raised(json!({})).run(1).order(3, Activator), "0: replicas 3"),
+        ("withdrawn", raised(json!({})).run(1).overruled(1), "0: replicas 0"),
+        ("withdrawn under load", raised(json!({})).run(1).order(2, Activator).overruled(1), ""),
+        ("after a lowering", asleep.clone().overruled(1).run(1).scaled_by_hand(2), "60: replicas 0"),
         ("before a pause", raised(json!({})).run(1).spec(json!({"pausedReplicas": 0})), "0: replicas 0"),
     ] {
         assert_eq!(model.timeline(), expected, "{case}");

@@ -109,6 +109,31 @@ fn a_template_that_changes_at_zero_is_tried_with_one_pod() {
 }
 
 #[test]
+fn a_sidecar_that_ends_again_is_left_out_only_for_its_own_crash_loop() {
+    // The last two columns say whether the pod is replaced before, and after, the kubelet reports its back-off.
+    for (code, reason, seconds, at_exit, at_back_off) in [
+        (1, "Error", 1, true, true),
+        (137, "OOMKilled", 1, true, true),
+        (1, "Error", 30, false, true),
+        (137, "Error", 5, false, false),
+        (255, "Unknown", 30, false, false),
+        (0, "Completed", 30, false, false),
+    ] {
+        let exit = json!({"terminated": {
+            "exitCode": code, "reason": reason,
+            "startedAt": "1970-01-01T00:01:00Z", "finishedAt": format!("1970-01-01T00:01:{seconds:02}Z"),
+        }});
+        let exited = json!({"restartCount": 1, "state": exit});
+        let mut backing_off = waiting("CrashLoopBackOff");
+        backing_off["lastState"] = exit;
+        for (sidecar, is_replaced) in [(exited, at_exit), (backing_off, at_back_off)] {
+            let timeline = Model::at(1, Activator).pods(&[unready(sidecar.clone(), running())]).timeline();
+            assert_eq!(timeline.contains("-pod"), is_replaced, "{sidecar}");
+        }
+    }
+}
+
+#[test]
 fn pods_that_may_fail_because_of_their_sidecar_are_replaced_without_one() {
     let with_probe = |mut pod: Value| {
         pod["spec"] = json!({"containers": [{"name": "queue-proxy"}, {"name": "app", "readinessProbe": {}}]});

@@ -201,8 +201,8 @@ impl Webhook {
         let service = &scaled.name.name;
         let settings = &scaled.settings;
         let workload = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
-        let runs_once = one_copy::will_run_once(scaled, workload.as_deref());
-        let injection = Injection { service, settings, port, targets, resources, secrets, runs_once };
+        let is_awaited = one_copy::is_awaited(scaled, workload.as_deref());
+        let injection = Injection { service, settings, port, targets, resources, secrets, is_awaited };
         let mut injected = self.injector.inject(pod, &injection)?;
         if let Some(changes) = &context.setup.options.security_context {
             json_patch::merge(&mut injected["spec"]["containers"][0]["securityContext"], changes);

@@ -75,6 +75,7 @@ fn platform_teams_values_reach_the_objects() {
             "podAnnotations": {"prometheus.io/scrape": false},
             "terminationGracePeriodSeconds": 1200,
             "affinity": {"nodeAffinity": {}},
+            "nodeSelector": {"pool": "edge"},
             "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"}],
         },
     });
@@ -101,6 +102,7 @@ fn platform_teams_values_reach_the_objects() {
         ("/metadata/annotations/prometheus.io~1scrape", json!("false")),
         ("/spec/terminationGracePeriodSeconds", json!(1200)),
         ("/spec/priorityClassName", json!("zeroscale")),
+        ("/spec/nodeSelector", json!({"kubernetes.io/os": "linux", "pool": "edge"})),
         ("/spec/affinity", json!({"nodeAffinity": {}})),
         (
             "/spec/topologySpreadConstraints/0/labelSelector/matchLabels/app.kubernetes.io~1component",
@@ -109,6 +111,8 @@ fn platform_teams_values_reach_the_objects() {
     ] {
         assert_eq!(activator.pointer(path), Some(&expected), "{path}");
     }
+    let avoided = template("autoscaler")["spec"]["affinity"]["podAntiAffinity"].to_string();
+    assert_contains(&avoided, r#""app.kubernetes.io/component":"activator""#);
     assert!(autoscaler.contains(&format!("@{digest}")) && autoscaler.contains("runAsUser"), "{autoscaler}");
     assert_contains(&autoscaler, r#""ZEROSCALE_LEADER_LEASE_DURATION","value":"61s""#);
 

@@ -24,7 +24,7 @@ fn deletion_at_zero_restores_the_service_and_the_replicas() {
 #[test]
 fn a_deleted_pod_finishes_a_request_that_outlasts_its_quiet_time() {
     let ns = Namespace::new("long");
-    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1, "maxScale": 1}})));
+    ns.deploy(&App::new("web").scaled(json!({"scaling": {"minScale": 1}})));
     let pod = ns.until_pods("web", 1).remove(0);
     std::thread::scope(|scope| {
         let caller = scope.spawn(|| ns.curl("web/25000"));

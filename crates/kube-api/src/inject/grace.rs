@@ -1,0 +1,101 @@
+//! Derives the deadline of a pod's drain together with its grace period.
+//!
+//! The kubelet counts the drain hook against the grace period. So that period grows by the longest drain, and the app
+//! keeps the time after SIGTERM that it has without a sidecar.
+
+use super::{Injection, is_injected};
+use crate::names;
+use model::duration;
+use serde_json::Value;
+use std::time::Duration;
+
+/// Kubernetes' default, which the API server fills in before a webhook sees the pod.
+const DEFAULT_SECONDS: u64 = 30;
+/// The shortest drain. For this long the sidecar may still accept requests, while proxies drop the pod.
+const SHORT_DRAIN: Duration = Duration::from_secs(15);
+/// The deadline counts from the sidecar's SIGTERM, which on a busy node comes seconds after the hook's call.
+const MARGIN: Duration = Duration::from_secs(5);
+
+/// The times of a pod that stops.
+pub(super) struct Grace {
+    /// The grace period without a sidecar.
+    original_seconds: u64,
+    extended_seconds: u64,
+    /// When the sidecar lets the app have its SIGTERM, whatever is open.
+    deadline: Duration,
+    /// When it does so if only tunnels and event streams are open.
+    for_streams: Option<Duration>,
+}
+
+impl Grace {
+    pub(super) fn new(pod: &Value, injection: &Injection<'_>) -> Grace {
+        let revision = &injection.settings.revision;
+        let original_seconds = original_seconds(pod, injection);
+        let chosen = (original_seconds != DEFAULT_SECONDS).then_some(Duration::from_secs(original_seconds));
+        let for_requests = match revision.request_timeout() {
+            Some(timeout) => SHORT_DRAIN + timeout,
+            None if injection.is_awaited => SHORT_DRAIN,
+            None => revision.drain_timeout(),
+        };
+        // An app that ignores SIGTERM stays for the whole grace period, so the owner's choice bounds the drain too.
+        let deadline = for_requests.min(chosen.unwrap_or(Duration::MAX)).max(SHORT_DRAIN);
+        let extended = (deadline + MARGIN).saturating_add(chosen.unwrap_or(revision.stop_timeout));
+        Grace {
+            original_seconds,
+            extended_seconds: extended.as_secs().min(i64::MAX.cast_unsigned()),
+            deadline,
+            for_streams: (injection.is_awaited && deadline > SHORT_DRAIN).then_some(SHORT_DRAIN),
+        }
+    }
+
+    /// Returns the sidecar's variables.
+    pub(super) fn variables(&self) -> Vec<(&'static str, String)> {
+        let mut variables = vec![("ZEROSCALE_DRAIN_DEADLINE", duration::text(self.deadline))];
+        variables.extend(self.for_streams.map(|grace| ("ZEROSCALE_DRAIN_STREAM_GRACE", duration::text(grace))));
+        variables
+    }
+
+    /// Extends the pod's grace period, and notes the original one for a later injection.
+    pub(super) fn apply(&self, pod: &mut Value) {
+        let note = format!("{},{}", self.original_seconds, self.extended_seconds);
+        pod["metadata"]["annotations"][names::GRACE_ANNOTATION] = note.into();
+        pod["spec"]["terminationGracePeriodSeconds"] = self.extended_seconds.into();
+        set_probe_grace(&mut pod["spec"], self.original_seconds);
+    }
+}
+
+/// Returns the owner's grace period, also for a pod whose period an earlier injection has extended.
+fn original_seconds(pod: &Value, injection: &Injection<'_>) -> u64 {
+    let given = pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(DEFAULT_SECONDS);
+    if !is_injected(pod) {
+        return given;
+    }
+    if let Some(note) = pod["metadata"]["annotations"][names::GRACE_ANNOTATION].as_str() {
+        let original = note.strip_suffix(&format!(",{given}"));
+        return original.and_then(|seconds| seconds.parse().ok()).unwrap_or(given);
+    }
+    // Releases without the note extended only the default, by one of these.
+    let revision = &injection.settings.revision;
+    let drains = [revision.drain_timeout(), SHORT_DRAIN + MARGIN];
+    let is_extended = drains.into_iter().any(|drain| (drain + revision.stop_timeout).as_secs() == given);
+    if is_extended { DEFAULT_SECONDS } else { given }
+}
+
+/// Gives the app's liveness and startup probes a grace period of their own. The kubelet would
+/// otherwise wait for the pod's, which we extend, before it restarts an app that hangs.
+fn set_probe_grace(spec: &mut Value, seconds: u64) {
+    for list in ["initContainers", "containers"] {
+        let containers = spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+        for container in containers.filter(|container| container["name"] != names::SIDECAR) {
+            for kind in ["livenessProbe", "startupProbe"] {
+                let probe = container.get_mut(kind).filter(|probe| probe.is_object());
+                if let Some(grace) = probe.map(|probe| &mut probe["terminationGracePeriodSeconds"])
+                    && grace.is_null()
+                {
+                    // A pod's may be 0, but the API server rejects that in a probe.
+                    *grace = seconds.max(1).into();
+                }
+            }
+        }
+    }
+}
