@@ -5,6 +5,8 @@
 //! After editing one, run `UPDATE_GENERATED=1 cargo test --test generated`. Never change or reuse a
 //! field number.
 
+#[doc(hidden)]
+pub mod balance;
 pub mod borrowed;
 pub mod externalscaler;
 pub mod health;

@@ -28,6 +28,7 @@ fn messages_are_current() {
     check(messages(), READINESS, "src/generated/readiness.rs");
     check(messages().extern_path(".metrics", "crate::stats"), STATS, "src/generated/report.rs");
     check(messages(), "zeroscale/v1/responses.proto", "src/generated/responses.rs");
+    check(messages(), "zeroscale/v1/balance.proto", "src/generated/balance.rs");
     check(messages(), "metrics/stat.proto", "src/generated/stats.rs");
     check(messages(), "grpc/health/v1/health.proto", "src/generated/health.rs");
     check(messages(), EXTERNAL_SCALER, "src/generated/externalscaler.rs");

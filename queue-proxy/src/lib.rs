@@ -26,6 +26,7 @@ mod push;
 pub mod readiness;
 mod report;
 mod responses;
+mod retire;
 mod sidecar;
 
 use crate::proxy::ProxyService;
@@ -168,12 +169,11 @@ pub async fn run_with(
 }
 
 /// Starts to push stats, if the configuration names a receiver.
-fn spawn_push(sidecar: &Sidecar, latest_report: &Latest) -> Option<JoinHandle<()>> {
+fn spawn_push(sidecar: &Arc<Sidecar>, latest_report: &Latest) -> Option<JoinHandle<()>> {
     let push = Push {
         receiver: sidecar.config.stats_push.clone()?,
-        revision: sidecar.config.revision.clone(),
-        token_file: sidecar.options.token_file.clone(),
         reports: latest_report.subscribe(),
+        sidecar: sidecar.clone(),
     };
     Some(critical::spawn("stats push", push.run()))
 }

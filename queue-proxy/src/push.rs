@@ -5,14 +5,14 @@
 
 use crate::readiness::{Target, connect};
 use crate::report::WireReport;
+use crate::sidecar::Sidecar;
 use http_proxy::protocol::grpc::{Call, Link};
 use model::duration;
-use model::revision::RevisionId;
 use proto::push::PUSH;
 use proto::stats::{WireStatMessage, WireStatMessages};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ pub(crate) const USER_AGENT: &str = concat!("zeroscale-queue-proxy/", env!("CARG
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of one call. After this long, the report in flight is stale.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The size limit of the receiver's response. A valid response is empty.
+/// The size limit of the receiver's response.
 const RESPONSE_BYTES_MAX: usize = 1024;
 /// The first retry delay, which doubles with each failure.
 const BACKOFF_FIRST: Duration = Duration::from_millis(500);
@@ -49,8 +49,7 @@ pub(crate) async fn resolve(name: &Target) -> std::io::Result<BTreeSet<SocketAdd
 #[derive(Clone)]
 pub(crate) struct Push {
     pub(crate) receiver: Target,
-    pub(crate) revision: RevisionId,
-    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) sidecar: Arc<Sidecar>,
     /// The sidecar's newest report.
     pub(crate) reports: watch::Receiver<WireReport>,
 }
@@ -65,7 +64,7 @@ struct Disconnect {
 impl Push {
     /// Pushes each report, for ever. An injected sidecar, which is one with a token, pushes to every replica.
     pub(crate) async fn run(self) {
-        let is_injected = self.token_file.is_some();
+        let is_injected = self.sidecar.options.is_injected();
         if is_injected { self.push_to_all_replicas().await } else { self.push_with_retries().await }
     }
 
@@ -158,7 +157,7 @@ impl Push {
     /// Sends the newest report, and waits until the receiver has accepted it.
     async fn push_report(&mut self, link: &mut Link<TcpStream>, authority: &str) -> Result<(), String> {
         let message = self.encode_report();
-        let headers = runtime::config::token::headers(self.token_file.as_deref())?;
+        let headers = runtime::config::token::headers(self.sidecar.options.token_file.as_deref())?;
         let call = Call {
             authority,
             path: PUSH,
@@ -169,7 +168,10 @@ impl Push {
             answer_max: RESPONSE_BYTES_MAX,
         };
         match timeout(CALL_TIMEOUT, link.call(&call)).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(reply)) => {
+                self.sidecar.retirement.note_balance(proto::decode(&reply, RESPONSE_BYTES_MAX).unwrap_or_default());
+                Ok(())
+            }
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("no response within {}", duration::text(CALL_TIMEOUT))),
         }
@@ -179,8 +181,8 @@ impl Push {
     fn encode_report(&mut self) -> Vec<u8> {
         let WireReport { stat, responses } = self.reports.borrow_and_update().clone();
         let message = WireStatMessage {
-            namespace: self.revision.namespace.as_bytes().to_vec(),
-            name: self.revision.name.as_bytes().to_vec(),
+            namespace: self.sidecar.config.revision.namespace.as_bytes().to_vec(),
+            name: self.sidecar.config.revision.name.as_bytes().to_vec(),
             stat: Some(stat),
         };
         proto::responses::encode_with(&WireStatMessages { messages: vec![message] }, responses)

@@ -7,11 +7,13 @@ use crate::options::Options;
 use crate::proxy::{AppVersion, ProxySettings};
 use crate::readiness::Prober;
 use crate::responses::ResponseCounter;
+use crate::retire::Retirement;
 use http_proxy::admission::drain::Drain;
 use http_proxy::admission::limiter::Limiter;
 use http_proxy::client::AppProtocol;
 use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::server::abandoned::Abandoned;
+use http_proxy::server::downstream::Downstream;
 use http_proxy::server::graceful_close::Leave;
 use http_proxy::server::worker::Worker;
 use model::compat::Compat;
@@ -45,6 +47,7 @@ pub(crate) struct Sidecar {
     pub(crate) abandoned: Abandoned,
     /// The drain's phase and quiet period. It also keeps the busy lease's expiry, because a lease holds a drain back.
     pub(crate) drain: Drain,
+    pub(crate) retirement: Retirement,
     pub(crate) app: AppAddress,
     prober: Prober,
     pub(crate) app_version: AppVersion,
@@ -82,6 +85,7 @@ impl Sidecar {
             limiter,
             abandoned: Abandoned::default(),
             drain,
+            retirement: Retirement::default(),
             prober,
             app_version: AppVersion::default(),
             observer,
@@ -136,10 +140,17 @@ impl Sidecar {
     /// Returns the load since the previous report, and starts the next period.
     pub(crate) fn take_load(&self) -> Report {
         let mut timeline = self.timeline.lock();
+        let now = clock::now();
+        let overfull_share = timeline.overfull_share(now);
         let mut report = match self.config.compat {
-            Compat::Better => timeline.report_measured(clock::now()),
-            Compat::Strict => timeline.report(clock::now()),
+            Compat::Better => timeline.report_measured(now),
+            Compat::Strict => timeline.report(now),
         };
+        if self.config.compat == Compat::Better
+            && let Some(capacity) = self.retirement.end_second(report.average_concurrency, overfull_share, now)
+        {
+            timeline.set_capacity(capacity);
+        }
         if self.options.activity.as_ref().is_some_and(|activity| activity.is_busy()) {
             // The autoscaler subtracts the proxied load, which activators report too, so the busy load comes on top.
             report.average_concurrency = report.average_concurrency.max(report.average_proxied_concurrency + BUSY_LOAD);
@@ -183,6 +194,15 @@ impl InFlightGuard {
         if self.kind == Kind::Proxied {
             self.kind = Kind::Direct;
             self.sidecar.timeline.lock().take_over(clock::now());
+        }
+    }
+
+    /// Offers the connection of a direct request for retirement.
+    #[cold]
+    pub(crate) fn consider_retiring(&self, downstream: &Downstream) {
+        if self.kind == Kind::Direct {
+            let in_flight = self.sidecar.timeline.lock().in_progress();
+            self.sidecar.retirement.consider(downstream, in_flight);
         }
     }
 

@@ -9,16 +9,22 @@ use http_proxy::body::meter::{Ended, Meter};
 use http_proxy::message::headers::REASON;
 use http_proxy::message::reason_code::ReasonCode;
 use model::moment::Moment;
+use policy::admission::server_errors::is_server_error;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Counts an app's response, which arrived at the time `at`. A server error may eject the pod.
 #[inline]
-pub(super) fn record_response(ctx: &RequestContext, permit: &Permit, status: u16, is_server_error: bool, at: Moment) {
-    if !is_server_error {
+pub(super) fn record_response(ctx: &RequestContext, permit: &Permit, status: u16, grpc_status: Option<u8>, at: Moment) {
+    let is_server_error = is_server_error(status, grpc_status);
+    if status < 400 && grpc_status.is_none_or(|code| code == 0) {
         permit.note_success();
     } else if ctx.session.activator.shared.behavior.retry {
-        ejection::record_server_error(&ctx.revision, permit, &ctx.session.downstream.worker);
+        if is_server_error {
+            ejection::record_server_error(&ctx.revision, permit, &ctx.session.downstream.worker);
+        } else {
+            permit.note_refusal();
+        }
     }
     if !ctx.revision.is_plain() {
         ctx.revision.note_response(status, is_server_error, ctx.session.arrived_at, at);

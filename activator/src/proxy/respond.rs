@@ -20,7 +20,6 @@ use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
 use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
 use http_proxy::server::{refusal, tunnel};
-use policy::admission::server_errors::is_server_error;
 use runtime::clock;
 use std::sync::atomic::Ordering;
 
@@ -109,7 +108,7 @@ fn record_outcome(ctx: &mut RequestContext, permit: &Permit, status: StatusCode,
     }
     let grpc_status = if ctx.session.is_grpc { grpc_status::code(fields) } else { None };
     let status = status.as_u16();
-    outcome::record_response(ctx, permit, status, is_server_error(status, grpc_status), clock::now());
+    outcome::record_response(ctx, permit, status, grpc_status, clock::now());
 }
 
 fn tunnel_options(ctx: &RequestContext, response_headers: &HeaderMap, stream: Option<OpenStream>) -> TunnelOptions {
@@ -151,7 +150,7 @@ pub(super) fn relay(
     ctx.mark_responded();
     // gRPC never takes the fast path.
     let grpc_status = None;
-    outcome::record_response(ctx, &permit, status, is_server_error(status, grpc_status), received_at);
+    outcome::record_response(ctx, &permit, status, grpc_status, received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
     let session = &mut ctx.session;
     if let Some(guarded) = &session.guarded {

@@ -3,13 +3,17 @@
 //! A burst is reported before the next tick, so that a burst from zero starts all the pods that it needs at once.
 //! Only one task reports at a time, and only if the load exceeds the load of the previous report.
 
+use model::moment::Moment;
 use model::revision::Metric;
 use model::service::ServiceSpec;
 use parking_lot::Mutex;
-use policy::scaling::scale::burst_threshold;
+use policy::scaling::scale::{BURST_DURATION_MIN, burst_threshold};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Debug, Default)]
 pub(crate) struct Burst {
+    /// Whether the last arrival exceeded the capacity. It is outside the lock, which other arrivals do not take.
+    is_above: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -19,16 +23,26 @@ struct State {
     reported_in_flight: u32,
     /// Whether a task is reporting the burst.
     is_reporting: bool,
+    /// When `is_above` last became true.
+    above_since: Option<Moment>,
 }
 
 impl Burst {
     /// Claims the report of a burst, and returns whether the caller must send that report now. If so, the caller must
     /// call [`Burst::finish`] afterwards.
-    pub(crate) fn begins(&self, in_flight: u32, capacity: Capacity) -> bool {
+    pub(crate) fn begins(&self, in_flight: u32, capacity: Capacity, now: Moment) -> bool {
         if f64::from(in_flight) <= capacity.concurrency {
+            self.is_above.store(false, Ordering::Relaxed);
             return false;
         }
         let mut state = self.state.lock();
+        if !self.is_above.swap(true, Ordering::Relaxed) {
+            state.above_since = Some(now);
+        }
+        let is_brief = state.above_since.is_some_and(|since| now.since(since) < BURST_DURATION_MIN);
+        if is_brief && capacity.has_ready_pod {
+            return false;
+        }
         if state.is_reporting || in_flight <= state.reported_in_flight {
             return false;
         }
@@ -58,6 +72,7 @@ impl Burst {
 pub(crate) struct Capacity {
     /// The number of concurrent requests. It is infinite if a burst would start no more pods.
     concurrency: f64,
+    has_ready_pod: bool,
 }
 
 impl Capacity {
@@ -66,10 +81,11 @@ impl Capacity {
         let max_pods = u32::try_from(spec.bounds.max_scale).unwrap_or(0);
         // A maximum of 0 is unlimited.
         let can_grow = max_pods == 0 || pods < max_pods;
+        let has_ready_pod = ready > 0;
         if spec.scale.metric != Metric::Concurrency || !can_grow {
-            return Capacity { concurrency: f64::INFINITY };
+            return Capacity { concurrency: f64::INFINITY, has_ready_pod };
         }
-        Capacity { concurrency: burst_threshold(&spec.scale, pods, ready) }
+        Capacity { concurrency: burst_threshold(&spec.scale, pods, ready), has_ready_pod }
     }
 }
 
@@ -77,6 +93,10 @@ impl Capacity {
 mod tests {
     use super::*;
     use model::revision::ScaleSpec;
+
+    fn at(millis: i64) -> Moment {
+        Moment::from_unix_millis(millis)
+    }
 
     fn spec(target: f64, max_scale: i32) -> ServiceSpec {
         let mut spec = ServiceSpec { container_concurrency: 1, ..ServiceSpec::named("svc") };
@@ -88,8 +108,9 @@ mod tests {
     #[test]
     fn a_burst_is_reported_when_it_exceeds_capacity_and_pods_can_be_added() {
         let one_each = spec(0.7, 3);
-        let begins_by =
-            |in_flight, pods, spec: &ServiceSpec| Burst::default().begins(in_flight, Capacity::new(pods, 0, spec));
+        let begins_by = |in_flight, pods, spec: &ServiceSpec| {
+            Burst::default().begins(in_flight, Capacity::new(pods, 0, spec), at(0))
+        };
         let begins = |in_flight, pods| begins_by(in_flight, pods, &one_each);
         assert!(!begins(1, 0) && begins(2, 1) && begins(9, 2) && !begins(2, 2));
         assert!(!begins(9, 3), "no more may be made");
@@ -99,21 +120,26 @@ mod tests {
     }
 
     #[test]
-    fn a_peak_at_ready_pods_is_a_burst_only_above_the_panic_threshold() {
-        let begins = |in_flight, ready| Burst::default().begins(in_flight, Capacity::new(4, ready, &spec(7.0, 0)));
-        assert!(begins(29, 0) && !begins(56, 4) && begins(57, 4));
+    fn a_peak_at_ready_pods_is_a_burst_only_after_half_a_second_above_the_panic_threshold() {
+        assert!(Burst::default().begins(29, Capacity::new(4, 0, &spec(7.0, 0)), at(0)));
+        let burst = Burst::default();
+        let capacity = Capacity::new(4, 4, &spec(7.0, 0));
+        for (millis, in_flight) in [(0, 57), (499, 90), (600, 56), (1200, 56), (1300, 57), (1799, 57)] {
+            assert!(!burst.begins(in_flight, capacity, at(millis)), "{millis}");
+        }
+        assert!(burst.begins(57, capacity, at(1800)));
     }
 
     #[test]
     fn a_burst_is_reported_once_per_new_peak() {
         let burst = Burst::default();
         let capacity = Capacity::new(1, 0, &spec(1.0, 0));
-        assert!(burst.begins(5, capacity) && !burst.begins(6, capacity), "one task at a time");
+        assert!(burst.begins(5, capacity, at(0)) && !burst.begins(6, capacity, at(0)), "one task at a time");
         burst.note_early_report(6);
         burst.finish();
-        assert!(!burst.begins(6, capacity) && burst.begins(7, capacity));
+        assert!(!burst.begins(6, capacity, at(0)) && burst.begins(7, capacity, at(0)));
         burst.finish();
         burst.note_tick(2);
-        assert!(burst.begins(5, capacity), "it was lower in between");
+        assert!(burst.begins(5, capacity, at(0)), "it was lower in between");
     }
 }

@@ -43,10 +43,11 @@ impl Revision {
     /// Counts a request until the returned guard is dropped.
     pub(crate) fn enter(self: &Arc<Self>) -> Entered {
         let mut meter = self.meter.lock();
-        let needs_poke = meter.enter(clock::now());
+        let now = clock::now();
+        let needs_poke = meter.enter(now);
         let counted_requests = meter.in_progress();
         drop(meter);
-        let starts_burst = self.burst.begins(counted_requests, self.state.read().capacity);
+        let starts_burst = self.burst.begins(counted_requests, self.state.read().capacity, now);
         let joined = if self.has_no_ready_pod() { self.join_wake() } else { None };
         let starts_wake = joined.as_ref().is_some_and(|joined| joined.is_new);
         let wake = joined.map(|joined| joined.wake);
@@ -57,7 +58,7 @@ impl Revision {
     /// send that report.
     pub(crate) fn try_begin_burst_report(&self) -> bool {
         let counted_requests = self.meter.lock().in_progress();
-        self.burst.begins(counted_requests, self.state.read().capacity)
+        self.burst.begins(counted_requests, self.state.read().capacity, clock::now())
     }
 
     /// Returns an early report of the requests in a burst that have not been reported yet.

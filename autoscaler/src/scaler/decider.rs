@@ -169,6 +169,8 @@ impl Decider {
         backlog.set_pods(&[], &view.pods);
         let doze_activity = doze::resumed(&view);
         let is_dozing = doze_activity.is_some();
+        // Panic mode keeps the pods that a new decider finds, which `min-scale` may do anyway.
+        let found = if compat == Compat::Better && keeps_at_least(&view, ready) { 0 } else { ready };
         let mut decider = Decider {
             serial: 0,
             collection: Collection::new(&spec.windows, silence(&view, config.silence), compat),
@@ -183,7 +185,7 @@ impl Decider {
                 Compat::Strict => Vec::new(),
                 Compat::Better => config.schedules.iter().filter(|schedule| schedule.revision == id).cloned().collect(),
             },
-            memory: Memory::new(&spec.scale, ready, now, compat),
+            memory: Memory::new(&spec.scale, found, now, compat),
             status: Status::initial(&spec.scale, compat),
             zero: match doze_activity {
                 Some(activity) => ZeroState::restore(activity, Path::Activator, compat),
@@ -392,6 +394,12 @@ pub(crate) fn path_name(path: Path) -> &'static str {
         Path::Activator => "activator",
         Path::Direct => "direct",
     }
+}
+
+/// Whether `min-scale` alone keeps so many pods.
+fn keeps_at_least(view: &ServiceView, pods: u32) -> bool {
+    let min_scale = if view.spec.scale.reachable { view.spec.bounds.min_scale } else { 0 };
+    i64::from(pods) <= i64::from(min_scale)
 }
 
 /// Counts the pods that are starting.

@@ -11,6 +11,7 @@
 
 #[doc(hidden)]
 pub mod archive;
+mod balance;
 mod config;
 pub(crate) mod decider;
 pub(crate) mod deciders;

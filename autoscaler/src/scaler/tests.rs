@@ -67,6 +67,19 @@ fn tick(autoscaler: &Autoscaler, now: Moment) {
 }
 
 #[test]
+fn only_pods_beyond_min_scale_make_a_service_start_in_panic() {
+    for (ready, panics) in [(2, false), (3, true)] {
+        let mut spec = ServiceSpec::named("shop");
+        spec.bounds.min_scale = 2;
+        let pod = |number| Pod::new(format!("p{number}").into(), ([127, 0, 0, 1], 1).into(), PodState::Ready, at(0));
+        let view = ServiceView { pods: (0..ready).map(pod).collect(), ..ServiceView::new(Arc::new(spec), at(0)) };
+        let autoscaler = Autoscaler::new(Config { silence: Silence::Idle, ..Config::default() });
+        autoscaler.apply(&Snapshot { revisions: [(id(), Arc::new(view))].into(), ..Snapshot::default() }, at(0));
+        assert_eq!(autoscaler.deciders.lock().get_mut(&id()).unwrap().is_in_panic(), panics);
+    }
+}
+
+#[test]
 fn a_takeover_keeps_ready_and_starting_pods_for_one_stable_window() {
     for (compat, replicas) in [(Compat::Better, 1), (Compat::Better, 5), (Compat::Strict, 1), (Compat::Strict, 5)] {
         let (autoscaler, recorder) = take_over(compat, Active::Yes, replicas, 1);

@@ -4,6 +4,7 @@ pub use crate::error::InputError;
 pub use crate::model::events::Change;
 pub use crate::model::requests::{Call, End};
 pub use crate::scenario::distribution::Distribution;
+pub use crate::scenario::habits::Habits;
 pub use crate::scenario::overload::{App, Crowd, Disconnect, Failures, Overload, RequestKind};
 
 use crate::Simulation;
@@ -16,7 +17,14 @@ pub fn service_spec(yaml: &str) -> Result<model::service::ServiceSpec, InputErro
 
 /// Runs a scenario without a trace.
 pub fn run(yaml: &str) -> Result<Outcome, InputError> {
-    Ok(Simulation::of(crate::scenario::Setup::parse(yaml)?.into()).finish())
+    run_with(yaml, Habits::default())
+}
+
+/// Runs a scenario without a trace, with these habits.
+pub fn run_with(yaml: &str, habits: Habits) -> Result<Outcome, InputError> {
+    let mut setup = crate::scenario::Setup::parse(yaml)?;
+    setup.habits = habits;
+    Ok(Simulation::of(setup.into()).finish())
 }
 
 /// Runs a scenario request by request, with what `adjust` adds to it beyond the keys of a file.

@@ -60,6 +60,7 @@ impl<'a> Simulation<'a> {
         let Scenario { load, demand, requests, policy, revision, pods, hpa, nodes } = scenario.clone();
         let service = Arc::new((&revision).into());
         Simulation::of(Arc::new(Setup {
+            habits: Default::default(),
             load,
             demand,
             requests,

@@ -84,9 +84,9 @@ impl RequestContext<'_> {
     #[inline]
     pub(super) fn note_response(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
         self.telemetry.answered_at(status, at);
-        let is_counted = self.slot.in_flight.is_some();
-        if !is_counted {
-            return;
+        let Some(in_flight) = &self.slot.in_flight else { return };
+        if self.sidecar.retirement.is_due() && self.offer.is_none() {
+            in_flight.consider_retiring(self.downstream);
         }
         let sent = self.moment;
         self.sidecar.abandoned.note_response(sent, at);

@@ -15,12 +15,13 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 static IS_BROKEN: AtomicBool = AtomicBool::new(false);
+static RECEIVED: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) async fn serve() -> anyhow::Result<()> {
     let mut term = signal(SignalKind::terminate())?;
@@ -54,6 +55,7 @@ async fn listen(port: u16, ledger: Option<Arc<Ledger>>) -> anyhow::Result<()> {
             let count = ledger.as_ref().map(|ledger| ledger.add().expect("the ledger is writable"));
             let description = json!({
                 "count": count,
+                "received": RECEIVED.fetch_add(1, Ordering::Relaxed),
                 "pod": std::env::var("HOSTNAME").ok(),
                 "port": port,
                 "peer": peer.ip(),

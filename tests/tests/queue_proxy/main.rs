@@ -16,6 +16,7 @@ mod probes;
 mod push;
 mod requests;
 mod restart_under_load;
+mod retire;
 mod reuse;
 mod slow_readers;
 mod smuggling;

@@ -95,7 +95,6 @@ fn describe(case: Case) -> (&'static str, &'static str) {
         Case::Batch => ("batch", "a batch waits for the first pod, and may take longer than learned"),
         Case::Contradicted => ("contradicted", "pods complete fewer requests than expected, so the queue counts"),
         Case::Level => ("level", "the queue stays level, so it counts"),
-        Case::ClosedLoop => ("closed-loop", "the load does not drain, so it counts in full"),
         Case::Recurring => ("recurring", "a burst has come back, so the queue counts in full"),
         Case::WaitLimit => ("wait-limit", "a second start would exceed wait-limit, so the queue counts in full"),
         Case::Drained => ("drained", "the queue has drained; for the present load"),

@@ -1,6 +1,6 @@
 //! Carries a revision's state over from an earlier autoscaler.
 
-use super::{Decider, ready, starting};
+use super::{Decider, keeps_at_least, ready, starting};
 use model::compat::Compat;
 use model::moment::Moment;
 use policy::scaling::reconciler::Takeover;
@@ -57,7 +57,8 @@ impl Decider {
         // The existing pods are kept by entering panic mode, which never scales down. Knative does the same for two or
         // more ready pods.
         let held_pods = takeover.held();
-        let panic_since = if held_pods > 0 { Some(now) } else { None };
+        let is_kept_anyway = self.compat == Compat::Better && keeps_at_least(&self.view, held_pods.unsigned_abs());
+        let panic_since = if held_pods > 0 && !is_kept_anyway { Some(now) } else { None };
         let memory = SavedMemory { panic_since, max_panic_pods: held_pods, ..Default::default() };
         self.memory = Memory::restore(self.view.spec.scale.scale_down_delay, &memory, self.compat);
         if self.compat == Compat::Better {
@@ -69,7 +70,7 @@ impl Decider {
     /// by one, so the first decisions after a restart could otherwise mistake a busy revision for an idle one.
     pub(super) fn hold_pods(&mut self, now: Moment) {
         let pods = i32::try_from(ready(&self.view) + starting(&self.view)).unwrap_or(i32::MAX);
-        if self.compat == Compat::Better && pods > 0 {
+        if self.compat == Compat::Better && !keeps_at_least(&self.view, pods.unsigned_abs()) {
             let saved = self.memory.save();
             let held = SavedMemory { panic_since: Some(now), max_panic_pods: saved.max_panic_pods.max(pods), ..saved };
             self.memory = Memory::restore(self.memory.delay(), &held, self.compat);

@@ -37,6 +37,8 @@ pub(super) struct Queue {
     current: Option<(i64, Number, bool)>,
     burst_reported: Option<i64>,
     last: Option<i64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    began_at_zero: bool,
     needed: Vec<(i64, i32)>,
     recent: Vec<(i64, i32)>,
 }
@@ -68,6 +70,7 @@ impl Queue {
             current,
             burst_reported,
             last,
+            began_at_zero,
             earlier_peak,
             needed,
             recent,
@@ -88,6 +91,7 @@ impl Queue {
             current: current.map(|Current { first, peak, has_paused }| (first, Number(peak), has_paused)),
             burst_reported: *burst_reported,
             last: *last,
+            began_at_zero: *began_at_zero,
             needed: needed.values(),
             recent: recent.values(),
         }
@@ -113,6 +117,7 @@ impl Queue {
             current,
             burst_reported: self.burst_reported,
             last: self.last,
+            began_at_zero: self.began_at_zero,
             earlier_peak: self.earlier_peak.map(Number::get),
             needed: empty.needed.with_values(&checked_candidates("needed", self.needed)?),
             recent: empty.recent.with_values(&checked_candidates("recent", self.recent)?),

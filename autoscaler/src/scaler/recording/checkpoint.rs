@@ -63,6 +63,9 @@ pub(crate) struct Checkpoint {
     ordered: Option<u32>,
     /// Whether requests take the direct path.
     direct: bool,
+    /// When capacity was last short, if that keeps the activator in the path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lacked_capacity: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     signals: Option<RecordedSignals>,
     #[serde(default, skip_serializing_if = "RecordedNeed::is_none")]
@@ -177,6 +180,7 @@ impl Decider {
             initialized: activity.initialized(),
             ordered: *ordered,
             direct: *path == Path::Direct,
+            lacked_capacity: zero.lacked_capacity.map(Moment::unix_nanos),
             signals: signals.as_deref().map(RecordedSignals::of),
             need: RecordedNeed::of(&needs.need),
             kept: needs.kept,
@@ -210,6 +214,7 @@ impl Decider {
         let activity = Activity::restore(active, active_since, checkpoint.initialized);
         self.path = if checkpoint.direct { Path::Direct } else { Path::Activator };
         self.zero = ZeroState::restore(activity, self.path, self.compat);
+        self.zero.lacked_capacity = checkpoint.lacked_capacity.map(Moment::from_unix_nanos);
         self.ordered = checkpoint.ordered;
 
         // A recording of the default mode may be replayed in strict mode, which has neither signals nor needs.

@@ -11,7 +11,8 @@ use crate::metrics::count_refusal;
 use http::Request;
 use model::stat::StatBatch;
 use policy::load::timeline::report_time;
-use proto::push::{PUSH, PushReply};
+use proto::balance::Balance;
+use proto::push::PUSH;
 use proto::report::{REPORT, Receipt};
 use runtime::clock;
 use runtime::telemetry::stats;
@@ -62,7 +63,7 @@ pub(super) async fn dispatch((caller, request): (Caller, Request<Body>)) -> Resu
     let cache = RowCache::default();
     let response = match request.uri().path() {
         PUSH => {
-            let codec = StatCodec::<PushReply>::new(MessageType::Push, &shared.names, &cache);
+            let codec = StatCodec::<Balance>::new(MessageType::Push, &shared.names, &cache);
             Grpc::new(codec).max_decoding_message_size(limit).unary(Push { caller }, request).await
         }
         REPORT => {
@@ -129,15 +130,22 @@ struct Push {
 }
 
 impl UnaryService<Decoded> for Push {
-    type Response = PushReply;
-    type Future = Ready<Result<Response<PushReply>, Status>>;
+    type Response = Balance;
+    type Future = Ready<Result<Response<Balance>, Status>>;
 
     fn call(&mut self, request: tonic::Request<Decoded>) -> Self::Future {
-        if let Err(status) = self.caller.accept(request.into_inner(), None) {
+        let message = request.into_inner();
+        let revision = match &message.stats {
+            Stats::List(stats) => stats.first().map(|(revision, _)| revision.clone()),
+            Stats::Rows(_) => None,
+        };
+        if let Err(status) = self.caller.accept(message, None) {
             return ready(Err(status));
         }
-        self.caller.peer.shared.messages.pushed.increment(1);
-        ready(Ok(Response::new(PushReply {})))
+        let shared = &self.caller.peer.shared;
+        shared.messages.pushed.increment(1);
+        let balance = revision.and_then(|revision| shared.intake.balance(&revision));
+        ready(Ok(Response::new(balance.unwrap_or_default())))
     }
 }
 

@@ -3,8 +3,10 @@
 use super::rows::Row;
 use crate::Autoscaler;
 use model::moment::Moment;
+use model::revision::RevisionId;
 use model::service::Order;
 use model::stat::StatBatch;
+use proto::balance::Balance;
 use runtime::clock;
 use runtime::telemetry::stats::{Report, StatSink};
 use tokio::sync::mpsc;
@@ -23,6 +25,14 @@ impl Intake {
         match self {
             Intake::Link(_) => 0,
             Intake::Decisions(autoscaler, _) => autoscaler.pod_count(),
+        }
+    }
+
+    /// Returns the reply to a stat that a sidecar of the revision has pushed.
+    pub(super) fn balance(&self, revision: &RevisionId) -> Option<Balance> {
+        match self {
+            Intake::Link(_) => None,
+            Intake::Decisions(autoscaler, _) => autoscaler.balance(revision, clock::now()),
         }
     }
 

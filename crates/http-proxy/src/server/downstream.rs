@@ -1,9 +1,10 @@
 //! Facts about an accepted connection.
 
+use super::serve::stage::{CurrentStage, Stage};
 use crate::protocol::h1::{DisconnectHint, Guess};
 use crate::server::worker::Worker;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ pub struct Downstream {
     pub(crate) server_name: OnceLock<Box<str>>,
     /// See [`super::client_timeouts::ClientTimeouts::millis`].
     timeouts: [AtomicU32; 2],
+    pub(super) stage: CurrentStage,
+    is_http2: AtomicBool,
 }
 
 impl Downstream {
@@ -46,6 +49,8 @@ impl Downstream {
             begun: AtomicU64::new(0),
             server_name: OnceLock::new(),
             timeouts: Default::default(),
+            stage: CurrentStage::new(Stage::Open),
+            is_http2: AtomicBool::new(false),
         }
     }
 
@@ -101,6 +106,29 @@ impl Downstream {
     /// The name that the client sent in its TLS handshake (SNI), in lower case.
     pub fn server_name(&self) -> Option<&str> {
         self.server_name.get().map(|name| &**name)
+    }
+
+    /// Closes the connection as a drain does: with `Connection: close` on the next response, or with a GOAWAY. Call it
+    /// from one of the connection's requests.
+    #[doc(hidden)]
+    pub fn retire(&self) {
+        self.stage.advance(Stage::Retired);
+    }
+
+    /// Whether the connection is retired, or its port has begun to drain.
+    #[doc(hidden)]
+    pub fn is_closing(&self) -> bool {
+        self.stage.has_reached(Stage::Announced)
+    }
+
+    pub(super) fn note_http2(&self) {
+        self.is_http2.store(true, Ordering::Relaxed);
+    }
+
+    /// The requests in progress, or `None` on an HTTP/1 connection.
+    #[doc(hidden)]
+    pub fn http2_requests(&self) -> Option<u32> {
+        self.is_http2.load(Ordering::Relaxed).then(|| self.requests.load(Ordering::Relaxed))
     }
 
     pub(crate) fn is_busy(&self) -> bool {

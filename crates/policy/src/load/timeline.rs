@@ -92,6 +92,9 @@ pub struct Timeline {
     advanced_to: Moment,
     /// The time since the previous report.
     elapsed_nanos: u64,
+    /// The part of that time with more than `capacity` requests in flight.
+    overfull_nanos: u64,
+    capacity: u32,
     /// The end of the app's busy lease.
     busy_until: Option<Moment>,
     all: Counter,
@@ -116,6 +119,8 @@ impl Timeline {
         Timeline {
             advanced_to: now,
             elapsed_nanos: 0,
+            overfull_nanos: 0,
+            capacity: u32::MAX,
             busy_until: None,
             all: Counter::default(),
             proxied: Counter::default(),
@@ -159,10 +164,24 @@ impl Timeline {
         self.all.in_flight
     }
 
+    /// Sets the number of requests in flight above which the time counts for [`Timeline::overfull_share`].
+    #[doc(hidden)]
+    pub fn set_capacity(&mut self, capacity: u32) {
+        self.capacity = capacity;
+    }
+
+    /// Returns the share of the time since the previous report in which the capacity was exceeded.
+    #[doc(hidden)]
+    pub fn overfull_share(&mut self, now: Moment) -> f64 {
+        self.advance(now);
+        self.overfull_nanos as f64 / self.elapsed_nanos.max(1) as f64
+    }
+
     /// Returns the load since the previous report, and starts a new period.
     pub fn report(&mut self, now: Moment) -> Report {
         self.advance(now);
         let elapsed_nanos = std::mem::take(&mut self.elapsed_nanos);
+        self.overfull_nanos = 0;
         let (average_concurrency, request_count) = self.all.report(elapsed_nanos);
         let (average_proxied_concurrency, proxied_request_count) = self.proxied.report(elapsed_nanos);
         Report { average_concurrency, average_proxied_concurrency, request_count, proxied_request_count }
@@ -191,6 +210,9 @@ impl Timeline {
         }
         let nanos = u64::try_from(passed.as_nanos()).unwrap_or(u64::MAX);
         self.elapsed_nanos = self.elapsed_nanos.saturating_add(nanos);
+        if self.all.in_flight > self.capacity {
+            self.overfull_nanos = self.overfull_nanos.saturating_add(nanos);
+        }
         self.all.advance(nanos);
         self.proxied.advance(nanos);
         if let Some(until) = self.busy_until {

@@ -56,7 +56,12 @@ impl Observed {
     }
 }
 
-/// Returns the concurrency above which an activator reports a burst at once. `pods` counts all pods, ready or not.
+/// While a pod is ready, the load must stay above the [`burst_threshold`] for this long. A report counts for a whole
+/// second, so it would overstate a peak that the pods clear sooner.
+#[doc(hidden)]
+pub const BURST_DURATION_MIN: Duration = Duration::from_millis(500);
+
+/// Returns the concurrency above which an activator reports a burst early. `pods` counts all pods, ready or not.
 ///
 /// The result is at least the load at which the ready pods would panic. A lower peak is ordinary noise, and deciding on
 /// it would make the count flap.

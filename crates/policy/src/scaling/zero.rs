@@ -91,6 +91,9 @@ pub struct ZeroInput<'a> {
 pub struct ZeroState {
     activity: Activity,
     path: Path,
+    /// When capacity was last short, if the revision has left the direct path for that reason.
+    #[doc(hidden)]
+    pub lacked_capacity: Option<Moment>,
     desired_scale: Option<i32>,
     compat: Compat,
 }
@@ -103,7 +106,7 @@ impl ZeroState {
 
     /// Returns the state of an existing revision after a restart.
     pub fn restore(activity: Activity, path: Path, compat: Compat) -> ZeroState {
-        ZeroState { activity, path, desired_scale: None, compat }
+        ZeroState { activity, path, lacked_capacity: None, desired_scale: None, compat }
     }
 
     /// Returns whether the revision is starting, active or idle.
@@ -119,7 +122,7 @@ impl ZeroState {
     /// Computes the current order and advances the state.
     pub fn step(&mut self, input: &ZeroInput<'_>, now: Moment) -> ZeroVerdict {
         let verdict = verdict(input, &self.activity, self.path, now, self.compat);
-        self.path = next_path(self.path, verdict.want, input.excess_burst_capacity, input.ready, self.compat);
+        self.update_path(input, verdict.want, now);
         let standing = Standing {
             want: verdict.want,
             ready: input.ready,
@@ -142,6 +145,23 @@ impl ZeroState {
             changed,
             steps: verdict.steps,
         }
+    }
+
+    /// A revision that has left the direct path for lack of capacity returns only when capacity has sufficed for a
+    /// stable window. A steady load near the threshold would otherwise switch the path every few seconds.
+    fn update_path(&mut self, input: &ZeroInput<'_>, want: i32, now: Moment) {
+        let follows_load = want != 0 && input.ready > 0 && input.spec.target_burst_capacity > 0.0;
+        let has_been_direct = self.path == Path::Direct || self.lacked_capacity.is_some();
+        if self.compat == Compat::Strict || !follows_load {
+            self.lacked_capacity = None;
+        } else if has_been_direct && want > 0 && input.excess_burst_capacity < 0 {
+            self.lacked_capacity = Some(now);
+        }
+        self.lacked_capacity.take_if(|lacked| now.since(*lacked) >= input.spec.stable_window);
+        self.path = match self.lacked_capacity {
+            Some(_) => Path::Activator,
+            None => next_path(self.path, want, input.excess_burst_capacity, input.ready, self.compat),
+        };
     }
 }
 
@@ -514,6 +534,31 @@ mod tests {
         assert_eq!(step(65, 0, 1, Some(0)), (Some(0), Path::Activator, IDLE));
         // Traffic that comes back meanwhile finds it active at once.
         assert_eq!(step(66, 1, 1, Some(1)), (Some(1), Path::Direct, Active::Yes));
+    }
+
+    #[test]
+    fn only_a_return_to_the_direct_path_waits_for_a_stable_window() {
+        // The second, the ready pods, the excess burst capacity, and whether the default mode goes direct.
+        let steps = [
+            (1, 1, -1, false),
+            (2, 3, 1, true),
+            (4, 3, -1, false),
+            (30, 3, -1, false),
+            (89, 3, 1, false),
+            (90, 3, 1, true),
+            (92, 3, -1, false),
+            (94, 0, -1, false),
+            (96, 3, 1, true),
+        ];
+        let spec = ScaleSpec { target_burst_capacity: 211.0, ..SPEC };
+        for compat in [Compat::Better, Compat::Strict] {
+            let mut state = ZeroState::new(second(0), compat);
+            for (now, ready, excess_burst_capacity, is_direct) in steps {
+                let input = ZeroInput { ready, excess_burst_capacity, ..input(3, &BOUNDS, &spec) };
+                let expected = if compat == Compat::Better { is_direct } else { excess_burst_capacity >= 0 };
+                assert_eq!(state.step(&input, second(now)).path == Path::Direct, expected, "{compat:?} at {now}");
+            }
+        }
     }
 
     #[test]

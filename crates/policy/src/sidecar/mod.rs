@@ -1,4 +1,6 @@
-//! The sidecar's lifecycle: readiness and drain.
+//! The sidecar's lifecycle: readiness, drain, and the retirement of connections.
 
 pub mod drain;
 pub mod probe;
+#[doc(hidden)]
+pub mod retire;

@@ -121,10 +121,12 @@ impl<'a> Simulation<'a> {
             cluster.autoscale_nodes();
         }
         let arrived = traffic.step(second.offered, scenario.service.container_concurrency, cluster);
-        if let Scaler::Zeroscale(zeroscale) = scaler
-            && arrived > 0.0
-        {
-            zeroscale.announce(traffic, cluster);
+        if let Scaler::Zeroscale(zeroscale) = scaler {
+            if arrived > 0.0 {
+                zeroscale.announce(traffic, cluster);
+            } else {
+                zeroscale.note_pause(traffic, cluster);
+            }
         }
         *step += 1;
         totals.add(cluster.state(traffic.waiting()), step.is_multiple_of(STEPS));

@@ -5,6 +5,7 @@ use super::queue::{Batch, EPSILON, Queue};
 use super::times::RequestTimes;
 use super::{STEP_SECONDS, STEPS, steps};
 use crate::random::Random;
+use crate::scenario::habits::Habits;
 use crate::scenario::{Arrivals, Clients, Requests, Setup};
 use policy::scaling::capacity::Responses;
 use std::collections::BTreeMap;
@@ -31,6 +32,10 @@ pub(super) struct Sums {
 #[derive(Debug)]
 pub(super) struct Traffic {
     requests: Requests,
+    habits: Habits,
+    /// The slots in the last step, and how many of them have yet to warm up.
+    slots: f64,
+    cold_slots: f64,
     /// The mean duration and the wait limit, in steps.
     duration: f64,
     wait_limit: u64,
@@ -52,6 +57,9 @@ impl Traffic {
         let seed = if let Arrivals::Poisson(seed) = requests.arrivals { seed } else { 0 };
         Traffic {
             requests,
+            habits: scenario.habits,
+            slots: 0.0,
+            cold_slots: 0.0,
             duration: requests.duration * STEPS as f64,
             wait_limit: steps(requests.wait_limit.as_secs_f64()),
             times: RequestTimes::new(scenario),
@@ -81,6 +89,10 @@ impl Traffic {
             self.served -= self.served / self.duration.max(1.0);
         } else {
             self.end_requests(step);
+        }
+        if self.habits.warm_up > 0.0 && slots.is_finite() {
+            self.cold_slots = (self.cold_slots + slots - self.slots).max(0.0);
+            self.slots = slots;
         }
         let free = (slots - self.served).max(0.0);
         let (arrived, started) = match self.requests.clients {
@@ -113,6 +125,11 @@ impl Traffic {
 
     /// Queues a step's arrivals and returns their number.
     fn arrive(&mut self, step: u64, offered: f64) -> f64 {
+        let offered = match self.habits.paced_at {
+            None => offered,
+            Some(at) if step % STEPS == at => offered * STEPS as f64,
+            Some(_) => 0.0,
+        };
         let arrived = self.arrivals(offered / self.duration);
         let group = self.times.group(arrived).unwrap_or(arrived);
         let mut left = arrived;
@@ -128,8 +145,13 @@ impl Traffic {
     fn start_waiting(&mut self, step: u64, mut free: f64) -> f64 {
         let mut started = 0.0;
         while free > EPSILON
-            && let Some(Batch { amount, duration, .. }) = self.queue.oldest()
+            && let Some(Batch { mut amount, mut duration, .. }) = self.queue.oldest()
         {
+            if self.cold_slots > EPSILON {
+                amount = amount.min(self.cold_slots).min(free);
+                duration += self.habits.warm_up * STEPS as f64;
+                self.cold_slots -= amount;
+            }
             let amount = amount.min(free / slot_share(duration));
             self.queue.pop(step, amount);
             free -= self.begin_requests(step, amount, duration);

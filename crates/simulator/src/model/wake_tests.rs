@@ -1,6 +1,7 @@
 //! Wake-ups and backlogs, against Knative's algorithm on the same load.
 
 use super::{Outcome, Simulation};
+use crate::internal::{Habits, run_with};
 use crate::scenario::Setup;
 
 /// A trickle, so that the first wake-up, which has no history, does not set the peak.
@@ -112,4 +113,32 @@ fn pods_that_start_together_on_a_node_slow_each_other_down() {
         // The first step of a start is never delayed.
         assert!((seconds - seconds / 10..=seconds).contains(&first_ready(pods)), "{pods} pods");
     }
+}
+
+#[test]
+fn a_start_that_is_slower_than_learned_orders_at_most_ten_pods() {
+    let settings = format!("{}, profile: {{request: 100ms, start: 1s}}", app(10, "100ms", "15s"));
+    assert!(run(&settings, "0s: 0, 10s: 200", "zeroscale").summary.peak_pods <= 10);
+}
+
+#[test]
+fn paced_clients_get_the_pods_for_their_average_wherever_they_fall_in_the_second() {
+    let load = "min-scale: 1, arrivals: even, load: {unit: rps, steps: {0s: 50}}";
+    let yaml = format!("{{duration: 5m, {}, {load}}}", app(10, "100ms", "1s"));
+    for step in [0, 5, 10, 15, 19] {
+        let outcome = run_with(&yaml, Habits { paced_at: Some(step), warm_up: 0.0 }).unwrap();
+        // At one pod, 15 requests are in flight on average. The peak of 50 would order eight pods.
+        assert!(outcome.summary.peak_pods <= 3, "{step}: {:?}", outcome.events);
+    }
+}
+
+#[test]
+fn at_most_ten_pods_outlast_a_wake_up_with_slow_first_requests() {
+    let [early, late] = [40, 50].map(|seconds| {
+        let load = "max-scale: 40, profile: {request: 200ms, start: 2s}, load: {unit: rps, steps: {1s: 20}}";
+        let yaml = format!("{{duration: {seconds}s, arrivals: even, {}, {load}}}", app(2, "200ms", "2s"));
+        run_with(&yaml, Habits { paced_at: None, warm_up: 3.0 }).unwrap().summary
+    });
+    assert!(early.peak_pods > 10);
+    assert!(late.pod_seconds - early.pod_seconds <= 100.0, "{early:?} {late:?}");
 }

@@ -17,7 +17,7 @@ use model::world::{Path, PodName};
 use policy::hpa::Resource;
 use policy::scaling::capacity::Responses;
 use policy::scaling::saved::Saved;
-use policy::scaling::scale::burst_threshold;
+use policy::scaling::scale::{BURST_DURATION_MIN, burst_threshold};
 use policy::signal::{Reading, Requests, ResourceSpec, SignalSpec};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -60,6 +60,8 @@ struct Activator {
     reported: f64,
     /// The concurrency at the last report of a burst, and the earliest step for the next.
     burst: (f64, u64),
+    /// Since when the load has been above the threshold for a burst.
+    above_since: Option<Moment>,
 }
 
 impl Zeroscale {
@@ -199,18 +201,32 @@ impl Zeroscale {
         let ServiceSpec { scale, bounds, .. } = &*self.scenario.service;
         let Activator { reports_bursts, announced, reported, burst: (level, earliest), .. } = self.activator;
         let can_grow = bounds.max_scale == 0 || cluster.wanted < bounds.max_scale.unsigned_abs();
-        if !reports_bursts || scale.metric != Metric::Concurrency || !can_grow || cluster.step < earliest {
+        let inside = traffic.inside().round();
+        let is_above = can_grow && inside > self.burst_threshold(cluster);
+        if !reports_bursts || scale.metric != Metric::Concurrency || !is_above {
+            self.activator.above_since = None;
             return;
         }
-        let inside = traffic.inside().round();
-        let capacity = burst_threshold(scale, cluster.wanted, cluster.counts.ready);
-        if inside > capacity.max(level) {
+        let above_since = *self.activator.above_since.get_or_insert(cluster.now());
+        let is_brief = cluster.counts.ready > 0 && cluster.now().since(above_since) < BURST_DURATION_MIN;
+        if inside > level && cluster.step >= earliest && !is_brief {
             self.activator.burst = (inside, cluster.step + BURST_INTERVAL);
             let beyond = inside - reported.round();
             if beyond > announced.0 {
                 self.poke((beyond, traffic.sums().arrived.max(announced.1)), cluster);
             }
         }
+    }
+
+    /// No request has arrived. If the load has fallen, the first request of the next step will end the burst.
+    pub(super) fn note_pause(&mut self, traffic: &Flow, cluster: &Cluster) {
+        if self.activator.above_since.is_some() && traffic.inside().round() < self.burst_threshold(cluster) {
+            self.activator.above_since = None;
+        }
+    }
+
+    fn burst_threshold(&self, cluster: &Cluster) -> f64 {
+        burst_threshold(&self.scenario.service.scale, cluster.wanted, cluster.counts.ready)
     }
 
     fn poke(&mut self, announced: (f64, f64), cluster: &mut Cluster) {

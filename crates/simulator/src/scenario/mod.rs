@@ -2,6 +2,7 @@
 
 pub(crate) mod distribution;
 pub(crate) mod document;
+pub(crate) mod habits;
 mod keys;
 pub(crate) mod manifest;
 pub(crate) mod overload;
@@ -29,6 +30,7 @@ pub const PODS_MAX: u32 = 10_000;
 /// Everything that determines a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
+    pub(crate) habits: habits::Habits,
     /// The offered load.
     pub(crate) load: Load,
     /// What the load was given as. A CPU load is the pods' usage as it stands; otherwise usage

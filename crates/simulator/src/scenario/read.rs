@@ -82,6 +82,7 @@ impl Setup {
         };
         let service = revision.into();
         let setup = Setup {
+            habits: Default::default(),
             load,
             demand,
             requests,

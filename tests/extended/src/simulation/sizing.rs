@@ -1,6 +1,6 @@
 //! Generates loads from a seed, and compares what the default and the strict mode make their users wait.
 
-use simulator::internal::InputError;
+use simulator::internal::{Habits, InputError};
 use simulator::model::Summary;
 use std::fmt::{self, Write};
 use tests::support::draw::{Draw, spread};
@@ -51,6 +51,22 @@ pub enum Profile {
     Missing,
 }
 
+/// A kind of client or app that the [`goals`] do not cover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Special {
+    /// Each client waits for its response, as wrk's do.
+    ClosedLoop,
+    /// Each second's requests come together, as with `hey -q 1`.
+    Paced,
+    /// A new pod's first requests take 1 to 10 s longer.
+    WarmUp,
+}
+
+impl Special {
+    /// Every kind.
+    pub const ALL: [Special; 3] = [Special::ClosedLoop, Special::Paced, Special::WarmUp];
+}
+
 /// A generated load.
 #[derive(Clone, Debug)]
 pub struct Load {
@@ -62,6 +78,8 @@ pub struct Load {
     pub profile: Profile,
     /// The scenario, for `zeroscale simulate`.
     pub yaml: String,
+    /// What the scenario cannot say.
+    pub habits: Habits,
 }
 
 /// One load in both modes.
@@ -90,19 +108,20 @@ pub struct Totals {
     pub pod_seconds: f64,
 }
 
-/// Compares `loads` loads of a seed.
+/// Compares `loads` loads of a seed. Those of a `special` kind are wake-ups and steps.
 ///
 /// # Errors
 /// If the simulator refuses a scenario.
-pub fn sweep(seed: u64, loads: usize) -> Result<Vec<Comparison>, String> {
+pub fn sweep(seed: u64, loads: usize, special: Option<Special>) -> Result<Vec<Comparison>, String> {
     let mut draw = Draw::new(seed);
-    (0..loads).map(|_| Comparison::new(Load::generate(&mut draw))).collect()
+    (0..loads).map(|_| Comparison::new(Load::generate(&mut draw, special))).collect()
 }
 
 impl Comparison {
     fn new(load: Load) -> Result<Comparison, String> {
         let run = |policy| {
-            simulator::internal::run(&format!("{}policy: {policy}\n", load.yaml)).map_err(InputError::into_message)
+            simulator::internal::run_with(&format!("{}policy: {policy}\n", load.yaml), load.habits)
+                .map_err(InputError::into_message)
         };
         Ok(Comparison { ours: run("zeroscale")?.summary, strict: run("knative")?.summary, load })
     }
@@ -169,11 +188,17 @@ pub fn goals(loads: &[Comparison]) -> [(&'static str, bool); 4] {
 }
 
 impl Load {
-    fn generate(draw: &mut Draw) -> Load {
-        let shape = draw.of(&Shape::ALL);
-        let durations = draw.of(&Durations::ALL);
+    fn generate(draw: &mut Draw, special: Option<Special>) -> Load {
+        let shape = if special.is_some() { draw.of(&[Shape::WakeUp, Shape::Step]) } else { draw.of(&Shape::ALL) };
+        let durations = match (draw.of(&Durations::ALL), special) {
+            // A connection that stays open would end its client's loop.
+            (Durations::Open, Some(Special::ClosedLoop)) => Durations::Uniform,
+            (durations, _) => durations,
+        };
         let profile = draw.of(&Profile::ALL);
-        let limit = draw.of(&[0, 1, 1, 2, 4, 10, 10, 50]);
+        // The simulator warms a pod up slot by slot, which needs a limit.
+        let lowest_limit = i32::from(special == Some(Special::WarmUp));
+        let limit = draw.of(&[lowest_limit, 1, 1, 2, 4, 10, 10, 50]);
         let start = spread(draw, 1.0, 30.0);
         let requests = durations.generate(draw);
 
@@ -202,8 +227,17 @@ impl Load {
         // The rate that needs 1 to 30 pods. Open connections count with what three minutes add up to.
         let concurrency = spread(draw, 1.0, 30.0) * 0.7 * f64::from(if limit == 0 { 100 } else { limit });
         let rate = (concurrency / (requests.mean + 180.0 * requests.open_share)).clamp(0.2, 200.0);
-        set("load", format!("{{unit: rps, {}}}", shape.generate(draw, rate)));
-        Load { shape, durations, profile, yaml }
+        if special == Some(Special::ClosedLoop) {
+            set("clients", "closed".to_owned());
+            set("load", format!("{{unit: concurrency, {}}}", shape.generate(draw, concurrency.ceil())));
+        } else {
+            set("load", format!("{{unit: rps, {}}}", shape.generate(draw, rate)));
+        }
+        let habits = Habits {
+            paced_at: (special == Some(Special::Paced)).then(|| draw.below(simulator::model::STEPS)),
+            warm_up: if special == Some(Special::WarmUp) { spread(draw, 1.0, 10.0) } else { 0.0 },
+        };
+        Load { shape, durations, profile, yaml, habits }
     }
 }
 

@@ -265,6 +265,12 @@ impl Permit {
         }
     }
 
+    /// See [`Admission::note_refusal`].
+    #[doc(hidden)]
+    pub fn note_refusal(&self) {
+        self.limiter.update(|admission, woken| admission.note_refusal(self.pod, woken));
+    }
+
     /// See [`Admission::note_error`]. Any [`Limiter::update`] advances the time.
     #[doc(hidden)]
     pub fn note_error(&self) -> Option<Duration> {

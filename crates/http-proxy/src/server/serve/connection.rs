@@ -2,7 +2,7 @@
 
 use super::idle::{IdleTimer, UNUSED_MAX};
 use super::requests::{Part, Requests};
-use super::stage::{CurrentStage, Stage};
+use super::stage::Stage;
 use super::{HttpService, Settings};
 use crate::admission::memory;
 use crate::message::trust::Ranges;
@@ -132,9 +132,10 @@ fn connection<S: HttpService>(
     async move {
         let _guards = (&fd, &count, &memory);
         let is_surplus = port.memory_room() != Room::Free;
-        // Updated below, before each poll of the connection.
-        let stage = CurrentStage::new(if is_surplus { Stage::Retired } else { Stage::Open });
-        let requests = Requests { port: &port, downstream: &downstream, stage: &stage, is_surplus };
+        if is_surplus {
+            downstream.retire();
+        }
+        let requests = Requests { port: &port, downstream: &downstream, stage: &downstream.stage, is_surplus };
         let idle = port.idle_timeout.map(|timeout| Box::new(IdleTimer::new(timeout)));
         let mut ending = Ending { registration: Registration::new(&port.drain_start), idle, stages: None };
         let mut part: Part<'_> = Box::pin(requests.http1(stream));

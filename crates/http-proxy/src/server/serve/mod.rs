@@ -5,7 +5,7 @@ mod connection;
 mod idle;
 pub mod port;
 mod requests;
-mod stage;
+pub(super) mod stage;
 
 pub use port::Port;
 

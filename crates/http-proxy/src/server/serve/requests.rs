@@ -161,6 +161,7 @@ impl<S: HttpService> Requests<'_, S> {
 
     async fn http2(&self, socket: Upgraded) -> Next {
         let _memory = self.port.service.charges_connections().then(memory::Connection::http2);
+        self.downstream.note_http2();
         if self.port.memory_room() != Room::Free {
             self.stage.advance(Stage::Retired);
         }

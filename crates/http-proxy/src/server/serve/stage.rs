@@ -3,31 +3,31 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Open,
     /// The next HTTP/1 response is the last. Until then, an idle connection stays.
     Announced,
-    /// This connection alone closes after its linger, because it is idle or resources are scarce.
+    /// This connection alone closes after its linger, because it is idle, resources are scarce, or the pod is full.
     Retired,
     /// The port has closed, and all its connections do after their linger.
     PortClosed,
 }
 
 /// The stage of one connection. Only its own task uses it, but that task must be `Send`.
-pub(super) struct CurrentStage(AtomicU8);
+pub(crate) struct CurrentStage(AtomicU8);
 
 impl CurrentStage {
-    pub(super) fn new(stage: Stage) -> CurrentStage {
+    pub(crate) fn new(stage: Stage) -> CurrentStage {
         CurrentStage(AtomicU8::new(stage as u8))
     }
 
     #[inline]
-    pub(super) fn has_reached(&self, stage: Stage) -> bool {
+    pub(crate) fn has_reached(&self, stage: Stage) -> bool {
         self.0.load(Ordering::Relaxed) >= stage as u8
     }
 
     /// Has no effect on a later stage.
-    pub(super) fn advance(&self, stage: Stage) {
+    pub(crate) fn advance(&self, stage: Stage) {
         self.0.fetch_max(stage as u8, Ordering::Relaxed);
     }
 }

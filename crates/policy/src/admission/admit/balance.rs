@@ -8,6 +8,9 @@ use crate::admission::server_errors::{Streak, WAIT_MAX};
 use model::moment::Moment;
 use std::time::Duration;
 
+/// After so many refusals in a row, a pod's low load no longer speaks for it.
+const REFUSALS_MIN: u8 = 3;
+
 impl Admission {
     /// Counts a server error from a pod's app. Returns the length of the ejection, if this error ejects the pod.
     ///
@@ -19,6 +22,7 @@ impl Admission {
         let pod = self.pods.get_mut(key.0).filter(|pod| !pod.removed)?;
         self.has_streaks = true;
         self.depends_on_time = true;
+        pod.refusals = pod.refusals.saturating_add(1);
         let streak = pod.streak.get_or_insert_with(|| Box::new(Streak::new(now, self.response_balance)));
         streak.extend();
         self.response_balance -= 1;
@@ -33,9 +37,22 @@ impl Admission {
     pub fn note_success(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
         if let Some(pod) = self.pods.get_mut(key.0) {
             pod.streak = None;
+            pod.refusals = 0;
         }
         self.response_balance += 1;
         self.grant_free_slots(woken);
+    }
+
+    /// Counts an error that may be the client's, such as 429. For ejections it is a good response.
+    #[doc(hidden)]
+    pub fn note_refusal(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
+        let refusals = self.pods.get(key.0).map_or(0, |pod| pod.refusals);
+        self.note_success(key, woken);
+        if let Some(pod) = self.pods.get_mut(key.0) {
+            pod.refusals = refusals.saturating_add(1);
+            self.has_streaks = true;
+            self.depends_on_time = true;
+        }
     }
 
     /// Returns whether some pod may have a streak of errors. If not, the caller can skip [`Admission::note_success`].
@@ -52,13 +69,14 @@ impl Admission {
         let mut excess = self.unavailable_pods().saturating_sub(self.pod_order.len() / 2);
         self.has_streaks = false;
         for key in &self.pod_order {
-            let Some(streak) = self.pods.get_mut(key.0).and_then(|pod| pod.streak.as_mut()) else { continue };
+            let Some(pod) = self.pods.get_mut(key.0) else { continue };
+            self.has_streaks |= pod.refusals > 0;
+            let Some(streak) = &mut pod.streak else { continue };
             let ends_early = excess > 0 && streak.is_ejected();
             if ends_early {
                 excess -= 1;
             }
             streak.readmit(self.now, ends_early);
-            self.has_streaks = true;
         }
     }
 
@@ -98,7 +116,17 @@ impl Admission {
             Some(pod) => Candidate { in_flight: pod.in_flight, free: is_eligible(pod) },
             None => Candidate { in_flight: 0, free: false },
         }));
-        let index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
+        let mut index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
+        if self.has_streaks
+            && rule == Rule::LeastOfTwo
+            && self.pods.get(self.pod_order[index].0)?.refusals >= REFUSALS_MIN
+        {
+            // A pod that refuses at once always has the lower load. In a tie, it gets only its turn.
+            for candidate in &mut self.candidates {
+                candidate.in_flight = 0;
+            }
+            index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
+        }
         Some(self.pod_order[index])
     }
 

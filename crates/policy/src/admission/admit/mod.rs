@@ -125,7 +125,7 @@ pub struct Admission {
     pod_order: Vec<PodKey>,
     pods: Arena<Pod>,
     rule: Rule,
-    /// Whether some pod may have a streak of server errors.
+    /// Whether some pod may have a streak of server errors or of refusals.
     has_streaks: bool,
     /// Whether a pod may have a streak or the queue may be reordered. Every request tests both, so they share a flag.
     depends_on_time: bool,

@@ -299,3 +299,26 @@ fn an_ejected_pod_returns_at_once_when_the_others_go() {
         assert_eq!(usable(&mut state, 1001), 1);
     }
 }
+
+#[test]
+fn without_a_limit_a_refusing_pod_gets_only_its_turn_and_a_slow_pod_is_still_spared() {
+    let mut state = Admission::new(Bounds { waiting_max: 100, places_max: 100 }, Rule::LeastOfTwo);
+    let pods @ [refusing, healthy, slow] = [(); 3].map(|()| state.add_pod(None, &mut Vec::new()));
+    for pod in [healthy, slow, slow] {
+        state.occupy_slot(pod, 0, at(0));
+    }
+    // These draws select each ordered pair of pods once.
+    let shares = |state: &mut Admission| {
+        state.advance(at(0), &mut Vec::new());
+        let chosen = Vec::from_iter((0..6).map(|pair| state.choose_free_pod((pair % 3) | (pair / 3) << 32).unwrap()));
+        pods.map(|pod| chosen.iter().filter(|other| **other == pod).count())
+    };
+    for _ in 0..3 {
+        assert_eq!(shares(&mut state), [4, 2, 0]);
+        state.note_refusal(refusing, &mut Vec::new());
+    }
+    assert_eq!(shares(&mut state), [2, 3, 1]);
+    state.note_success(refusing, &mut Vec::new());
+    assert_eq!(shares(&mut state), [4, 2, 0]);
+    assert!(!state.has_errors());
+}

@@ -23,11 +23,13 @@ pub(super) struct Pod {
     pub(super) removed: bool,
     /// The pod's server errors since its last good response.
     pub(super) streak: Option<Box<Streak>>,
+    /// How many of the pod's latest responses in a row were errors of any kind, such as 429 or 503.
+    pub(super) refusals: u8,
 }
 
 impl Pod {
     fn new(capacity: Option<u32>, in_flight: u32) -> Pod {
-        Pod { capacity, in_flight, share: None, suspended: false, removed: false, streak: None }
+        Pod { capacity, in_flight, share: None, suspended: false, removed: false, streak: None, refusals: 0 }
     }
 
     /// Returns whether the pod can take another request. This ignores an ejection for server errors.

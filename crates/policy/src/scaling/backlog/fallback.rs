@@ -12,7 +12,7 @@ use model::profile::TOLERANCE;
 /// The pods that even a small backlog may get, in case the estimate is wrong.
 const FEW_PODS: f64 = 4.0;
 /// A pod count that is cheap enough to order or keep on little evidence.
-const MODEST_PODS: f64 = 10.0;
+pub(super) const MODEST_PODS: f64 = 10.0;
 /// The most pods to order for each second of waiting, if the request duration is unknown.
 const GUESS_PODS_PER_SECOND: f64 = 4.0;
 /// The most pods to order at once for requests whose duration is a guess.
@@ -30,7 +30,7 @@ impl Queue<'_> {
         let knative_count = self.seconds.knative_count(self.second());
         let ready = f64::from(self.inputs.ready);
         let cap = match case {
-            Case::WaitLimit | Case::ClosedLoop => knative_count,
+            Case::WaitLimit => knative_count,
             Case::Recurring => {
                 // A burst's requests arrive together, so their number is both a concurrency and a rate.
                 let burst = STEP_FACTOR * self.backlog.earlier_peak.unwrap_or(0.0);
@@ -43,7 +43,8 @@ impl Queue<'_> {
             }
             Case::Level => MODEST_PODS.max(STEP_FACTOR * ready),
             Case::Batch => self.batch_cap().unwrap_or(knative_count),
-            Case::Unmeasured | Case::SlowStart => return self.guess(),
+            Case::Unmeasured => return self.guess(),
+            Case::SlowStart => return self.guess().min(MODEST_PODS),
             Case::Waking => self.waking_cap(),
             Case::Work | Case::Drained | Case::OneRequest => 0.0,
         };
@@ -105,7 +106,7 @@ impl Queue<'_> {
 /// Returns how many pods of the `fallback` stay for a stable window after the backlog.
 pub(super) fn kept_after_backlog(case: Case, fallback: f64) -> f64 {
     match case {
-        Case::Recurring | Case::Level | Case::ClosedLoop => fallback,
+        Case::Recurring | Case::Level => fallback,
         // Most of these pods only drain the queue, but long requests may keep some of them busy afterwards.
         Case::Contradicted | Case::WaitLimit => fallback.min(MODEST_PODS),
         Case::Batch => fallback.min(FEW_PODS),

@@ -43,7 +43,7 @@ pub enum Case {
     /// There is no estimate. The fallback is a bounded guess.
     Unmeasured,
     /// The first pod takes much longer to start than the profile says, so the whole profile is in doubt. The fallback
-    /// is the same guess as without an estimate.
+    /// is the guess without an estimate, but capped, because pods that start together slow each other.
     SlowStart,
     /// No pod is ready and arrivals have stopped. Knative's count cannot grow any more, so much of it applies.
     Batch,
@@ -52,8 +52,6 @@ pub enum Case {
     /// The queue stays level, so its clients may be waiting for each response. The fallback is one step towards
     /// Knative's count.
     Level,
-    /// Clients send a request only after a response, so the arrivals understate the load. Knative's count applies.
-    ClosedLoop,
     /// A burst follows a backlog within a stable window. Knative's count applies, up to a multiple of the
     /// earlier backlogs' peak.
     Recurring,
@@ -138,6 +136,8 @@ pub struct Backlog {
     pub burst_reported: Option<i64>,
     /// The last second with a backlog.
     pub last: Option<i64>,
+    /// Whether the last backlog began without a ready pod.
+    pub began_at_zero: bool,
     /// The highest [`Current::peak`] of the earlier backlogs. It is forgotten after a stable window without a backlog.
     pub earlier_peak: Option<f64>,
     /// The pods that each second of the stable window needed, not counting pods that only drained a backlog.
@@ -168,6 +168,7 @@ impl Backlog {
             current: None,
             burst_reported: None,
             last: None,
+            began_at_zero: false,
             earlier_peak: None,
             needed: DelayWindow::new(windows.stable, Duration::from_secs(1)),
             recent: DelayWindow::new(windows.panic, Duration::from_secs(1)),
@@ -310,7 +311,11 @@ impl Backlog {
             return None;
         }
         let pods = round_up(seconds.knative_count(second));
-        let kept = self.needed.largest().unwrap_or(0).min(existing);
+        let mut kept = self.needed.largest().unwrap_or(0).min(existing);
+        if self.began_at_zero {
+            // An app's first requests are often slow, so a wake-up overstates what the same load needs later.
+            kept = kept.min(round_up(fallback::MODEST_PODS));
+        }
         Some(Sizing { case: Case::Drained, sum: None, pods, max_pods: pods.max(kept).max(recently_needed) })
     }
 

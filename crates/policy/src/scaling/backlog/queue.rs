@@ -42,8 +42,8 @@ impl Queue<'_> {
             Case::WaitLimit
         } else if estimate.contradicted_for().is_some() {
             Case::Contradicted
-        } else if let Some(case) = self.stuck_case() {
-            case
+        } else if self.is_stuck() {
+            Case::Level
         } else if self.backlog.earlier_peak.is_some() && self.is_burst() {
             Case::Recurring
         } else if self.inputs.ready == 0 && self.current.has_paused {
@@ -71,16 +71,15 @@ impl Queue<'_> {
         wait_for_next_pod + CORRECTION_SECONDS + self.start_time() > wait_limit.as_secs_f64()
     }
 
-    /// Returns [`Case::ClosedLoop`] or [`Case::Level`] if the ready pods keep up with the arrivals, and the backlog
-    /// still does not shrink. That suggests clients that send a request only after a response, whose arrivals are only
-    /// as high as the pods' throughput.
-    fn stuck_case(&self) -> Option<Case> {
+    /// Whether the ready pods keep up with the arrivals, and the backlog still does not shrink. That suggests clients
+    /// that send a request only after a response, whose arrivals are only as high as the pods' throughput.
+    fn is_stuck(&self) -> bool {
         let seconds = self.seconds;
         let second = self.second();
         let slots = seconds.slots(self.inputs.ready);
         let concurrency = seconds.concurrency(second);
         if self.inputs.ready == 0 || concurrency <= slots {
-            return None;
+            return false;
         }
 
         // The backlog is compared with its size one request duration ago.
@@ -91,7 +90,7 @@ impl Queue<'_> {
         let completed = (throughput * span as f64).min(concurrency);
         let is_shrinking = seconds.in_flight(earlier) - concurrency > SHRINK_SHARE * completed;
         if is_shrinking {
-            return None;
+            return false;
         }
 
         // The backlog is settled if it has lasted for that whole span, with the same ready pods.
@@ -100,11 +99,6 @@ impl Queue<'_> {
         // `in_flight(earlier)` also reads the second before `earlier`.
         let oldest_sample = earlier - 1;
         let is_settled = earlier >= began_at && oldest_sample > ready_changed_at;
-        let is_scaling_up = self.inputs.starting > 0 && ready_changed_at >= began_at;
-        if !self.has_concurrency_limit() && is_settled && !is_scaling_up {
-            // Without a limit no request waits for a slot, so the requests that remain are the pods' real load.
-            return Some(Case::ClosedLoop);
-        }
 
         let arrivals = seconds.recent_arrivals(second);
         let may_be_overloaded = match duration {
@@ -112,19 +106,13 @@ impl Queue<'_> {
             None => self.inputs.starting > 0,
         };
         if may_be_overloaded {
-            return None;
+            return false;
         }
-        let have_arrivals_resumed = self.current.has_paused && arrivals >= throughput / 2.0;
-        if have_arrivals_resumed {
-            // The arrivals stopped while no pod was ready, and resumed with the responses.
-            return Some(Case::ClosedLoop);
-        }
-
         // Without the pods' reports, nothing would notice that requests have become longer. A settled backlog then
         // counts as level.
         let is_unchecked = is_settled && !self.backlog.pods_report;
         let margin = if is_settled { LEVEL_MARGIN } else { LEVEL_MARGIN_UNSETTLED };
-        if self.is_level(margin) || is_unchecked { Some(Case::Level) } else { None }
+        self.is_level(margin) || is_unchecked
     }
 
     /// Whether the concurrency of the last two seconds is within the share `margin` of the current second's.

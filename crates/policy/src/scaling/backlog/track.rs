@@ -59,6 +59,9 @@ impl Backlog {
         if !self.had_backlog(seconds.spec, second) {
             self.earlier_peak = None;
         }
+        if self.current.is_none() {
+            self.began_at_zero = slots == 0.0;
+        }
         let current = self.current.get_or_insert(Current { first: second, peak: 0.0, has_paused: false });
         current.peak = current.peak.max(seconds.arrivals(second));
         self.last = Some(second);

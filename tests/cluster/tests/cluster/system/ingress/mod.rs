@@ -2,6 +2,7 @@
 
 mod annotations;
 mod gateway;
+mod kept_connections;
 mod loops;
 mod many_routes;
 mod networking;
