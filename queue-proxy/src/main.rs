@@ -62,10 +62,10 @@ fn main() -> ExitCode {
 }
 
 /// Serves until a signal arrives, then drains. A second signal exits immediately.
-async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCode {
+async fn serve(Startup { settings, options }: Startup) -> ExitCode {
     tracing::info!("Starting queue-proxy");
     let signals = Signals::new();
-    let sockets = bind(&settings, is_standalone);
+    let sockets = bind(&settings, options.standalone);
     let mut signals = match signals {
         Ok(signals) => signals,
         Err(error) => return startup_failed(&error.to_string()),
@@ -75,7 +75,7 @@ async fn serve(Startup { settings, options, is_standalone }: Startup) -> ExitCod
         Err(error) => return startup_failed(&error),
     };
     let app = settings.config.app;
-    if is_standalone {
+    if options.standalone {
         tracing::info!("Forwarding requests on {} to the app at {app}", settings.ports.bind);
     }
     let setup = Setup {

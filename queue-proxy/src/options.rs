@@ -20,6 +20,8 @@ use tokio_util::sync::CancellationToken;
 pub struct Options {
     /// The HTTP version used towards the app (`ZEROSCALE_APP_PROTOCOL`).
     pub app_protocol: AppProtocol,
+    /// Whether the sidecar has the port that Knative gives it for an app whose own port is named `h2c`.
+    pub(crate) has_h2c_port: bool,
     /// Whether a client's disconnect is hidden from the app, so that the request keeps its slot until the app has
     /// responded (`ZEROSCALE_HOLD_SLOT`).
     pub hold_slot: bool,
@@ -39,6 +41,9 @@ pub struct Options {
     /// process, which is not added to `X-Forwarded-For`.
     #[doc(hidden)]
     pub embedded: bool,
+    /// Whether a person has started the sidecar, and not a controller.
+    #[doc(hidden)]
+    pub standalone: bool,
     /// The longest wait for the app while no data moves in either direction (`ZEROSCALE_PROGRESS_TIMEOUT`).
     pub progress_timeout: Option<Duration>,
     /// How long after SIGTERM a drain stops waiting, whatever is open (`ZEROSCALE_DRAIN_DEADLINE`).
@@ -86,12 +91,14 @@ impl Options {
         // invalid.
         Options {
             app_protocol: env.own("ZEROSCALE_APP_PROTOCOL", str::parse).unwrap_or_default(),
+            has_h2c_port: env.raw("QUEUE_SERVING_PORT") == Some("8013"),
             hold_slot: read_optional_flag(env, "ZEROSCALE_HOLD_SLOT"),
             token_file: env.own_form("ZEROSCALE_TOKEN_FILE", "path"),
             announce_to: env.own("ZEROSCALE_ANNOUNCE_ADDR", crate::env::parse_target),
             knative_namespace: Some(env.text("SYSTEM_NAMESPACE")).filter(|namespace| !namespace.is_empty()),
             client_timeouts: ClientTimeouts::read(env),
             embedded: false,
+            standalone: false,
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
             drain_deadline: env.duration("ZEROSCALE_DRAIN_DEADLINE"),
             stream_grace: env.duration("ZEROSCALE_DRAIN_STREAM_GRACE"),

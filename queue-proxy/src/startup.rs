@@ -35,7 +35,6 @@ const STANDALONE_DEFAULTS: [(&str, &str); 17] = [
 pub(crate) struct Startup {
     pub(crate) settings: Settings,
     pub(crate) options: Options,
-    pub(crate) is_standalone: bool,
 }
 
 /// Reads the process's arguments and environment.
@@ -57,8 +56,9 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
         }
     }
     let settings = env::read(&mut env, |file| file.is_file());
-    let options = Options::read(&mut env);
-    match env.finish(Startup { settings, options, is_standalone }) {
+    let mut options = Options::read(&mut env);
+    options.standalone = is_standalone;
+    match env.finish(Startup { settings, options }) {
         Ok(startup) => Ok(startup),
         Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::with_flag_hint(error)).collect()),
         Err(errors) => Err(errors.lines().to_vec()),

@@ -2,8 +2,10 @@
 
 use crate::config::AuthServers;
 use bytes::Bytes;
+use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response};
 use http_body_util::Empty;
+use http_proxy::message::login;
 use hyper::body::Incoming;
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -43,7 +45,7 @@ impl AuthClient {
     /// Sends `request`, unless `allowed` refuses the server's address for `namespace`. The caller must apply a timeout.
     pub(crate) async fn send(
         &self,
-        request: Request<Empty<Bytes>>,
+        mut request: Request<Empty<Bytes>>,
         allowed: &AuthServers,
         namespace: &Arc<str>,
     ) -> Result<Response<Incoming>, String> {
@@ -56,6 +58,10 @@ impl AuthClient {
         }
         let is_tls = request.uri().scheme_str() == Some("https");
         let pool = self.pool.get_or_try_init(|| Pool::new(is_tls, allowed.clone(), namespace.clone())).await?;
+        if login::binds_connection(request.headers()) {
+            // The server might otherwise admit the next client on this connection.
+            request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         let result = match pool.send(request.clone()).await {
             // The request is retried once, because the server may have just closed an idle connection.
             Err(error) if !error.is_connect() => pool.send(request).await,

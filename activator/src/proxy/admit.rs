@@ -12,7 +12,6 @@ use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::view::RequestHead;
 use http_proxy::server::refusal::Refusal;
-use routes::Affinity;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -43,8 +42,7 @@ pub(super) fn admit(
     }
     // The concurrency limit comes before session affinity: a request never waits for its preferred pod.
     if let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
-        && let Some(rules) = &*revision.rules.load()
-        && let Some(key) = rules.affinity.as_ref().and_then(|affinity| affinity_key(affinity, session, head))
+        && let Some(key) = affinity_key(revision, session, head)
         && let Some(pod) = revision.pods.for_affinity(&key)
     {
         permit.prefer(pod);
@@ -53,7 +51,14 @@ pub(super) fn admit(
 }
 
 /// Returns what identifies the client's session: a cookie, a header, or else the client's address.
-fn affinity_key<'h>(affinity: &Affinity, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
+#[inline]
+fn affinity_key<'h>(revision: &Revision, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
+    if session.downstream.has_login() {
+        // The login holds only on the connection to one pod.
+        return Some(session.downstream.peer.to_string().into_bytes().into());
+    }
+    let rules = revision.rules.load();
+    let affinity = rules.as_ref()?.affinity.as_ref()?;
     if let Some(name) = &affinity.cookie {
         return cookie(name, head).map(Cow::from);
     }

@@ -121,6 +121,9 @@ fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
     if ctx.cold_start.is_some() || ctx.revision.uses_passthrough() || ctx.revision.watches_streams() {
         return false;
     }
+    if ctx.session.downstream.has_login() {
+        return false;
+    }
     let protocol = if pod.condition.has_sidecar() {
         ctx.session.matched.as_ref().and_then(Matched::protocol)
     } else {

@@ -1,9 +1,11 @@
 //! Packs a queued request's head into one allocation. A header map takes three times the space, and keeps the
 //! connection's read buffer alive.
 //!
-//! The head becomes a sequence of pieces: the path and query, the scheme, the authority, and then the name and the
-//! value of each header. Each piece follows a varint prefix. The prefix is the piece's length shifted left by one, and
-//! its lowest bit marks a sensitive header value.
+//! The head becomes a sequence of pieces: the path and query, the scheme, the authority, and then each header. Each
+//! piece follows a varint prefix. The prefix is the piece's length shifted left by one, and its lowest bit marks a
+//! sensitive header value.
+//!
+//! A header that keeps its client's spelling is `Name:value`, which a [`RawHead`] can read. Any other is `name=value`.
 
 use super::context::InboundRequest;
 use super::hold::HeldParts;
@@ -12,6 +14,7 @@ use http::header::{HeaderMap, HeaderName, HeaderValue};
 use http::uri::{self, Authority, PathAndQuery, Scheme};
 use http::{Extensions, Method, Request, Uri, Version, request};
 use http_proxy::body::replay::ReplayBody;
+use http_proxy::message::raw_head::RawHead;
 use http_proxy::message::target::AsItCame;
 use http_proxy::protocol::h1::{Interim, OnUpgrade};
 
@@ -31,28 +34,36 @@ pub(super) struct Parked {
 
 /// The bit that is set in every byte of a varint but the last.
 const CONTINUATION_BIT: u8 = 1 << 7;
-/// The flag of every piece that is not a header value.
+/// The flag of every piece that is not a header.
 const NOT_SENSITIVE: bool = false;
 
 impl Parked {
     pub(super) fn new(inbound: Box<InboundRequest>) -> Box<Parked> {
         let InboundRequest { idempotent, parts, body, interim, upgrade } = *inbound;
-        let request::Parts { method, uri, version, headers, extensions, .. } = parts;
+        let request::Parts { method, uri, version, headers, mut extensions, .. } = parts;
+        let raw = extensions.remove::<RawHead>();
+        if extensions.is_empty() {
+            // An emptied map keeps its allocations.
+            extensions = Extensions::new();
+        }
         let path = uri.path_and_query().map_or("", PathAndQuery::as_str);
         let scheme = uri.scheme_str().unwrap_or("");
         let authority = uri.authority().map_or("", Authority::as_str);
         let uri_parts = [path, scheme, authority];
         let mut length: usize = uri_parts.iter().map(|part| encoded_len(part.len())).sum();
         for (name, value) in &headers {
-            length += encoded_len(name.as_str().len()) + encoded_len(value.len());
+            length += encoded_len(name.as_str().len() + 1 + value.len());
         }
         let mut bytes = Vec::with_capacity(length);
         for part in uri_parts {
-            encode(&mut bytes, part.as_bytes(), NOT_SENSITIVE);
+            encode(&mut bytes, &[part.as_bytes()], NOT_SENSITIVE);
         }
         for (name, value) in &headers {
-            encode(&mut bytes, name.as_str().as_bytes(), NOT_SENSITIVE);
-            encode(&mut bytes, value.as_bytes(), value.is_sensitive());
+            let (name, separator) = match raw.as_ref().and_then(|raw| raw.name(name, value)) {
+                Some(spelled) => (spelled, b":"),
+                None => (name.as_str().as_bytes(), b"="),
+            };
+            encode(&mut bytes, &[name, separator, value.as_bytes()], value.is_sensitive());
         }
         let header_count = headers.len() as u32;
         let bytes = bytes.into_boxed_slice();
@@ -71,7 +82,8 @@ impl Parked {
     /// Unpacks the request.
     pub(super) fn resume(self) -> Box<InboundRequest> {
         let Parked { bytes, header_count, version, idempotent, method, extensions, body, interim, upgrade } = self;
-        let mut pieces = Pieces { remaining: Bytes::from(bytes) };
+        let bytes = Bytes::from(bytes);
+        let mut pieces = Pieces { remaining: bytes.clone() };
         // The pieces came from a valid URI and a header map, so they all parse.
         let mut uri_parts = uri::Parts::default();
         uri_parts.path_and_query = pieces.next_uri_part().and_then(|path| PathAndQuery::from_maybe_shared(path).ok());
@@ -79,12 +91,13 @@ impl Parked {
         uri_parts.authority = pieces.next_uri_part().and_then(|authority| Authority::from_maybe_shared(authority).ok());
         let uri = Uri::from_parts(uri_parts).unwrap_or_default();
         let mut headers = HeaderMap::with_capacity(header_count as usize);
-        while let Some(name) = pieces.next()
-            && let Some(Piece { bytes: value, is_sensitive }) = pieces.next()
-        {
-            if let Ok(name) = HeaderName::from_bytes(&name.bytes)
-                && let Ok(mut value) = HeaderValue::from_maybe_shared(value)
+        let mut has_spelling = false;
+        for Piece { bytes: header, is_sensitive } in pieces {
+            if let Some(separator) = memchr::memchr2(b':', b'=', &header)
+                && let Ok(name) = HeaderName::from_bytes(&header[..separator])
+                && let Ok(mut value) = HeaderValue::from_maybe_shared(header.slice(separator + 1..))
             {
+                has_spelling |= header[separator] == b':';
                 value.set_sensitive(is_sensitive);
                 let _ = headers.try_append(name, value);
             }
@@ -95,6 +108,9 @@ impl Parked {
         parts.version = version;
         parts.headers = headers;
         parts.extensions = extensions;
+        if has_spelling {
+            parts.extensions.insert(RawHead(bytes));
+        }
         Box::new(InboundRequest { idempotent, parts, body, interim, upgrade })
     }
 }
@@ -107,15 +123,16 @@ fn encoded_len(length: usize) -> usize {
     prefix_bits.div_ceil(7) as usize + length
 }
 
-/// Appends a piece and its prefix to `bytes`.
-fn encode(bytes: &mut Vec<u8>, piece: &[u8], is_sensitive: bool) {
-    let mut prefix = (piece.len() << 1) | usize::from(is_sensitive);
+/// Appends the prefix and the `parts` of one piece to `bytes`.
+fn encode(bytes: &mut Vec<u8>, parts: &[&[u8]], is_sensitive: bool) {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let mut prefix = (length << 1) | usize::from(is_sensitive);
     while prefix >= usize::from(CONTINUATION_BIT) {
         bytes.push(prefix as u8 | CONTINUATION_BIT);
         prefix >>= 7;
     }
     bytes.push(prefix as u8);
-    bytes.extend_from_slice(piece);
+    parts.iter().for_each(|part| bytes.extend_from_slice(part));
 }
 
 struct Piece {

@@ -78,6 +78,10 @@ pub(super) fn general(
     }
     let upgrade = if headers::upgrade_protocol(&parts.headers).is_some() { incoming.on_upgrade() } else { None };
     let interim = incoming.interim();
+    session.downstream.note_credentials(&parts.headers);
+    if flags.have(HeaderFlags::EXPECT) && !session.activator.shared.behavior.forward_expect {
+        incoming.continue_if_empty();
+    }
     let idempotent = head::is_idempotent(&parts);
     rewrite_headers(&mut session, &mut parts);
     if let Some(probe) = route_probe {
@@ -114,7 +118,7 @@ fn empty_metrics_response(session: &mut Session) -> Box<Response<Body>> {
 
 /// Removes what belongs to the client's connection, and adds the activator's headers.
 fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
-    // This removes every extension but the raw target.
+    // This removes every extension but the raw target and head.
     AsItCame::alone(parts);
     let host = target::host_of(parts);
     // `before_routing` removes `Expect`, so the header is put back if it is to be forwarded.

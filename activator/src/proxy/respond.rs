@@ -47,7 +47,7 @@ impl Resources {
 pub(super) fn respond(
     ctx: &mut RequestContext,
     permit: Permit,
-    UpstreamResponse { response, mut deadlines }: UpstreamResponse,
+    UpstreamResponse { response, mut deadlines, has_sidecar }: UpstreamResponse,
     upgrade: Option<OnUpgrade>,
 ) -> Response<Body> {
     let (mut parts, mut body) = response.into_parts();
@@ -92,7 +92,10 @@ pub(super) fn respond(
     } else {
         deadlines.answered();
         deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
-        Body::carried(body, Origin::Pod, deadlines, Box::new(resources))
+        // Without a sidecar, it is the activator that reports a timeout in a gRPC response's trailers.
+        let ends_call = ctx.session.is_grpc && !has_sidecar && grpc_status::is_call(&parts.headers);
+        let origin = if ends_call { Origin::App { grpc: true } } else { Origin::Pod };
+        Body::carried(body, origin, deadlines, Box::new(resources))
     };
     let response = finish(&mut ctx.session, Response::from_parts(parts, body));
     add_meters(ctx, response, stream)

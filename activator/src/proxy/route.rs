@@ -156,7 +156,7 @@ fn find_destination(
             let Some(port) = table.ports.get(port_number).filter(|port| port.spec.tls == *tls) else {
                 return Err(Stop::Refused(Box::new(Refusal::new(ReasonCode::Draining).closing())));
             };
-            let (rule, prefix) = find_rule(session, port, head)?;
+            let (rule, prefix) = find_rule(session, &table, port, head)?;
             *earlier_passes = loops::passes_for(rule.spec(), head);
             Ok(apply_rule(session, &table, port, head, (rule, prefix))?)
         }
@@ -167,13 +167,14 @@ fn find_destination(
 #[inline(always)]
 fn find_rule<'t>(
     session: &mut Session,
+    table: &Contents,
     port: &'t Arc<PortTable>,
     head: &mut impl RequestHead,
 ) -> Result<Found<'t>, Stop> {
     let edge::Identified { log, forwarded } = edge::identify(head, session, port.spec.public_port);
     session.log = log;
     session.forwarded = session.forwarded || forwarded;
-    let found = port.find(head, session.downstream.server_name())?;
+    let found = port.find(head, session.downstream.server_name(), Some(table))?;
     let (rule, prefix) = audience::narrow(session, port, head, found)?;
     if let Some(log) = &mut session.log {
         log.field("route", rule.route.name.as_bytes());

@@ -64,6 +64,7 @@ pub(super) enum AttemptOutcome {
 pub(super) struct UpstreamResponse {
     pub(super) response: Response<Received>,
     pub(super) deadlines: Deadlines,
+    pub(super) has_sidecar: bool,
 }
 
 /// Where an attempt goes and how long it may take.
@@ -127,7 +128,8 @@ impl Attempt {
             self.pod.condition.record_success();
             abandon::note_response(ctx, &self.pod);
         }
-        AttemptOutcome::Response { response: Box::new(UpstreamResponse { response, deadlines }), pod_failure }
+        let response = UpstreamResponse { response, deadlines, has_sidecar: self.pod.condition.has_sidecar() };
+        AttemptOutcome::Response { response: Box::new(response), pod_failure }
     }
 
     /// Interprets an attempt that the sidecar has handed back.
@@ -265,8 +267,9 @@ pub(super) async fn send(
     let RequestContext { session, revision, granted, .. } = ctx;
     let guard =
         AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
+    let pool = session.downstream.pool_for(outgoing.headers());
     let result = tokio::select! {
-        result = session.downstream.worker.pool().deliver(pod.address, outgoing, guard.call) => Ok(result),
+        result = pool.deliver(pod.address, outgoing, guard.call) => Ok(result),
         reason = guard.deadlines.expired() => Err(reason),
     };
     guard.disarm();
@@ -286,7 +289,10 @@ fn outgoing(
 ) -> (Request<Body>, Delivery) {
     let mut parts = request.parts.clone();
     let pod = &attempt.pod;
-    target::to_pod(&mut parts, pod.address);
+    // Formatting the address for each request would cost 2,000 instructions.
+    if let Ok(host) = HeaderValue::from_str(&pod.host) {
+        target::to_host(&mut parts, host);
+    }
     if let Some(nonce) = &attempt.nonce {
         parts.headers.insert(headers::OFFER, nonce.clone());
     }
@@ -313,7 +319,10 @@ fn outgoing(
     let repeat = request.repeat(ctx.session.activator.shared.config.compat);
     let delivery = Delivery {
         attempts: ctx.attempts,
-        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections,
+        // A new connection would lose a login.
+        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections
+            || ctx.session.downstream.has_login(),
+        is_strict: ctx.session.activator.shared.behavior.knative_responses,
         // A refused connection to the main port is not retried here. The request is better off at another pod, or
         // back in the queue.
         connect_retry: if additional.is_some() { ADDITIONAL_CONNECT_RETRY } else { Duration::ZERO },

@@ -8,6 +8,7 @@ use super::certificates::Certificates;
 use super::hosts::HostMap;
 use super::matching::{self, Found};
 use super::rules::{LiveRule, RuleIndex};
+use super::table::Contents;
 use super::{no_route, path};
 use crate::guards::{LiveGuards, Registry};
 use http::StatusCode;
@@ -75,11 +76,13 @@ impl PortTable {
         self.certificates.get(server_name.trim_end_matches('.'))
     }
 
-    /// Normalizes the request and returns its rule. `server_name` is the SNI name of the connection.
+    /// Normalizes the request and returns its rule. `server_name` is the SNI name of the connection. Without
+    /// the `table`, even a path that nothing reads is normalized.
     pub(crate) fn find(
         &self,
         head: &mut impl RequestHead,
         server_name: Option<&str>,
+        table: Option<&Contents>,
     ) -> Result<Found<'_>, Box<Refusal>> {
         let (path, _) = head.path_and_query();
         if !path.starts_with('/') {
@@ -102,7 +105,7 @@ impl PortTable {
             return matching::find(listener, host, head, path).ok_or_else(no_route);
         }
         let host = host.to_owned();
-        matching::normalize_and_find(listener, &host, head)?.ok_or_else(no_route)
+        matching::normalize_and_find(listener, &host, head, table)?.ok_or_else(no_route)
     }
 
     /// Returns whether a connection for `server_name` has the wrong listener or the wrong certificate for `host`.
@@ -128,7 +131,7 @@ impl PortTable {
         if !self.spec.tls || self.certificate(&bare_host(head.host())).is_none() {
             return false;
         }
-        let Ok((rule, _)) = self.find(head, None) else { return false };
+        let Ok((rule, _)) = self.find(head, None, None) else { return false };
         rule.guards.as_deref().is_some_and(|rule_guards| std::ptr::eq(rule_guards, guards))
     }
 
@@ -137,7 +140,7 @@ impl PortTable {
     /// A default backend, or a rule of a less specific host pattern than that of `guarded`, does not count. Such a
     /// fallback may respond 200 to anything, which would let every client in.
     pub(crate) fn find_for_auth(&self, head: &mut impl RequestHead, guarded: &LiveRule) -> Option<Found<'_>> {
-        let (rule, matched_length) = self.find(head, None).ok()?;
+        let (rule, matched_length) = self.find(head, None, None).ok()?;
         if rule.spec().is_default {
             return None;
         }
@@ -170,13 +173,14 @@ impl PortTable {
         &self,
         head: &mut impl RequestHead,
         host: Option<&str>,
+        table: Option<&Contents>,
     ) -> Result<Option<Found<'_>>, Box<Refusal>> {
         if !head.target().starts_with('/') {
             return Ok(None);
         }
         let host = bare_host(host.unwrap_or(head.host())).trim_end_matches('.').to_owned();
         let Some(listener) = self.listeners.covering(&host).next() else { return Ok(None) };
-        matching::normalize_and_find(listener, &host, head)
+        matching::normalize_and_find(listener, &host, head, table)
     }
 }
 
@@ -213,9 +217,9 @@ mod tests {
         let port = PortTable::new(&spec, &PortTable::default(), &mut Registry::default());
         for (host, is_routed) in [("a.test", true), ("A.Test.", true), ("a.test.:80", true), ("b.test.", false)] {
             let (mut head, ()) = http::Request::get("/").header("host", host).body(()).unwrap().into_parts();
-            assert_eq!(port.find(&mut head, None).is_ok(), is_routed, "{host}");
+            assert_eq!(port.find(&mut head, None, None).is_ok(), is_routed, "{host}");
             assert_eq!(port.find_public(&head).is_ok(), is_routed, "{host}");
-            assert_eq!(matches!(port.find_without_sni(&mut head, None), Ok(Some(_))), is_routed, "{host}");
+            assert_eq!(matches!(port.find_without_sni(&mut head, None, None), Ok(Some(_))), is_routed, "{host}");
         }
     }
 }

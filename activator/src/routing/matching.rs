@@ -7,6 +7,7 @@
 use super::hosts::HostMap;
 use super::path;
 use super::rules::{LiveRule, RuleIndex};
+use super::table::Contents;
 use http::StatusCode;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::message::view::RequestHead;
@@ -31,13 +32,17 @@ pub(super) fn find<'t>(
 }
 
 /// Normalizes the request's path, removes headers that imitate those in the rules, and finds the request's rule.
-/// Refuses the request if its path is ambiguous.
+/// Refuses the request if its path is ambiguous. A path stays as it is if `table` shows that nothing reads it.
 pub(super) fn normalize_and_find<'t>(
     listener: &'t HostMap<RuleIndex>,
     host: &str,
     head: &mut impl RequestHead,
+    table: Option<&Contents>,
 ) -> Result<Option<Found<'t>>, Box<Refusal>> {
     listener.covering(host).for_each(|rules| rules.remove_other_spellings(head));
+    if table.is_some_and(|table| !listener.covering(host).any(|rules| rules.reads_path(table))) {
+        return Ok(find(listener, host, head, "/"));
+    }
     let (sent_path, query) = head.path_and_query();
     let normalized = path::normalize(sent_path);
     let key = path::key(&normalized);

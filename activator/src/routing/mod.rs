@@ -73,7 +73,7 @@ fn pass_on(
     head: &mut impl RequestHead,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
     let found = match table.ports.get(&port_number) {
-        Some(port) => port.find_without_sni(head, host)?,
+        Some(port) => port.find_without_sni(head, host, Some(table))?,
         None => None,
     };
     let Some((rule, matched_length)) = found else {
@@ -87,7 +87,7 @@ fn pass_on(
 
 /// Returns the hash, for Knative's probes, of the route that the request matches on this ingress port.
 pub(crate) fn probe_hash(port: &PortTable, head: &mut impl RequestHead) -> Option<HeaderValue> {
-    let Ok(Some((rule, _))) = port.find_without_sni(head, None) else { return None };
+    let Ok(Some((rule, _))) = port.find_without_sni(head, None, None) else { return None };
     rule.route.probe_hash.clone()
 }
 

@@ -9,6 +9,7 @@
 
 use super::path;
 use super::split::Split;
+use super::table::Contents;
 use crate::guards::{LiveGuards, Registry};
 use http::Method;
 use http::header::{HOST, HeaderName, HeaderValue};
@@ -62,6 +63,18 @@ impl LiveRule {
             && rule.rewrite == other.rewrite
     }
 
+    /// Returns whether a guard, a filter or a backend's static response acts on the path of the rule's requests.
+    fn reads_path(&self, table: &Contents) -> bool {
+        let rule = self.spec();
+        let guard_reads =
+            rule.guards.as_ref().is_some_and(|guards| !guards.responses.is_empty() || guards.external_auth.is_some());
+        let backend_reads = rule.backends.iter().any(|backend| {
+            let wake_rules = table.resolve(&backend.target).and_then(|revision| revision.rules.load_full());
+            backend.filters.path.is_some() || wake_rules.is_some_and(|rules| !rules.static_responses.is_empty())
+        });
+        guard_reads || backend_reads || rule.filters.path.is_some() || rule.rewrite.is_some() || rule.redirect.is_some()
+    }
+
     /// Chooses the backend for the next request, and returns its index.
     pub(super) fn next_backend(&self) -> Option<usize> {
         self.split.next(self.spec().backends.iter().map(|backend| backend.weight))
@@ -99,6 +112,12 @@ impl RuleIndex {
 
     pub(super) fn contains(&self, rule: &LiveRule) -> bool {
         self.literals.iter().chain(&self.patterns).any(|entry| std::ptr::eq(&*entry.rule, rule))
+    }
+
+    /// Returns whether a request's path can affect the choice of its rule, or what that rule does.
+    pub(super) fn reads_path(&self, table: &Contents) -> bool {
+        !self.patterns.is_empty()
+            || self.literals.iter().any(|entry| !entry.prefix.is_empty() || entry.rule.reads_path(table))
     }
 
     pub(super) fn has_ambiguous_headers(&self) -> bool {

@@ -36,6 +36,10 @@ pub(crate) fn sidecar_command(setup: Setup, address: SocketAddr) -> anyhow::Resu
         ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "100ms"),
         ("ZEROSCALE_METRICS_PORT", "0"),
     ]);
+    // The peers are configured for HTTP/2 to the app too.
+    if setup.protocol == Protocol::Http2 {
+        command.env("ZEROSCALE_APP_PROTOCOL", "h2c");
+    }
     Ok(command)
 }
 

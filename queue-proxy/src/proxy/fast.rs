@@ -41,7 +41,9 @@ pub(super) fn proxy(
             }
             ctx.telemetry.at_app_fast(&mut request, ctx.moment);
             let mut attempts = Attempts::default();
-            let unsent = {
+            let unsent = if downstream.has_login() {
+                request
+            } else {
                 let now = ctx.now;
                 let mut awaited = Awaited::default();
                 let guard = AbandonGuard { ctx: &mut ctx, call: &mut awaited };

@@ -17,10 +17,12 @@ use http_proxy::message::head::{Head, Probe};
 use http_proxy::message::target::{self, AsItCame};
 use http_proxy::message::trust::Trust;
 use http_proxy::message::upgrade::decline_http2;
+use http_proxy::message::view::RequestHead;
 use http_proxy::message::{headers, scrape};
 use http_proxy::protocol::h1::{FastRequest, Interim};
 use http_proxy::server::downstream::Downstream;
 use hyper::body::Body as _;
+use model::compat::Compat;
 use observe::RequestFacts;
 use runtime::clock;
 use std::sync::Arc;
@@ -107,6 +109,10 @@ pub(super) fn receive<'a>(
         leave_client_timeouts_to_activator(downstream);
     }
 
+    downstream.note_credentials(&parts.headers);
+    if flags.have(HeaderFlags::EXPECT) && sidecar.config.compat == Compat::Better {
+        body.continue_if_empty();
+    }
     let interim = body.interim();
     let (body, upload) = Upload::watch(body, &parts.headers, downstream);
     let deadlines = deadlines(sidecar, downstream, now, upload.as_ref());
@@ -202,6 +208,9 @@ pub(super) fn receive_fast<'a>(
     let telemetry = sidecar.observer.begin_fast(request, downstream, moment);
     let mut deadlines = request.limits(downstream.worker.wheel(), &sidecar.config.timeouts, now);
     deadlines.require_progress(sidecar.options.progress_timeout);
+    if downstream.tls {
+        name_scheme(sidecar, request);
+    }
     let offer = request.take_offer();
     if offer.is_some() {
         leave_client_timeouts_to_activator(downstream);
@@ -220,6 +229,9 @@ fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: 
     if !ctx.sidecar.options.embedded {
         headers::add_peer(&mut parts.headers, flags, ctx.downstream.ip());
     }
+    if ctx.downstream.tls {
+        name_scheme(ctx.sidecar, parts);
+    }
     if parts.version == Version::HTTP_2 {
         join_cookies(&mut parts.headers);
     } else if body.is_end_stream() && matches!(parts.method, Method::POST | Method::PUT | Method::PATCH) {
@@ -228,6 +240,13 @@ fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: 
     if ctx.offer.is_some() {
         // This `Expect` is for the sidecar, whose own `100 Continue` tells the activator that its offer is accepted.
         parts.headers.remove(EXPECT);
+    }
+}
+
+/// Tells the app that the client has used TLS. In a pod, the TLS port's peer is a proxy, which knows the real scheme.
+fn name_scheme(sidecar: &Sidecar, head: &mut impl RequestHead) {
+    if sidecar.settings.name_scheme && head.header("x-forwarded-proto").is_none() {
+        head.append_header("x-forwarded-proto", b"https");
     }
 }
 

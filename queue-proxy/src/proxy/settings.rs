@@ -24,6 +24,10 @@ pub(crate) struct ProxySettings {
     pub(super) websocket_close_frame: bool,
     /// Check whether an app that closes an HTTP/1 connection speaks only HTTP/2.
     pub(super) probe_version_after_close: bool,
+    /// Send an HTTP/2 client's ordinary requests in HTTP/1, so that they share no connection with other clients'.
+    pub(super) prefer_http1: bool,
+    /// Set `X-Forwarded-Proto` on the TLS port.
+    pub(super) name_scheme: bool,
     /// Pass `Upgrade: h2c` on, although its tunnel carries many requests in one slot.
     pub(super) forward_h2c_upgrade: bool,
     /// Neither limit nor count a request that is marked as a kubelet probe.
@@ -58,6 +62,8 @@ impl ProxySettings {
             grpc_errors: !strict,
             websocket_close_frame: !strict,
             probe_version_after_close: !strict,
+            prefer_http1: !strict,
+            name_scheme: !strict && options.standalone,
             forward_h2c_upgrade: strict,
             exempt_kubelet_probes: strict,
             reuse_unproven_connections: strict,

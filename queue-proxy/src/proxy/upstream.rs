@@ -16,6 +16,7 @@ use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::protocol::h1::{FastRequest, Hold, Interim};
 use hyper::body::Body as _;
+use model::compat::Compat;
 use policy::admission::retry::Attempts;
 use std::pin::pin;
 use std::time::Duration;
@@ -67,7 +68,7 @@ fn deliver(
         let RequestContext { sidecar, downstream, .. } = *ctx;
         let guard = AbandonGuard { ctx, call: &mut delivery };
         let result = {
-            let sending = pin!(app_exit::send(sidecar, downstream.worker.pool(), request, guard.call));
+            let sending = pin!(app_exit::send(sidecar, downstream.pool_for(request.headers()), request, guard.call));
             guard.ctx.within_deadlines(sending).await
         };
         guard.disarm_unless_timed_out(&result);
@@ -90,7 +91,9 @@ fn new_delivery(
     // deadline, the app stops for good.
     let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
     Delivery {
-        reuses_unproven: sidecar.settings.reuse_unproven_connections,
+        // A new connection would lose a login.
+        reuses_unproven: sidecar.settings.reuse_unproven_connections || ctx.downstream.has_login(),
+        is_strict: sidecar.config.compat == Compat::Strict,
         connect_retry: if waits_for_app { sidecar.config.connect_retry } else { Duration::ZERO },
         waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,
         is_to_app: true,
@@ -110,7 +113,7 @@ async fn send_detached(
 ) -> Outcome {
     let sidecar = ctx.sidecar.clone();
     let worker = &ctx.downstream.worker;
-    let pool = worker.pool().clone();
+    let pool = ctx.downstream.pool_for(request.headers()).clone();
     let mut slot = std::mem::take(&mut ctx.slot);
     let (mut outcome_sender, outcome_receiver) = oneshot::channel();
     worker.spawn(ctx.sidecar.connections.track(async move {

@@ -1,16 +1,17 @@
 //! Sends a request in an HTTP version that the app speaks.
 //!
-//! Unless the app's protocol is configured, the sidecar learns it. A request keeps its client's version unless the app
-//! is known not to speak that version. Only a SETTINGS frame proves HTTP/2, and only a status line proves HTTP/1.
+//! Unless the app's protocol is configured, the sidecar learns it. A request goes in HTTP/1 unless it needs
+//! HTTP/2, or the app speaks nothing else. An HTTP/2 connection is shared by many clients, so the limits that the app
+//! means for one of them would hit all.
 //!
-//! - Before the first HTTP/2 request, the sidecar probes whether the app speaks HTTP/2.
+//! - Before the first request that needs HTTP/2, the sidecar probes whether the app speaks it.
 //! - While HTTP/1 is unproven, a request in HTTP/1 is a guess. Its body is buffered, so that the request can be sent
 //!   again in HTTP/2.
 //! - The evidence is forgotten when the app cannot be reached or contradicts it.
 
 use crate::sidecar::Sidecar;
-use http::header::UPGRADE;
-use http::{Request, Response, Version, request};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, UPGRADE};
+use http::{Method, Request, Response, StatusCode, Version, request};
 use http_proxy::body::Body;
 use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
@@ -19,8 +20,9 @@ use http_proxy::message::grpc_status;
 use http_proxy::message::target;
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::Break;
+use hyper::body::Body as _;
 use parking_lot::Mutex;
-use policy::admission::retry::Attempts;
+use policy::admission::retry::{Attempts, Repeat};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -32,6 +34,11 @@ const PROBE_BACKOFF: Duration = Duration::from_secs(1);
 const PROBE_BACKOFF_DOUBLINGS_MAX: u32 = 6;
 /// The extra time that an app gets to send SETTINGS unprompted, beyond the time that it took to cut off a request.
 const REJECTION_MARGIN: Duration = Duration::from_millis(200);
+
+/// The statuses with which a server for HTTP/2 alone may refuse HTTP/1.
+const REFUSALS: [u16; 6] = [400, 403, 421, 426, 501, 505];
+/// How long an app may take for a request that tests a version.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the sidecar has learned about the HTTP versions of its app.
 #[derive(Debug, Default)]
@@ -71,7 +78,9 @@ pub(crate) async fn send(
     let known = *evidence.lock();
     let is_upgrade = is_upgrade(&parts);
     let came_by_http2 = parts.version == Version::HTTP_2;
-    let use_http2 = match should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, came_by_http2) {
+    let wants_http2 =
+        came_by_http2 && (!sidecar.settings.prefer_http1 || sidecar.options.has_h2c_port || needs_http2(&parts, &body));
+    let use_http2 = match should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, wants_http2) {
         Some(use_http2) => use_http2,
         // If the probe is inconclusive, HTTP/1 is the safe guess, because a wrong guess is noticed and retried. A gRPC
         // call is the exception, since it cannot work over HTTP/1.
@@ -84,7 +93,7 @@ pub(crate) async fn send(
     let may_switch_to_http2 = !use_http2 && !is_upgrade && sidecar.options.app_protocol == AppProtocol::Auto;
     let is_guess = may_switch_to_http2 && known.http1.is_none();
     let result = if is_guess {
-        Box::pin(try_http1(sidecar, pool, parts, body, delivery)).await
+        Box::pin(try_http1(sidecar, pool, Request::from_parts(parts, body), came_by_http2, delivery)).await
     } else {
         pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
     };
@@ -115,9 +124,18 @@ pub(crate) async fn send(
     }
 }
 
+/// Returns whether the request is a gRPC call or a Connect stream, or has a body that may wait for the response.
+#[inline]
+fn needs_http2(parts: &request::Parts, body: &Body) -> bool {
+    let is_open_ended = !body.is_end_stream() && !parts.headers.contains_key(CONTENT_LENGTH);
+    is_open_ended
+        || grpc_status::is_call(&parts.headers)
+        || parts.headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/connect+"))
+}
+
 /// Returns whether to send a request in HTTP/2, or `None` if the app must be probed first.
 #[inline]
-fn should_use_http2(configured: AppProtocol, known: &Evidence, is_upgrade: bool, came_by_http2: bool) -> Option<bool> {
+fn should_use_http2(configured: AppProtocol, known: &Evidence, is_upgrade: bool, wants_http2: bool) -> Option<bool> {
     // HTTP/2 has no upgrades.
     if is_upgrade {
         return Some(false);
@@ -125,7 +143,7 @@ fn should_use_http2(configured: AppProtocol, known: &Evidence, is_upgrade: bool,
     match configured {
         AppProtocol::Http1 => Some(false),
         AppProtocol::H2c => Some(true),
-        AppProtocol::Auto if came_by_http2 => known.http2,
+        AppProtocol::Auto if wants_http2 => known.http2,
         AppProtocol::Auto => {
             let is_http2_only = known.http1 == Some(false);
             Some(is_http2_only)
@@ -188,10 +206,11 @@ async fn probe_http2(sidecar: &Sidecar, pool: &Pool) -> Option<bool> {
 async fn try_http1(
     sidecar: &Sidecar,
     pool: &Pool,
-    mut parts: request::Parts,
-    body: Body,
+    request: Request<Body>,
+    came_by_http2: bool,
     delivery: &mut Delivery,
 ) -> Result<Response<Received>, SendError> {
+    let (mut parts, body) = request.into_parts();
     let app = sidecar.app.get();
     let evidence = &sidecar.app_version.evidence;
     let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
@@ -200,9 +219,17 @@ async fn try_http1(
     let mut result =
         pool.deliver(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), delivery).await;
     let was_cut_off = matches!(result, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
-    if result.is_ok() {
+    let status = result.as_ref().ok().map(Response::status);
+    let prefers_http1 = sidecar.settings.prefer_http1;
+    let may_be_refusal = prefers_http1 && status.map_or(was_cut_off, |status| REFUSALS.contains(&status.as_u16()));
+    if status.is_some() && !may_be_refusal {
         evidence.lock().http1 = Some(true);
-    } else if is_wrong_version(&result) || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await) {
+    } else if is_wrong_version(&result)
+        || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await)
+        || (may_be_refusal && came_by_http2 && refuses_http1(sidecar, pool, &parts, status).await)
+    {
+        // The first attempt may still be reading the body.
+        drop(result);
         *evidence.lock() = Evidence::http2_only();
         if body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
             // The app has not processed the request, but the body is no longer wholly in the buffer.
@@ -232,4 +259,38 @@ async fn rejects_http1(sidecar: &Sidecar, pool: &Pool, time_to_close: Duration) 
     let sends_settings = timeout(time_to_close + REJECTION_MARGIN, greeting).await == Ok(Greeting::Http2);
     // Another request may have proven HTTP/1 in the meantime.
     sends_settings && sidecar.app_version.evidence.lock().http1 != Some(true)
+}
+
+/// Returns whether the app gave this `status`, or no response, because the request came in HTTP/1.
+///
+/// The app may also have refused the request itself, which must then not run twice. So the version is to blame only if
+/// a harmless request fares the same in HTTP/1, and differently in HTTP/2.
+async fn refuses_http1(sidecar: &Sidecar, pool: &Pool, refused: &request::Parts, status: Option<StatusCode>) -> bool {
+    if probe_http2(sidecar, pool).await != Some(true) {
+        return false;
+    }
+    if status == Some(StatusCode::HTTP_VERSION_NOT_SUPPORTED) {
+        return true;
+    }
+    let trials = async {
+        let in_http1 = trial(sidecar, pool, refused, Version::HTTP_11).await;
+        let in_http2 = trial(sidecar, pool, refused, Version::HTTP_2).await;
+        (in_http1, in_http2)
+    };
+    let Ok((in_http1, in_http2)) = timeout(TRIAL_TIMEOUT, trials).await else { return false };
+    if in_http1.is_some() && in_http1 != status {
+        sidecar.app_version.evidence.lock().http1 = Some(true);
+    }
+    in_http1 == status && in_http2.is_some() && in_http2 != status
+}
+
+/// Sends `OPTIONS /` with the host of `original`, and returns the status.
+async fn trial(sidecar: &Sidecar, pool: &Pool, original: &request::Parts, version: Version) -> Option<StatusCode> {
+    let (mut parts, body) = Request::new(Body::empty()).into_parts();
+    parts.method = Method::OPTIONS;
+    parts.version = version;
+    target::to_host(&mut parts, target::host_of(original)?);
+    let mut delivery = Delivery { is_to_app: true, ..Delivery::new(Repeat::AfterReuse) };
+    let response = pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), &mut delivery).await;
+    Some(response.ok()?.status())
 }

@@ -15,4 +15,5 @@ mod routing;
 mod stalls;
 mod support;
 mod tls;
+mod unchanged;
 mod wake_rules;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tests::support::wire::dual::{self, Call, Reply};
 use tests::support::wire::frames::{frame, kind};
+use tests::support::wire::h2c;
 use tests::support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -152,5 +153,70 @@ async fn an_app_that_is_replaced_may_change_its_version() {
     let proxies = Proxies::start(app.await).await;
     for length in [0, 0, 3] {
         Client::Http1.expect_all(proxies.sidecar.address, 1, length, "ok").await;
+    }
+}
+
+#[tokio::test]
+async fn an_app_that_speaks_both_gets_only_streams_in_http2() {
+    let app = Upstream::Both.start(Duration::ZERO, |call| format!("{:?}", call.version)).await;
+    let proxies = Proxies::start(app).await;
+    for entry in proxies.entries() {
+        let client = h2c::Client::open(entry).await.unwrap();
+        for (media_type, has_length, version) in [
+            ("application/grpc", true, "HTTP/2.0"),
+            ("application/connect+proto", true, "HTTP/2.0"),
+            ("text/plain", false, "HTTP/2.0"),
+            ("text/plain", true, "HTTP/1.1"),
+        ] {
+            let mut request = h2c::request("POST", "/");
+            request.headers_mut().insert("content-type", media_type.parse().unwrap());
+            if has_length {
+                request.headers_mut().insert("content-length", 1.into());
+            }
+            let (response, mut body) = client.begin(request, false).await.unwrap();
+            body.send_data("x".into(), true).unwrap();
+            assert_eq!(h2c::read(response).await.unwrap().body, version.as_bytes(), "{media_type}");
+        }
+        assert_eq!(client.fetch(h2c::request("GET", "/")).await.unwrap().body, b"HTTP/1.1");
+    }
+}
+
+#[tokio::test]
+async fn an_http2_app_that_refuses_http1_in_its_own_way_serves_http2_clients() {
+    for status in [Some(400), Some(426), Some(505), None] {
+        let app = listen(move |mut socket| async move {
+            if has_preface(&socket).await {
+                return dual::serve(socket, |call| async move { Reply::ok(call.body.len().to_string()) }).await;
+            }
+            if let Some(status) = status {
+                let refusal = format!("HTTP/1.1 {status} No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+                let _ = socket.write_all(refusal.as_bytes()).await;
+                let _ = socket.read_to_end(&mut Vec::new()).await;
+            }
+        });
+        let app = app.await;
+        for length in [0, 3, 400_000] {
+            let proxies = Proxies::start(app).await;
+            assert_eq!(Client::Http1.post(proxies.sidecar.address, 0).await.unwrap().0, status.unwrap_or(502));
+            Client::Http2.expect_all(proxies.activator.address, 3, length, &length.to_string()).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_post_that_an_app_with_both_versions_refuses_is_not_repeated() {
+    for refuses_all in [false, true] {
+        let posts = Arc::new(Counter::default());
+        let seen = posts.clone();
+        let app = dual::app(move |call| {
+            let mut reply = Reply::ok("");
+            if (call.method == "POST").then(|| seen.enter()).is_some() || refuses_all {
+                *reply.head.status_mut() = http::StatusCode::BAD_REQUEST;
+            }
+            std::future::ready(reply)
+        });
+        let proxies = Proxies::start(app.await).await;
+        assert_eq!(Client::Http2.post(proxies.sidecar.address, 3).await.unwrap().0, 400);
+        assert_eq!(posts.received(), 1);
     }
 }

@@ -65,13 +65,14 @@ async fn the_app_gets_the_host_and_target_that_the_client_named() {
 }
 
 #[tokio::test]
-async fn what_an_app_would_read_differently_is_refused() {
+async fn what_an_app_would_read_differently_is_refused_or_trimmed() {
     each_way(async |to, app| {
         assert_eq!(status(to, "POST / HTTP/1.0\r\ntransfer-encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n").await, 400);
-        for value in [" on", "on ", "\ton", "on\t"] {
-            assert!(is_reset(to, &[GET, &[("x-beta", value)]].concat()).await, "{value:?}");
-        }
         assert!(app.take().is_empty());
+        for value in [" on", "on ", "\ton", "on\t"] {
+            assert!(!is_reset(to, &[GET, &[("x-beta", value)]].concat()).await, "{value:?}");
+            assert_eq!(app.take()[0].head.headers["x-beta"], "on");
+        }
     })
     .await;
 }

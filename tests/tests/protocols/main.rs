@@ -6,6 +6,7 @@ mod detection;
 mod heads;
 mod http2;
 mod integrity;
+mod logins;
 mod overload;
 mod parity;
 mod retries;

@@ -136,3 +136,23 @@ async fn an_empty_grpc_stream_ends_with_a_data_frame() {
         assert_eq!(client.next().await.unwrap().payload, b"ok");
     }
 }
+
+#[tokio::test]
+async fn an_empty_upload_gets_its_continue_and_a_204_loses_its_length() {
+    let app = listen(|socket| async move {
+        let mut connection = h1::Conn::over(socket);
+        while connection.request().await.is_some() {
+            connection.send(b"HTTP/1.1 204 No Content\r\ncontent-length: 5\r\n\r\n").await.unwrap();
+        }
+    });
+    let proxies = Proxies::start(app.await).await;
+    for entry in proxies.entries() {
+        let mut client = h1::Conn::open(entry).await.unwrap();
+        client.send(b"PUT / HTTP/1.1\r\nhost: a\r\nexpect: 100-continue\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+        for start in ["HTTP/1.1 100 Continue", "HTTP/1.1 204 No Content"] {
+            assert_eq!(client.head().await.unwrap().start, start);
+        }
+        let response = h2c::Client::open(entry).await.unwrap().fetch(h2c::request("GET", "/")).await.unwrap();
+        assert_eq!((response.status, response.field("content-length")), (204, ""));
+    }
+}

@@ -38,7 +38,8 @@ async fn app(connections: Arc<AtomicUsize>) -> std::net::SocketAddr {
 async fn a_stalled_reader_does_not_block_others_on_the_upstream_connection() {
     for through in [Through::Sidecar, Through::Both] {
         let connections = Arc::new(AtomicUsize::new(0));
-        let chain = Chain::start(through, app(connections.clone()).await, &[("ZEROSCALE_SEND_TIMEOUT", "1h")]);
+        let variables = [("ZEROSCALE_SEND_TIMEOUT", "1h"), ("ZEROSCALE_APP_PROTOCOL", "h2c")];
+        let chain = Chain::start(through, app(connections.clone()).await, &variables);
         // Those that come before there is a connection make more of them.
         Client::open(chain.main).await.unwrap().fetch(request("GET", "/")).await.unwrap();
         let before = connections.load(Ordering::SeqCst);

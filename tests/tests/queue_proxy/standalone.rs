@@ -60,3 +60,22 @@ fn its_errors_name_the_flags_and_strict_mode_still_requires_knatives_variables()
     let strict = errors(queue_proxy("--app-port 9000").env("ZEROSCALE_COMPAT", "strict"));
     assert_eq!(strict.lines().filter(|line| line.starts_with("required key")).count(), 11, "{strict}");
 }
+
+#[tokio::test]
+async fn its_tls_port_names_the_scheme_in_every_version() {
+    let folder = tempfile::tempdir().unwrap();
+    let pair = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    std::fs::write(folder.path().join("tls.crt"), pair.cert.pem()).unwrap();
+    std::fs::write(folder.path().join("tls.key"), pair.signing_key.serialize_pem()).unwrap();
+    let app = App::start().await;
+    let mut command = queue_proxy(&format!("--app-port {} --listen 0", app.address.port()));
+    command.env("ZEROSCALE_APP_ADDR", app.address.ip().to_string());
+    let process = Process::spawn(command.env("ZEROSCALE_CERT_DIR", folder.path()).env("QUEUE_SERVING_TLS_PORT", "0"));
+    let address = process.find_line("its port", |line| port_after(line, "Starting http server main-tls:"));
+    for version in ["--http1.0", "--http1.1", "--http2"] {
+        let mut curl = Command::new("curl");
+        curl.args(["-fsk", "--noproxy", "*", version, &format!("https://{address}/")]);
+        assert_eq!(tokio::task::spawn_blocking(move || curl.output()).await.unwrap().unwrap().stdout, b"ok");
+        assert!(app.take_heads().concat().to_lowercase().contains("x-forwarded-proto: https"), "{version}");
+    }
+}

@@ -18,6 +18,18 @@ pub enum Incoming {
 }
 
 impl Incoming {
+    /// Sends the `100 Continue` that an HTTP/1 client expects, if there is no body whose first read would send it.
+    #[doc(hidden)]
+    #[cold]
+    pub fn continue_if_empty(&self) {
+        if matches!(self, Incoming::Http1(_))
+            && self.is_end_stream()
+            && let Some(interim) = self.interim()
+        {
+            interim.send(http::StatusCode::CONTINUE, &http::HeaderMap::new());
+        }
+    }
+
     /// A sender of 1xx responses.
     pub fn interim(&self) -> Option<h1::Interim> {
         match self {

@@ -26,6 +26,8 @@ pub struct Delivery {
     /// Connections that the server may be about to close are reused, as in Knative. This occasionally loses a request
     /// that cannot be retried.
     pub reuses_unproven: bool,
+    /// Heads are spelled and read as by Knative.
+    pub is_strict: bool,
     /// How long refused connections are retried.
     pub connect_retry: Duration,
     /// Connecting has no timeout of its own, so that a full listen backlog holds the request.
@@ -69,6 +71,7 @@ impl Delivery {
             repeat,
             attempts: Attempts::default(),
             reuses_unproven: false,
+            is_strict: false,
             connect_retry: Duration::ZERO,
             waits_for_backlog: false,
             is_to_app: false,

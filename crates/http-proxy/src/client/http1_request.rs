@@ -8,6 +8,7 @@ use crate::body::Body;
 use crate::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
 use crate::client::idle::Stake;
 use crate::message::headers;
+use crate::message::raw_head::RawHead;
 use crate::net::tls::upstream::UpstreamTls;
 use crate::protocol::h1::{self, Break, Called, Connection, Failed, FastRequest, Options, Outgoing};
 use http::header::{EXPECT, UPGRADE};
@@ -43,6 +44,9 @@ impl Http1 {
         pool: &Pool,
     ) -> Result<Response<Received>, SendError> {
         *request.version_mut() = Version::HTTP_11;
+        if delivery.is_strict {
+            request.extensions_mut().remove::<RawHead>();
+        }
         let most = request.body().size_hint().upper();
         if !request.body().is_end_stream() && most == Some(0) {
             // The head alone would be a complete request, but its HTTP/2 stream may still fail.
@@ -60,7 +64,7 @@ impl Http1 {
         let mut sending = Sending { address, delivery, body, may_reconnect };
         loop {
             let delivery = &mut *sending.delivery;
-            let (connection, fd, age) = match self.take_for(address, delivery, sending.body.is_some()) {
+            let (mut connection, fd, age) = match self.take_for(address, delivery, sending.body.is_some()) {
                 Some((idle, age)) => (idle.connection, idle.fd, Some(age)),
                 None => {
                     let (connection, fd) = Box::pin(self.connect(address, delivery, tls.as_deref(), pool)).await?;
@@ -68,6 +72,7 @@ impl Http1 {
                 }
             };
             delivery.note_connected();
+            connection.set_strict(delivery.is_strict);
             if may_fill_window {
                 keepalive::limit_unacknowledged(connection.socket(), false);
             }

@@ -97,6 +97,15 @@ impl Http2 {
         connections.into_iter().flatten().any(|connection| connection.link.close_if_idle())
     }
 
+    /// Closes the connections that have no streams. True if all connections had ended already.
+    pub(super) fn close_all_idle(&self) -> bool {
+        let connections: Vec<_> = self.servers.lock().values().flat_map(|server| server.connections.clone()).collect();
+        for connection in &connections {
+            connection.link.close_if_idle();
+        }
+        connections.is_empty()
+    }
+
     /// A connection for one more stream. A new one is used only after the server's
     /// SETTINGS, which hold its stream limit.
     pub(super) async fn link(

@@ -10,6 +10,7 @@ mod http1_request;
 mod http2;
 mod http2_request;
 pub mod idle;
+pub(crate) mod private;
 mod protocol;
 mod received;
 mod resets;

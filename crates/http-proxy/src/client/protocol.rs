@@ -17,7 +17,7 @@ const HTTP2_PROBE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\
 /// The HTTP version used towards an app.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AppProtocol {
-    /// The client's version, unless the app shows that it speaks only the other.
+    /// HTTP/2 for an HTTP/2 client's streams and HTTP/1.1 for all else, unless the app speaks only the other version.
     #[default]
     Auto,
     /// Always HTTP/1.1.

@@ -18,7 +18,7 @@ impl HeaderFlags {
     /// `Forwarded` and `X-Forwarded-*`.
     pub const ORIGIN: HeaderFlags = HeaderFlags(1 << 3);
     /// Hop-by-hop headers other than `Connection` and `TE`.
-    pub const HOP: HeaderFlags = HeaderFlags(1 << 4);
+    pub const HOP: HeaderFlags = HeaderFlags::CODING.or(HeaderFlags::RARE_HOP);
     pub const CONNECTION: HeaderFlags = HeaderFlags(1 << 5);
     /// Probe headers, which mark a probe together with the user agent.
     pub const PROBE: HeaderFlags = HeaderFlags(1 << 6);
@@ -31,6 +31,10 @@ impl HeaderFlags {
     pub(crate) const DISGUISED: HeaderFlags = HeaderFlags(1 << 11);
     /// The header that Prometheus and compatible agents send with each scrape.
     pub(crate) const SCRAPE: HeaderFlags = HeaderFlags(1 << 12);
+    /// `Transfer-Encoding`, which is often the only one of [`HeaderFlags::HOP`].
+    const CODING: HeaderFlags = HeaderFlags(1 << 4);
+    /// The others of [`HeaderFlags::HOP`].
+    pub(crate) const RARE_HOP: HeaderFlags = HeaderFlags(1 << 13);
 
     /// Computes the flags in one pass over the headers.
     pub fn of(fields: &HeaderMap) -> HeaderFlags {
@@ -109,7 +113,7 @@ pub(crate) fn mark(name: &[u8]) -> HeaderFlags {
             (b"k-original-host", INTERNAL),
         ],
         16 => &[(b"proxy-connection", HOP), (b"x-forwarded-host", ORIGIN), (b"k-passthrough-lb", INTERNAL)],
-        17 => &[(b"x-forwarded-proto", ORIGIN), (b"transfer-encoding", HOP)],
+        17 => &[(b"x-forwarded-proto", ORIGIN), (b"transfer-encoding", HeaderFlags::CODING.0)],
         18 => &[(b"proxy-authenticate", HOP)],
         19 => &[(b"proxy-authorization", HOP), (b"knative-serving-tag", HeaderFlags::ROUTE.0)],
         24 => &[(b"knative-serving-revision", INTERNAL | OURS)],

@@ -8,6 +8,8 @@ const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 /// The `grpc-status` of a cut call whose reason has none of its own.
 const UNKNOWN: &str = "2";
+/// The `grpc-status` of a stream that was only quiet. Clients reconnect on it, but take DEADLINE_EXCEEDED as final.
+const UNAVAILABLE: &str = "14";
 
 /// True for the head of a gRPC call, and for that of its response.
 pub fn is_call(fields: &HeaderMap) -> bool {
@@ -29,6 +31,9 @@ pub(crate) fn trailers_of_cut_call(reason: ReasonCode) -> HeaderMap {
     let mut fields = HeaderMap::new();
     reason.set_header(&mut fields);
     set(&mut fields, reason);
+    if reason == ReasonCode::IdleTimeout {
+        fields.insert(GRPC_STATUS, HeaderValue::from_static(UNAVAILABLE));
+    }
     fields
 }
 

@@ -155,8 +155,11 @@ pub fn strip_hop_by_hop(fields: &mut HeaderMap) {
 
 /// Optimized for the common heads: no such header, only `Connection: keep-alive`, or gRPC's `TE: trailers`.
 fn strip(fields: &mut HeaderMap, marks: HeaderFlags) {
-    if marks.have(HeaderFlags::HOP) || (marks.have(HeaderFlags::TE) && !is_te_trailers_only(fields)) {
+    if marks.have(HeaderFlags::RARE_HOP) || (marks.have(HeaderFlags::TE) && !is_te_trailers_only(fields)) {
         return strip_all(fields);
+    }
+    if marks.have(HeaderFlags::HOP) {
+        fields.remove(header::TRANSFER_ENCODING);
     }
     if marks.have(HeaderFlags::CONNECTION) {
         let plain = |value: &HeaderValue| [&b"keep-alive"[..], b"close"].contains(&value.as_bytes());
@@ -312,7 +315,7 @@ pub fn to_client(fields: &mut HeaderMap, from_app: bool, switching: bool) {
 
 /// [`to_client`] with known flags.
 pub fn marked_to_client(fields: &mut HeaderMap, marks: HeaderFlags, from_app: bool, switching: bool) {
-    match (switching, marks.have(HeaderFlags::HOP.or(HeaderFlags::TE))) {
+    match (switching, marks.have(HeaderFlags::RARE_HOP.or(HeaderFlags::TE))) {
         (false, false) => strip(fields, marks),
         _ => hop_to_client(fields, switching),
     }

@@ -8,6 +8,9 @@ pub mod grpc_status;
 pub mod head;
 pub mod headers;
 pub(crate) mod host;
+pub mod login;
+#[doc(hidden)]
+pub mod raw_head;
 pub mod reason_code;
 #[doc(hidden)]
 pub mod scrape;

@@ -2,6 +2,7 @@
 
 use crate::admission::memory::HeadCharge;
 use crate::message::headers::ORIGINAL_HOST;
+use crate::message::raw_head::RawHead;
 use bytes::Bytes;
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 use http::request::Parts;
@@ -21,12 +22,17 @@ impl AsItCame {
 
     /// Removes the extensions that belong to the client's connection.
     pub fn alone(parts: &mut Parts) {
-        if parts.extensions.is_empty() {
+        let has_raw_head = parts.extensions.get::<RawHead>().is_some();
+        if parts.extensions.len() == usize::from(has_raw_head) {
             return;
         }
         let target = parts.extensions.remove::<AsItCame>();
         let charge = parts.extensions.remove::<HeadCharge>();
+        let raw = parts.extensions.remove::<RawHead>();
         parts.extensions.clear();
+        if let Some(raw) = raw {
+            parts.extensions.insert(raw);
+        }
         if let Some(target) = target {
             parts.extensions.insert(target);
         }

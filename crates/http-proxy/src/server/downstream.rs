@@ -1,8 +1,12 @@
 //! Facts about an accepted connection.
 
 use super::serve::stage::{CurrentStage, Stage};
+use crate::client::Pool;
+use crate::client::private::PrivatePool;
+use crate::message::login;
 use crate::protocol::h1::{DisconnectHint, Guess};
 use crate::server::worker::Worker;
+use http::HeaderMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -28,6 +32,8 @@ pub struct Downstream {
     timeouts: [AtomicU32; 2],
     pub(super) stage: CurrentStage,
     is_http2: AtomicBool,
+    /// Set once the client has sent credentials that log in a connection.
+    login: OnceLock<Box<PrivatePool>>,
 }
 
 impl Downstream {
@@ -51,6 +57,7 @@ impl Downstream {
             timeouts: Default::default(),
             stage: CurrentStage::new(Stage::Open),
             is_http2: AtomicBool::new(false),
+            login: OnceLock::new(),
         }
     }
 
@@ -119,6 +126,33 @@ impl Downstream {
     #[doc(hidden)]
     pub fn is_closing(&self) -> bool {
         self.stage.has_reached(Stage::Announced)
+    }
+
+    /// Gives the client upstream connections of its own, if its request may log one in, as NTLM does.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_credentials(&self, fields: &HeaderMap) {
+        if login::binds_connection(fields) {
+            self.login.get_or_init(|| Box::new(PrivatePool::beside(self.worker.pool())));
+        }
+    }
+
+    /// Whether the client has upstream connections of its own, which only the general path uses.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_login(&self) -> bool {
+        self.login.get().is_some()
+    }
+
+    /// The pool for a request with these headers.
+    #[doc(hidden)]
+    #[inline]
+    pub fn pool_for(&self, fields: &HeaderMap) -> &Pool {
+        match self.login.get() {
+            // An HTTP/2 peer may be a proxy with many clients, so its anonymous requests inherit no login.
+            Some(login) if self.http2_requests().is_none() || login::binds_connection(fields) => &login.pool,
+            _ => self.worker.pool(),
+        }
     }
 
     pub(super) fn note_http2(&self) {

@@ -22,6 +22,8 @@ const PERIODIC: [&str; 2] = [
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Proxy {
     Sidecar,
+    /// For an app that is declared to speak HTTP/2.
+    H2cSidecar,
     /// With the request log, and with tracing that samples nothing.
     LoggingSidecar,
     Activator,
@@ -51,7 +53,10 @@ impl Proxy {
         command.arg("--collect-atstart=yes");
         command.env_clear().env("ZEROSCALE_BIND", "127.0.0.1");
         let pair = rcgen::generate_simple_self_signed(["shop.example".to_owned()])?;
-        if matches!(self, Proxy::Sidecar | Proxy::LoggingSidecar) {
+        if self == Proxy::H2cSidecar {
+            command.env("ZEROSCALE_APP_PROTOCOL", "h2c");
+        }
+        if matches!(self, Proxy::Sidecar | Proxy::H2cSidecar | Proxy::LoggingSidecar) {
             configure_sidecar(command.arg(programs.join("queue-proxy")), address, app, self == Proxy::LoggingSidecar);
         } else {
             let file = stem.with_extension("yaml");

@@ -49,7 +49,7 @@ const GET: Workload = Workload {
 const GENERAL: Workload = Workload { name: "get-general", headers: &[BROWSER[0], ("te", "trailers")], ..GET };
 const GET_CHUNKED: Workload = Workload { name: "get-chunked", response: Payload::Chunked(1024), ..GET };
 const POST_CHUNKED: Workload = Workload { name: "post-chunked", request: Payload::Chunked(1024), ..GET_CHUNKED };
-const HTTP2: Workload = Workload { name: "http2", transport: Transport::Http2, ..GET };
+const HTTP2: Workload = Workload { name: "http2", proxy: Proxy::H2cSidecar, transport: Transport::Http2, ..GET };
 const WEBSOCKET: Workload =
     Workload { name: "websocket", transport: Transport::WebSocket, headers: &UPGRADE, counted: 10_000, ..GET };
 const EVENTS: Workload = Workload { name: "events", transport: Transport::Events, counted: 10_000, ..GET };
@@ -72,6 +72,7 @@ pub const WORKLOADS: &[Workload] = &[
     GET_CHUNKED,
     POST_CHUNKED,
     HTTP2,
+    Workload { name: "http2-to-http1", proxy: Proxy::Sidecar, ..HTTP2 },
     WEBSOCKET,
     EVENTS,
     Workload { name: "activator-get-1k", proxy: Proxy::Activator, ..GET },

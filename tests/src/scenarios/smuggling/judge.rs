@@ -14,7 +14,7 @@ pub fn judge(case: &Case, outcome: &Outcome) -> Result<usize, String> {
     let mut of_case = 0;
     let mut after = 0;
     for bytes in &outcome.recorded {
-        if bytes.starts_with(b"PRI ") {
+        if bytes.starts_with(b"PRI * ") {
             of_case += streams(bytes);
             continue;
         }
@@ -57,7 +57,7 @@ pub fn judge(case: &Case, outcome: &Outcome) -> Result<usize, String> {
 pub(super) fn is_pending(case: &Case, recorded: &[Vec<u8>]) -> bool {
     let mut arrived = 0;
     for bytes in recorded {
-        arrived += if bytes.starts_with(b"PRI ") { streams(bytes) } else { requests(bytes, First::Length).len() };
+        arrived += if bytes.starts_with(b"PRI * ") { streams(bytes) } else { requests(bytes, First::Length).len() };
     }
     arrived < *allowed(case.may).start()
 }

@@ -57,7 +57,7 @@ async fn record(mut stream: TcpStream, recorded: Recorded) {
             Ok(Ok(read)) => {
                 note(&piece[..read]);
                 unanswered.extend_from_slice(&piece[..read]);
-                if unanswered.starts_with(b"PRI ") {
+                if unanswered.starts_with(b"PRI * ") {
                     return pass_on(stream, &unanswered, note).await;
                 }
             }

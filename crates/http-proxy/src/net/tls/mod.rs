@@ -46,7 +46,7 @@ pub const CHECK_EVERY: Duration = Duration::from_secs(1);
 pub const CHECK_EVERY_STRICT: Duration = Duration::from_secs(60);
 
 /// What is offered to clients, in order of preference.
-const ALPN: [&[u8]; 2] = [b"h2", b"http/1.1"];
+const ALPN: [&[u8]; 3] = [b"h2", b"http/1.1", b"http/1.0"];
 /// Session tickets per handshake. Knative sends one.
 const TICKETS: usize = 1;
 

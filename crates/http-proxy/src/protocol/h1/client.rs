@@ -35,6 +35,8 @@ pub(super) struct Wire<B> {
     pub(super) out: Outbox,
     /// A write failed, but a response may still be readable.
     write_failed: bool,
+    /// Responses are read as by Knative.
+    is_strict: bool,
     /// The first error of a write. It consumes the socket's error, which a read then does not report.
     write_error: Option<io::ErrorKind>,
     /// Set while the upstream does not take the request body.
@@ -66,7 +68,21 @@ where
         let blocked = None;
         let feed = None;
         let hold = Hold::No;
-        Connection(Box::new(Wire { socket, inbox, out, write_failed: false, write_error: None, blocked, feed, hold }))
+        Connection(Box::new(Wire {
+            socket,
+            inbox,
+            out,
+            write_failed: false,
+            is_strict: false,
+            write_error: None,
+            blocked,
+            feed,
+            hold,
+        }))
+    }
+
+    pub(crate) fn set_strict(&mut self, is_strict: bool) {
+        self.0.is_strict = is_strict;
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -134,7 +150,10 @@ where
         .await;
         self = Connection::take_from(place);
         let error = match head {
-            Ok(head) => return Ok(self.respond(head)),
+            Ok(head) => {
+                let of_request = sent.map(|sent| sent.into_parts().extensions);
+                return Ok(self.respond(head, of_request));
+            }
             Err(SendError::Broken { cause, at, head: None }) => {
                 SendError::Broken { cause, at, head: sent.or(start).map(|start| Box::new(start.into_parts())) }
             }
@@ -167,7 +186,7 @@ where
         });
         let head = head.await;
         let connection = Connection::take_from(place);
-        Ok(connection.respond(head?))
+        Ok(connection.respond(head?, None))
     }
 
     #[inline]
@@ -188,7 +207,7 @@ where
             .then_some(socket)
     }
 
-    fn respond(mut self, head: Head) -> Response<Received<B>> {
+    fn respond(mut self, head: Head, spare: Option<http::Extensions>) -> Response<Received<B>> {
         if !matches!(self.0.hold, Hold::No) {
             // The upstream responded without a `100 Continue`.
             self.0.feed = None;
@@ -198,6 +217,9 @@ where
         *response.status_mut() = head.status;
         *response.version_mut() = Version::HTTP_11;
         *response.headers_mut() = head.fields;
+        if let Some(raw) = head.raw {
+            *response.extensions_mut() = raw.into_extensions(spare.unwrap_or_default());
+        }
         response
     }
 
@@ -304,7 +326,7 @@ impl HeadReader {
     {
         let most = options.head_bytes_max.unwrap_or(ANSWER_HEAD_BYTES_MAX);
         loop {
-            match reply::head(&mut wire.inbox.bytes, &mut self.scan, &self.method, most) {
+            match reply::head(&mut wire.inbox.bytes, &mut self.scan, &self.method, most, wire.is_strict) {
                 // Possibly the start of a frame header: read on.
                 Err(_) if wire.inbox.bytes.starts_with(&[0]) && wire.inbox.bytes.len() < http2::FRAME_HEAD_BYTES => {}
                 Err(_) if http2::begins_with_settings(&wire.inbox.bytes) => {

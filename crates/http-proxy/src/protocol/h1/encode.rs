@@ -1,6 +1,7 @@
 //! Encodes headers and bodies.
 
 use super::outbox::Outbox;
+use crate::message::raw_head::RawHead;
 use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName};
 
@@ -50,7 +51,7 @@ impl Encoder {
                 None => out.flat(b"0\r\n\r\n"),
                 Some(trailers) => {
                     let mut lines = b"0\r\n".to_vec();
-                    fields(trailers, |_| true, &mut lines);
+                    fields(trailers, None, |_| true, &mut lines);
                     lines.extend_from_slice(b"\r\n");
                     out.flat(&lines);
                 }
@@ -77,13 +78,25 @@ pub(super) fn size_line(size: usize, out: &mut Outbox) {
     out.flat(&line[at..]);
 }
 
-/// Writes headers, keeping the order of each name's values.
-pub(super) fn fields(map: &HeaderMap, keep: impl Fn(&HeaderName) -> bool, out: &mut Vec<u8>) {
+/// Writes headers, keeping the order of each name's values, and the spelling of those that came in `raw`.
+pub(super) fn fields(map: &HeaderMap, raw: Option<&RawHead>, keep: impl Fn(&HeaderName) -> bool, out: &mut Vec<u8>) {
     for (name, value) in map {
         if keep(name) {
-            field(name.as_str(), value.as_bytes(), out);
+            match raw.and_then(|raw| raw.name(name, value)) {
+                Some(written) => copy(written, value.as_bytes(), out),
+                None => field(name.as_str(), value.as_bytes(), out),
+            }
         }
     }
+}
+
+/// Writes a header with its name as it came.
+#[inline]
+pub(super) fn copy(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(name);
+    out.extend_from_slice(b": ");
+    out.extend_from_slice(value);
+    out.extend_from_slice(b"\r\n");
 }
 
 /// Writes a header. The name is spelled `Like-This`, as by Knative, because some apps are

@@ -71,9 +71,10 @@ pub fn read_request(pieces: &[&[u8]], head_bytes_max: usize) -> Read {
 pub fn read_answer(pieces: &[&[u8]], method: &Method) -> Read {
     let mut scan = Scan::default();
     read(pieces, |input| {
-        let head = reply::head(input, &mut scan, method, ANSWER_HEAD_BYTES_MAX).map_err(|cause| cause.to_string())?;
+        let head =
+            reply::head(input, &mut scan, method, ANSWER_HEAD_BYTES_MAX, false).map_err(|cause| cause.to_string())?;
         let Some(head) = head else { return Ok(None) };
-        let reply::Head { status, fields, decoder, keep_alive, upgrade } = head;
+        let reply::Head { status, fields, decoder, keep_alive, upgrade, raw: _ } = head;
         let length = length(&decoder);
         let method = method.clone();
         let target = Uri::default();

@@ -305,7 +305,7 @@ impl State {
         head.push(b' ');
         head.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
         head.extend_from_slice(b"\r\n");
-        encode::fields(fields, |_| true, &mut head);
+        encode::fields(fields, None, |_| true, &mut head);
         head.extend_from_slice(b"\r\n");
         self.interim.get_or_insert_default().flat(&head);
     }

@@ -35,6 +35,7 @@ pub mod limits;
 mod lines;
 mod link;
 mod malformed;
+mod mend;
 mod outbox;
 mod outgoing;
 mod parse;

@@ -153,12 +153,12 @@ pub(super) fn write_head(parts: &request::Parts, encoder: Encoder, out: &mut Vec
     }
     out.extend_from_slice(b" HTTP/1.1\r\n");
     match (parts.headers.get(HOST), authority) {
-        (Some(host), _) => encode::field("host", host.as_bytes(), out),
-        (None, Some(authority)) => encode::field("host", authority.as_str().as_bytes(), out),
+        (Some(host), _) => encode::copy(b"Host", host.as_bytes(), out),
+        (None, Some(authority)) => encode::copy(b"Host", authority.as_str().as_bytes(), out),
         (None, None) => {}
     }
     let written = |name: &_| *name == HOST || *name == CONTENT_LENGTH || *name == TRANSFER_ENCODING;
-    encode::fields(&parts.headers, |name| !written(name), out);
+    encode::fields(&parts.headers, parts.extensions.get(), |name| !written(name), out);
     match encoder {
         // `Content-Length: 0` is written only for methods that usually have a body.
         Encoder::Length(0) if !declares_length(parts) => {}

@@ -3,7 +3,9 @@
 use super::fields::Framing;
 use super::limits::{FIELDS_MAX, FIELDS_USUAL};
 use super::lines::{Scan, has_fold, unfold};
+use crate::message::raw_head::{self, RawHead};
 use bytes::{Buf, Bytes, BytesMut};
+use http::header::{CONTENT_LENGTH, HOST};
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use std::mem::MaybeUninit;
 
@@ -25,6 +27,9 @@ pub(super) struct Raw {
     pub(super) minor_version: u8,
     pub(super) fields: HeaderMap,
     pub(super) framing: Framing,
+    pub(super) whole: RawHead,
+    /// Whether we would write each name as it came.
+    pub(super) is_canonical: bool,
 }
 
 /// Why a head cannot be parsed.
@@ -53,7 +58,7 @@ pub(super) fn head(kind: Kind, input: &mut BytesMut, scan: &mut Scan) -> Result<
             // request is held, for a head of a few hundred bytes.
             let head = Bytes::copy_from_slice(&input[..spans.length]);
             input.advance(spans.length);
-            build(&head, &spans, &table).map(Some)
+            build(head, &spans, &table).map(Some)
         }
         Ok(None) => {
             scan.end(input);
@@ -78,7 +83,7 @@ fn folded(kind: Kind, input: &mut BytesMut, end: usize) -> Result<Option<Raw>, P
     let mut table = Table::new();
     let spans = spans(kind, &whole, &mut table)?.ok_or(ParseError::FieldName)?;
     input.advance(end);
-    build(&whole, &spans, &table).map(Some)
+    build(whole, &spans, &table).map(Some)
 }
 
 /// Where the parts of a head lie.
@@ -187,20 +192,25 @@ fn spans_within<'i>(
     Ok(Some(Spans { length, first, second, minor_version: version.unwrap_or(1) }))
 }
 
-fn build(head: &Bytes, spans: &Spans, table: &Table) -> Result<Raw, ParseError> {
+fn build(head: Bytes, spans: &Spans, table: &Table) -> Result<Raw, ParseError> {
     let slice = |(start, end): Span| head.slice(start as usize..end as usize);
     // Reserve space for the headers that the proxy adds.
     let mut fields = HeaderMap::with_capacity(table.count + FIELDS_ADDED);
     let mut framing = Framing::default();
-    for (name, value) in table.pairs() {
-        let name = &head[name.0 as usize..name.1 as usize];
-        let name = HeaderName::from_bytes(name).map_err(|_| ParseError::FieldName)?;
-        let value = HeaderValue::from_maybe_shared(slice(*value)).map_err(|_| ParseError::Byte)?;
+    let mut is_canonical = true;
+    for &((start, colon), value) in table.pairs() {
+        let written = &head[start as usize..colon as usize];
+        let name = HeaderName::from_bytes(written).map_err(|_| ParseError::FieldName)?;
+        // We write these two anew in any case.
+        is_canonical = is_canonical && (name == HOST || name == CONTENT_LENGTH || raw_head::is_canonical(written));
+        // An empty value needs its place in the head too, for `RawHead` to find the name.
+        let value = if value == (0, 0) { (colon + 1, colon + 1) } else { value };
+        let value = HeaderValue::from_maybe_shared(slice(value)).map_err(|_| ParseError::Byte)?;
         if framing.read(&name, &value) {
             fields.try_append(name, value).map_err(|_| ParseError::TooManyFields)?;
         }
     }
     let first = slice(spans.first);
     let second = slice(spans.second);
-    Ok(Raw { first, second, minor_version: spans.minor_version, fields, framing })
+    Ok(Raw { first, second, minor_version: spans.minor_version, fields, framing, whole: RawHead(head), is_canonical })
 }

@@ -1,13 +1,14 @@
-//! Validates an upstream's response head. It is as lenient as Knative, except where framing would
-//! be ambiguous.
+//! Validates an upstream's response head. Harmless slips are mended, but ambiguous framing is refused.
 
 use super::chunk::Chunked;
 use super::decode::Decoder;
 use super::fields::Coding;
 use super::limits::ANSWER_HEAD_BYTES_MAX;
 use super::lines::{Scan, empty_lines};
-use super::parse::{self, Kind, ParseError};
+use super::mend;
+use super::parse::{self, Kind, ParseError, Raw};
 use super::response::is_bodiless;
+use crate::message::raw_head::RawHead;
 use crate::protocol::cause::Cause;
 use bytes::{Buf, BytesMut};
 use http::header::{CONTENT_LENGTH, HeaderMap};
@@ -18,6 +19,7 @@ use http::{Method, StatusCode};
 pub(super) struct Head {
     pub(super) status: StatusCode,
     pub(super) fields: HeaderMap,
+    pub(super) raw: Option<RawHead>,
     pub(super) decoder: Decoder,
     pub(super) keep_alive: bool,
     /// The connection switches protocols.
@@ -31,7 +33,14 @@ impl Head {
 }
 
 /// Takes a complete response head of at most `most` bytes from `input`. `method` is the request's.
-pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, method: &Method, most: usize) -> Result<Option<Head>, Cause> {
+/// With `is_strict`, it is read as by Knative.
+pub(super) fn head(
+    input: &mut BytesMut,
+    scan: &mut Scan,
+    method: &Method,
+    most: usize,
+    is_strict: bool,
+) -> Result<Option<Head>, Cause> {
     if !scan.unfinished {
         input.advance(empty_lines(input));
         // Half an empty line may be all that has come.
@@ -41,14 +50,17 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, method: &Method, most:
     }
     let before = input.len();
     let raw = match parse::head(Kind::Answer, input, scan) {
-        Ok(Some(raw)) => raw,
-        Ok(None) if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(Cause::ResponseHeadTooLarge),
-        Ok(None) if before >= most => return Err("the head is too large".into()),
-        Ok(None) => return Ok(None),
-        Err(ParseError::Byte) => return Err("malformed HTTP response".into()),
-        Err(ParseError::FieldName) => return Err("invalid header name".into()),
-        Err(ParseError::Version) => return Err("malformed HTTP version".into()),
-        Err(ParseError::TooManyFields) => return Err(Cause::TooManyResponseFields),
+        Ok(raw) => raw,
+        Err(error) if error != ParseError::TooManyFields && input.len() == before && input.starts_with(b"HTTP/") => {
+            mended(input, scan, is_strict)?
+        }
+        Err(error) => return Err(cause(error)),
+    };
+    let raw = match raw {
+        Some(raw) => raw,
+        None if before >= ANSWER_HEAD_BYTES_MAX.max(most) => return Err(Cause::ResponseHeadTooLarge),
+        None if before >= most => return Err("the head is too large".into()),
+        None => return Ok(None),
     };
     let status = StatusCode::from_bytes(&raw.first).map_err(|_| "malformed HTTP status code")?;
     let mut fields = raw.fields;
@@ -62,11 +74,13 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, method: &Method, most:
     } else {
         match (framing.coding, framing.length) {
             // Chunks win over a length: the length is not passed on.
-            (Some(Coding::Chunked), _) if modern => {
+            (Some(Coding::Chunked), _) if modern || !is_strict => {
+                // HTTP/1.0 has no chunks, but apps on Python's http.server send them.
+                keep_alive &= modern;
                 fields.remove(CONTENT_LENGTH);
                 Decoder::Chunked(Chunked::Size)
             }
-            (Some(Coding::Other), _) if modern => return Err("unsupported transfer encoding".into()),
+            (Some(Coding::Other), _) if modern => return Err("unsupported Transfer-Encoding".into()),
             _ if framing.bad_length => return Err("bad Content-Length".into()),
             (_, Some(length)) => Decoder::Length(length),
             _ => Decoder::UntilClose,
@@ -75,34 +89,101 @@ pub(super) fn head(input: &mut BytesMut, scan: &mut Scan, method: &Method, most:
     // A response with both a length and a coding is forwarded, but its connection is not reused.
     keep_alive &= !upgrade && !matches!(decoder, Decoder::UntilClose);
     keep_alive &= !(framing.coding.is_some() && (framing.length.is_some() || framing.bad_length));
-    Ok(Some(Head { status, fields, decoder, keep_alive, upgrade }))
+    if status == StatusCode::NO_CONTENT && !is_strict {
+        // HTTP/2 clients refuse a length that no body follows.
+        fields.remove(CONTENT_LENGTH);
+    }
+    let is_canonical = raw.is_canonical && raw.whole.reason(status) == status.canonical_reason().map(str::as_bytes);
+    let raw = (!is_canonical && !is_strict).then_some(raw.whole);
+    Ok(Some(Head { status, fields, raw, decoder, keep_alive, upgrade }))
+}
+
+/// Takes a head that the parser has refused from `input`, once all of it is there.
+#[cold]
+fn mended(input: &mut BytesMut, scan: &mut Scan, is_strict: bool) -> Result<Option<Raw>, Cause> {
+    *scan = Scan::default();
+    let Some(end) = scan.end(input) else {
+        scan.wait();
+        return Ok(None);
+    };
+    *scan = Scan::default();
+    let mut head = BytesMut::from(&mend::head(&input[..end], is_strict)?[..]);
+    let mut raw = parse::head(Kind::Answer, &mut head, scan).map_err(cause)?.ok_or_else(|| cause(ParseError::Byte))?;
+    input.advance(end);
+    // If the app meant something else, the rest of this response must not reach the next client.
+    raw.framing.close = true;
+    Ok(Some(raw))
+}
+
+fn cause(error: ParseError) -> Cause {
+    match error {
+        ParseError::Byte => "malformed HTTP response".into(),
+        ParseError::FieldName => "invalid header name".into(),
+        ParseError::Version => "malformed HTTP version".into(),
+        ParseError::TooManyFields => Cause::TooManyResponseFields,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(input: &str, method: Method) -> Result<(Head, usize), Cause> {
-        let mut whole: Option<Result<(Head, usize), Cause>> = None;
-        for step in [input.len(), 1, 2, 7] {
-            let mut buffer = BytesMut::new();
-            let mut scan = Scan::default();
-            let mut got = Err("more".into());
-            for piece in input.as_bytes().chunks(step) {
-                buffer.extend_from_slice(piece);
-                match head(&mut buffer, &mut scan, &method, 1 << 20) {
-                    Ok(None) => continue,
-                    Ok(Some(head)) => got = Ok((head, 0)),
-                    Err(what) => got = Err(what),
-                }
-                break;
-            }
-            if let (Ok(got), Some(Ok(whole))) = (&got, &whole) {
-                assert_eq!((got.0.status, &got.0.fields), (whole.0.status, &whole.0.fields));
-            }
-            whole = whole.or(Some(got));
+    /// Checks that the result does not depend on how the input is split.
+    fn parse(input: &str, method: Method) -> Result<Head, Cause> {
+        let whole = parse_in_pieces(input, &method, input.len(), false);
+        for step in [1, 2, 7] {
+            let split = parse_in_pieces(input, &method, step, false);
+            assert_eq!(format!("{split:?}"), format!("{whole:?}"), "{input:?} in pieces of {step}");
         }
-        whole.unwrap_or(Err("nothing".into()))
+        whole
+    }
+
+    fn parse_in_pieces(input: &str, method: &Method, step: usize, is_strict: bool) -> Result<Head, Cause> {
+        let mut buffer = BytesMut::new();
+        let mut scan = Scan::default();
+        for piece in input.as_bytes().chunks(step) {
+            buffer.extend_from_slice(piece);
+            if let Some(head) = head(&mut buffer, &mut scan, method, 1 << 20, is_strict)? {
+                return Ok(head);
+            }
+        }
+        panic!("{input:?} is incomplete");
+    }
+
+    #[test]
+    fn a_harmless_slip_is_mended_and_costs_the_connection() {
+        for (start, kept, is_served_by_go) in [
+            ("HTTP/1.1  200  OK", None, true),
+            ("HTTP/2.0 200 OK", None, true),
+            ("HTTP/1.1 200 O\x01K", None, true),
+            ("HTTP/1.1 200 OK\r\nX-A : 1", Some("1"), true),
+            ("HTTP/1.1 200 OK\r\nX A: 1\r\n 2", None, true),
+            ("HTTP/1.1 200 OK\r\nX-\u{e4}(): 1", None, false),
+            ("HTTP/1.1 200 OK\r\nX-A", None, false),
+            ("HTTP/1.1 200 OK\r\nX-A: 1\x1b2", Some("1 2"), false),
+        ] {
+            let input = format!("{start}\r\nContent-Length: 2\r\n\r\n");
+            let head = parse(&input, Method::GET).expect(start);
+            assert_eq!(format!("{} {:?} {}", head.status, head.decoder, head.keep_alive), "200 OK Length(2) false");
+            assert_eq!(head.fields.get("x-a").map(|value| value.to_str().unwrap()), kept, "{start:?}");
+            assert_eq!(head.fields.len(), 1 + usize::from(kept.is_some()), "{start:?}");
+            assert_eq!(parse_in_pieces(&input, &Method::GET, 1, true).is_ok(), is_served_by_go, "{start:?}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_header_but_not_its_value() {
+        for (line, name) in [
+            ("Content-Length : 77", "Content-Length"),
+            ("Content-Length 77", "Content-Length"),
+            ("Content-Length: 77\x01", "Content-Length"),
+            ("\x0bTransfer-Encoding: chunked", "Transfer-Encoding"),
+            ("Transfer-Encoding\t: chunked", "Transfer-Encoding"),
+            ("Set-Cookie: 77\0", "Set-Cookie"),
+        ] {
+            let error = parse(&format!("HTTP/1.1 200 OK\r\n{line}\r\n\r\n"), Method::GET).unwrap_err().to_string();
+            assert!(error.contains(name) && !error.contains("77"), "{error}");
+        }
     }
 
     #[test]
@@ -121,6 +202,7 @@ mod tests {
                 "Chunked(Size) false",
             ),
             ("HTTP/1.1 200 OK\r\n\r\n", Method::GET, "UntilClose false"),
+            ("HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", Method::GET, "Chunked(Size) false"),
             ("HTTP/1.1 200\r\n\r\n", Method::GET, "UntilClose false"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", Method::HEAD, "Length(0) true"),
             ("HTTP/1.1 204 No Content\r\n\r\n", Method::GET, "Length(0) true"),
@@ -130,7 +212,7 @@ mod tests {
             ("HTTP/1.1 101 Switching\r\nUpgrade: x\r\n\r\n", Method::GET, "Length(0) false"),
             ("HTTP/1.1 200 OK\r\nX-A: 1\r\n 2\r\nContent-Length: 0\r\n\r\n", Method::GET, "Length(0) true"),
         ] {
-            let (head, _) = parse(input, method).unwrap_or_else(|what| panic!("{input:?}: {what}"));
+            let head = parse(input, method).unwrap_or_else(|what| panic!("{input:?}: {what}"));
             assert_eq!(format!("{:?} {}", head.decoder, head.keep_alive), framing, "{input:?}");
         }
     }
@@ -139,7 +221,7 @@ mod tests {
     fn invalid_responses_are_refused() {
         for input in [
             "garbage\r\n\r\n",
-            "HTTP/2.0 200 OK\r\n\r\n",
+            "HTTP/2 200 OK\r\n\r\n",
             "HTTP/1.1 20 OK\r\n\r\n",
             "HTTP/1.1 2000 OK\r\n\r\n",
             "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\n",
@@ -147,12 +229,11 @@ mod tests {
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\n",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
-            "HTTP/1.1 200 OK\r\nX-A : 1\r\n\r\n",
             "HTTP/1.1 200 OK\r\nX-A: a\0b\r\n\r\n",
             "HTTP/1.1 200 OK\r\nX-A: a\rb\r\n\r\n",
             "HTTP/1.1 200 OK\r\n folded: first\r\n\r\n",
         ] {
-            assert!(matches!(parse(input, Method::GET), Err(what) if what != "more".into()), "{input:?}");
+            assert!(parse(input, Method::GET).is_err(), "{input:?}");
         }
     }
 }

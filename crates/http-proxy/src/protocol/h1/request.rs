@@ -7,6 +7,7 @@ use super::parse::{self, Kind, ParseError, Raw};
 use super::{chunk::Chunked, decode::Decoder};
 use crate::admission::memory::{self, HeadCharge};
 use crate::message::host;
+use crate::message::raw_head::RawHead;
 use crate::message::target::{self, AsItCame};
 use bytes::{Buf, Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
@@ -20,6 +21,7 @@ pub(super) struct Head {
     pub(super) uri: Uri,
     /// The target, where the URI could not hold it.
     pub(super) as_it_came: Option<AsItCame>,
+    pub(super) raw: Option<RawHead>,
     pub(super) version: Version,
     pub(super) fields: HeaderMap,
     pub(super) decoder: Decoder,
@@ -41,6 +43,9 @@ impl Head {
         parts.headers = self.fields;
         if let Some(target) = self.as_it_came {
             parts.extensions.insert(target);
+        }
+        if let Some(raw) = self.raw {
+            parts.extensions.insert(raw);
         }
         parts
     }
@@ -84,7 +89,7 @@ fn version_error(input: &[u8]) -> Result<Option<Head>, Malformed> {
 }
 
 fn check(raw: Raw, length: usize) -> Result<Head, Malformed> {
-    let Raw { first, second, minor_version, mut fields, framing } = raw;
+    let Raw { first, second, minor_version, mut fields, framing, whole, is_canonical } = raw;
     let version = if minor_version == 0 { Version::HTTP_10 } else { Version::HTTP_11 };
     let modern = version == Version::HTTP_11;
     let method = Method::from_bytes(&first).map_err(|_| Malformed::Request(""))?;
@@ -118,6 +123,7 @@ fn check(raw: Raw, length: usize) -> Result<Head, Malformed> {
         method,
         uri,
         as_it_came,
+        raw: (!is_canonical).then_some(whole),
         version,
         fields,
         expects_continue: modern && framing.expect.is_some() && !decoder.is_done(),

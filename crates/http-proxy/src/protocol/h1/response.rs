@@ -4,6 +4,7 @@ use super::date;
 use super::encode::{self, Encoder};
 use super::fields::has_token;
 use super::request::named_length;
+use crate::message::raw_head::RawHead;
 use http::header::{CONNECTION, CONTENT_LENGTH, DATE, HeaderMap, TRANSFER_ENCODING};
 use http::{Method, StatusCode, Version, response};
 use std::cell::RefCell;
@@ -91,12 +92,14 @@ pub(super) fn write(
     out.extend_from_slice(if traits.version == Version::HTTP_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     out.extend_from_slice(status.as_str().as_bytes());
     out.push(b' ');
-    out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
+    let raw = parts.extensions.get::<RawHead>();
+    let reason = raw.and_then(|raw| raw.reason(status));
+    out.extend_from_slice(reason.unwrap_or_else(|| status.canonical_reason().unwrap_or("").as_bytes()));
     out.extend_from_slice(b"\r\n");
     let keeps_connection = plan.upgrade;
     let left_out =
         |name: &_| *name == TRANSFER_ENCODING || *name == CONTENT_LENGTH || (*name == CONNECTION && !keeps_connection);
-    encode::fields(fields, |name| !left_out(name), out);
+    encode::fields(fields, raw, |name| !left_out(name), out);
     if let Some(length) = content_length(traits, plan, status, fields, exact) {
         out.extend_from_slice(b"Content-Length: ");
         encode::number(length, out);
@@ -106,7 +109,7 @@ pub(super) fn write(
         out.extend_from_slice(b"Transfer-Encoding: chunked\r\n");
     }
     if !status.is_informational() && !fields.contains_key(DATE) {
-        encode::field("date", &date::now(), out);
+        encode::copy(b"Date", &date::now(), out);
     }
     // The defaults need no header: HTTP/1.0 closes, HTTP/1.1 does not.
     match (traits.version == Version::HTTP_10, plan.keep_alive) {

@@ -107,7 +107,11 @@ impl Message {
         }
     }
 
-    fn field(&mut self, name: HeaderName, value: HeaderValue) {
+    fn field(&mut self, name: HeaderName, mut value: HeaderValue) {
+        // An HTTP/1 app would trim the blanks, and must read the same value as routing does. Framing stays strict.
+        if matches!(value.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']) && name != "content-length" {
+            value = trimmed(value);
+        }
         match name.as_str() {
             "content-length" => match number(value.as_bytes()) {
                 Some(length) if self.length.is_none_or(|known| known == length) => self.length = Some(length),
@@ -119,8 +123,6 @@ impl Message {
             "host" => self.wrong_request |= self.fields.contains_key(HOST) || !host::is_valid(value.as_bytes()),
             _ => {}
         }
-        // An HTTP/1 app would trim the blanks, and so read another value than routing did.
-        self.wrong_request |= matches!(value.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']);
         if self.fields.is_empty() {
             self.fields.reserve(LINES_USUAL);
         }
@@ -188,6 +190,13 @@ impl Message {
     fn is_request(&self) -> bool {
         self.method.is_some() || self.scheme.is_some() || self.authority.is_some() || self.path.is_some()
     }
+}
+
+#[cold]
+fn trimmed(value: HeaderValue) -> HeaderValue {
+    let Ok(mut trimmed) = HeaderValue::from_bytes(value.as_bytes().trim_ascii()) else { return value };
+    trimmed.set_sensitive(value.is_sensitive());
+    trimmed
 }
 
 /// Each pseudo-header may appear once, before all regular headers.

@@ -71,7 +71,7 @@ const LETTERS: [[u8; 256]; 2] = {
     letters
 };
 
-/// Writes a header with its name spelled `Like-This`, as [`super::super::encode::field`] does.
+/// Writes a header of our own, with its name spelled `Like-This`.
 pub(super) fn write(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
     out.reserve(name.len() + value.len() + 4);
     let mut first = true;

@@ -8,7 +8,7 @@ use super::super::lines::Scan;
 use super::super::link::Link;
 use super::super::outgoing::has_usually_a_body;
 use super::super::{buffers, encode, request as general};
-use super::fields::{Field, GRPC, field, write};
+use super::fields::{Field, GRPC, field};
 use super::heads;
 use super::line::{Line, Lines};
 use super::origin::Origin;
@@ -17,6 +17,7 @@ use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::message::forwarded::RepeatedHost;
 use crate::message::headers;
 use crate::message::host::{self, table};
+use crate::message::login;
 use crate::message::secret::Secret;
 use crate::message::trust::Trust;
 use crate::scheduling::wheel::{Sleep, Wheel};
@@ -431,7 +432,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     out.extend_from_slice(b"\r\n");
     for field in &passed_on[..count] {
         let [name, colon, value, end] = field.map(usize::from);
-        write(&input[name..colon], &input[value..end], &mut out);
+        encode::copy(&input[name..colon], &input[value..end], &mut out);
     }
     head.origin.write_for(rules.peer.as_ref().map(HeaderValue::as_bytes), &mut out);
     if !to_pod {
@@ -511,6 +512,7 @@ impl<'i> Head<'i> {
             }
             Field::Agent if !PROBERS.iter().any(|prober| value.starts_with(prober)) => true,
             Field::ContentType if !value.starts_with(GRPC) => true,
+            Field::Other if name.len() == "authorization".len() && login::is_connection_bound(value) => return None,
             Field::Other | Field::Date => true,
             Field::Origin => {
                 self.forwarded = true;

@@ -3,7 +3,7 @@
 use super::super::fields::length;
 use super::super::response::{is_bodiless, write_idle_timeout};
 use super::super::{date, encode};
-use super::fields::{Field, GRPC, field, write};
+use super::fields::{Field, GRPC, field};
 use super::heads;
 use super::line::{Lines, Unparsed, text};
 use http::StatusCode;
@@ -62,7 +62,7 @@ impl Head {
 
 /// Reads the head of a response at the front of `input`.
 pub(super) fn read(input: &[u8]) -> Parsed {
-    match status(input).and_then(|(status, bytes)| head(status, Lines::behind(input, bytes))) {
+    match status(input).and_then(|(status, bytes)| head(status, &input[..bytes], Lines::behind(input, bytes))) {
         Ok(head) => Parsed::Fast(head),
         Err(Unparsed::Incomplete) => Parsed::Incomplete,
         Err(Unparsed::Unusual) => Parsed::Other,
@@ -76,19 +76,15 @@ fn status(input: &[u8]) -> Result<(StatusCode, usize), Unparsed> {
     let code = line.strip_prefix(VERSION).and_then(|code| StatusCode::from_bytes(code).ok());
     let status = code.filter(|status| !is_bodiless(*status) && status.as_u16() < 600).ok_or(Unparsed::Unusual)?;
     let reason = text(behind)?;
-    if reason.first().is_some_and(|byte| *byte != b' ') {
+    if reason.first() != Some(&b' ') {
         return Err(Unparsed::Unusual);
     }
     Ok((status, line.len() + reason.len() + 2))
 }
 
-fn head(status: StatusCode, mut lines: Lines<'_>) -> Result<Head, Unparsed> {
+fn head(status: StatusCode, status_line: &[u8], mut lines: Lines<'_>) -> Result<Head, Unparsed> {
     let mut out = heads::take();
-    out.extend_from_slice(b"HTTP/1.1 ");
-    out.extend_from_slice(status.as_str().as_bytes());
-    out.push(b' ');
-    out.extend_from_slice(status.canonical_reason().unwrap_or("").as_bytes());
-    out.extend_from_slice(b"\r\n");
+    out.extend_from_slice(status_line);
     let mut keep_alive = true;
     let mut kept_for = None;
     let mut has_date = false;
@@ -117,7 +113,7 @@ fn head(status: StatusCode, mut lines: Lines<'_>) -> Result<Head, Unparsed> {
             Field::Other | Field::ContentType | Field::Host | Field::Agent => {}
             _ => return Err(Unparsed::Unusual),
         }
-        write(this.name, this.value, &mut out);
+        encode::copy(this.name, this.value, &mut out);
     }
     let (length, chunked) = body.ok_or(Unparsed::Unusual)?;
     Ok(Head {

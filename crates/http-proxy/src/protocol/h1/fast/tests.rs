@@ -292,7 +292,7 @@ fn both_paths_send_the_same_response_to_the_client() {
     let mut rng = Rng::with_seed(11);
     let mut chunked = 0;
     let mut plain = 0;
-    for _ in 0..80_000 {
+    for _ in 0..100_000 {
         let code =
             ["200 OK", "404 Not Found", "100 Continue", "101 X", "204 No Content", "304 X", "599 Odd", "200", "600 X"]
                 [rng.usize(..9)];
@@ -303,7 +303,7 @@ fn both_paths_send_the_same_response_to_the_client() {
         let length = (!head.chunked).then_some(head.length);
         chunked += usize::from(head.chunked);
         let mut input = BytesMut::from(&text[..]);
-        let whole = reply::head(&mut input, &mut Scan::default(), &Method::GET, 1 << 20);
+        let whole = reply::head(&mut input, &mut Scan::default(), &Method::GET, 1 << 20, false);
         let whole = whole.unwrap_or_else(|fault| panic!("{fault}: {text:?}")).unwrap();
         assert_eq!((head.keep_alive, length, head.bytes), (whole.keep_alive, whole.decoder.hint().exact(), text.len()));
         let hint = head.kept_for.as_deref().and_then(headers::timeout_in);
@@ -311,6 +311,9 @@ fn both_paths_send_the_same_response_to_the_client() {
         let (mut parts, ()) = http::Response::new(()).into_parts();
         parts.status = whole.status;
         parts.headers = whole.fields;
+        if let Some(raw) = whole.raw {
+            parts.extensions.insert(raw);
+        }
         headers::to_client(&mut parts.headers, true, false);
         for keep_alive in [true, false] {
             let asked = general_response::RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);

@@ -186,6 +186,9 @@ impl Connection {
     }
 
     fn response_head(&mut self, key: Key, end_stream: bool, message: Message) -> Result<(), Reason> {
+        if let Some(header) = message.connection_header() {
+            tracing::warn!(header, "refusing a response with a header that HTTP/2 forbids");
+        }
         let head = match message.into_response() {
             Ok(head) => head,
             Err(InvalidHead::TooLarge | InvalidHead::NoMemory) => {
