@@ -7,6 +7,7 @@ use crate::Activator;
 use crate::ports::Ports;
 use crate::probing::prober;
 use crate::revision::readiness::Readiness;
+use crate::revision::sticky::Carrier;
 use crate::revision::{Revision, internal_tls, plain};
 use crate::routing::table::Contents;
 use http_proxy::server::worker::Workers;
@@ -99,6 +100,7 @@ impl Writer {
             }
             self.update_upstreams(routes, &mut table);
             table.set_ports(routes);
+            table.has_sticky_service = routes.services.values().any(|rules| rules.is_sticky());
         }
         self.activator.shared.table.store(table);
         for revision in &removed {
@@ -221,5 +223,12 @@ impl Writer {
 
 /// Gives `revision` the rules that `routes` have for its service, or none.
 fn set_service_rules(revision: &Revision, routes: &RouteConfig) {
-    revision.rules.store(routes.services.get(&revision.id).cloned());
+    let rules = routes.services.get(&revision.id);
+    let carrier = rules.and_then(|rules| {
+        let identity = revision.identity();
+        let service = if identity.service.is_empty() { &identity.revision } else { &identity.service };
+        Carrier::new(rules.affinity.as_ref()?, &identity.namespace, service)
+    });
+    revision.sticky.store(carrier.map(Arc::new));
+    revision.rules.store(rules.cloned());
 }

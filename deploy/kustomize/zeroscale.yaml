@@ -262,9 +262,7 @@ spec:
                 maxItems: 16
                 type: array
               affinity:
-                description: >-
-                  Sends requests with the same header or cookie to the same pod while it has a
-                  free slot.
+                description: Sends requests with the same header or cookie to the same pod.
                 nullable: true
                 properties:
                   cookie:
@@ -275,6 +273,11 @@ spec:
                     description: The name of a request header.
                     nullable: true
                     type: string
+                  sticky:
+                    description: |-
+                      Gives the client a tag of its pod, so that a session which the app issues stays there. Needs neither header nor
+                      cookie.
+                    type: boolean
                 type: object
               appAddress:
                 description: |-
@@ -1328,7 +1331,9 @@ spec:
                 nullable: true
                 type: string
               singleReplica:
-                description: Set if the workload had at most one replica when it was adopted.
+                description: >-
+                  Set if the workload had at most one replica when it was adopted, and still
+                  counts as one copy.
                 type: boolean
               state:
                 description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."
@@ -1793,6 +1798,7 @@ spec:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
       priorityClassName: "zeroscale"
+      nodeSelector: {"kubernetes.io/os":"linux"}
       tolerations:
         # Kubernetes' default would leave one replica alone for five minutes.
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
@@ -1880,7 +1886,7 @@ spec:
         prometheus.io/scrape: "true"
     spec:
       serviceAccountName: zeroscale-autoscaler
-      affinity: {"podAntiAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[{"podAffinityTerm":{"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"topologyKey":"kubernetes.io/hostname"},"weight":100}]}}
+      affinity: {"podAntiAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[{"podAffinityTerm":{"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"topologyKey":"kubernetes.io/hostname"},"weight":100},{"podAffinityTerm":{"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"activator","app.kubernetes.io/name":"zeroscale"}},"topologyKey":"kubernetes.io/hostname"},"weight":30}]}}
       topologySpreadConstraints:
         - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"ScheduleAnyway"}
         - {"labelSelector":{"matchLabels":{"app.kubernetes.io/component":"autoscaler","app.kubernetes.io/name":"zeroscale"}},"matchLabelKeys":["pod-template-hash"],"maxSkew":1,"topologyKey":"topology.kubernetes.io/zone","whenUnsatisfiable":"ScheduleAnyway"}
@@ -1890,6 +1896,7 @@ spec:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
       priorityClassName: "zeroscale"
+      nodeSelector: {"kubernetes.io/os":"linux"}
       tolerations:
         # Kubernetes' default would leave one replica alone for five minutes.
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}

@@ -15,10 +15,13 @@ use http_proxy::message::secret::Secret;
 use http_proxy::server::worker::Workers;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::compat::Compat;
+use model::revision::RevisionId;
 use model::service::Snapshot;
 use model::world::Holding;
 use parking_lot::Mutex;
 use policy::load::collect::Silence;
+use routes::config::RouteConfig;
+use routes::service::ServiceRules;
 use runtime::net::fds::Budget;
 use runtime::platform::Platform;
 use runtime::shutdown::Shutdown;
@@ -70,6 +73,18 @@ pub(crate) struct Components {
 pub(crate) struct Ingress {
     pub(crate) routes: Routes,
     pub(crate) settings: IngressSettings,
+}
+
+impl Ingress {
+    /// Gives the activator only the rules of one service.
+    pub(crate) fn without_ports(revision: RevisionId, rules: ServiceRules) -> Ingress {
+        let services = [(revision, Arc::new(rules))].into();
+        let (_, config) = watch::channel(Arc::new(RouteConfig { version: 1, services, ..RouteConfig::default() }));
+        Ingress {
+            routes: Routes::new(config, std::net::Ipv4Addr::LOCALHOST.into()),
+            settings: IngressSettings::default(),
+        }
+    }
 }
 
 /// A task that must run until shutdown.

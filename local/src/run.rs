@@ -4,6 +4,7 @@ pub(crate) mod flags;
 pub(crate) mod service;
 mod signals;
 
+use crate::assemble::Ingress;
 use crate::instance::sockets::Sockets;
 use crate::instance::state::State;
 use crate::instance::{self, Instance};
@@ -32,7 +33,8 @@ async fn serve(
     let listeners = if flags.worker { Vec::new() } else { sockets.all(flags.instance.listen)? };
     let state = State::of_run(&flags.instance, &settings);
     let revision = settings.services[0].revision.clone();
-    let instance = Instance::start(settings, listeners, None, state)?;
+    let ingress = flags.sticky.clone().map(|rules| Ingress::without_ports(revision.clone(), rules));
+    let instance = Instance::start(settings, listeners, ingress, state)?;
     let _running = scaling.map(|scaling| scaling.start(revision, Links::new(&instance.components)));
     if flags.worker {
         tracing::info!("the worker is set up; it opens no port");

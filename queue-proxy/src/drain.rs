@@ -98,6 +98,18 @@ pub(crate) async fn wait_for_quiet_period(sidecar: &Sidecar, shutdown: &Shutdown
         sidecar.drain.terminate();
     };
     tokio::join!(terminated, sidecar.drain.drive());
+    if sidecar.options.drains_sessions {
+        wait_for_sessions(sidecar).await;
+    }
+}
+
+/// Waits until nothing is open, or the drain has reached its deadline. A client with an open stream or a long poll
+/// sends its other requests to this pod too.
+async fn wait_for_sessions(sidecar: &Sidecar) {
+    let Some(open) = &sidecar.options.activity else { return };
+    while open.endless() + open.requests() > 0 && !sidecar.drain_finished.initialized() {
+        sleep(STREAMS_POLL_INTERVAL).await;
+    }
 }
 
 /// Waits for the requests, the tunnels and the busy lease, each within its own timeout. The main port must have closed.

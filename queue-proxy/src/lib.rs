@@ -119,7 +119,7 @@ pub async fn run_with(
             options.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
         }
     }
-    if options.stream_grace.is_some() {
+    if options.stream_grace.is_some() || options.drains_sessions {
         // Only this record tells streams from other requests.
         options.activity.get_or_insert_default();
     }

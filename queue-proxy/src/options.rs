@@ -50,6 +50,8 @@ pub struct Options {
     pub drain_deadline: Option<Duration>,
     /// The same for a drain that waits only for tunnels and event streams (`ZEROSCALE_DRAIN_STREAM_GRACE`).
     pub stream_grace: Option<Duration>,
+    /// Whether a drain keeps the main port open while any request is (`ZEROSCALE_DRAIN_SESSIONS`).
+    pub(crate) drains_sessions: bool,
     /// A token that an embedded sidecar's owner cancels to cut `stream_grace` short.
     #[doc(hidden)]
     pub hurry: Option<CancellationToken>,
@@ -102,6 +104,7 @@ impl Options {
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
             drain_deadline: env.duration("ZEROSCALE_DRAIN_DEADLINE"),
             stream_grace: env.duration("ZEROSCALE_DRAIN_STREAM_GRACE"),
+            drains_sessions: env.flag("ZEROSCALE_DRAIN_SESSIONS"),
             hurry: None,
             activity: None,
             app_exited: None,

@@ -43,6 +43,10 @@ async fn poll_pod(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: W
         let sent = Instant::now();
         let Some(free) = request_free_slots(&revision, &pod, &worker).await else {
             worker.wheel().sleep(FAILURE_DELAY).await;
+            // A sidecar that drains fails every poll, and so does one that is gone. Only a request can find out more.
+            if revision.pods.get(key).is_none() {
+                revision.limiter.update(|admission, woken| admission.note_free(key, 1, woken));
+            }
             continue;
         };
         let free = u32::try_from(free).unwrap_or(u32::MAX);

@@ -14,7 +14,7 @@ pub(super) async fn send(
     permit: &mut Permit,
     port: u16,
 ) -> AttemptOutcome {
-    let Some(pod) = ctx.revision.pods.get(permit.pod()) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
+    let Some(pod) = ctx.revision.pod_of(permit) else { return AttemptOutcome::NotServed(RequeueCause::Gone) };
     let Some((app_port, protocol)) = ctx.revision.additional_target(port, &pod.name) else { return port_closed() };
     let pod = pod.app_at(app_port);
     let outcome = upstream::send(ctx, request, permit, Some(&AdditionalTarget { pod, protocol })).await;

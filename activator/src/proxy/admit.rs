@@ -1,7 +1,7 @@
 //! Phase 3: count the request, wake its revision, and request a slot.
 
 use super::context::{Admission, Session, Slot};
-use super::{client, memory, reject};
+use super::{affinity, client, memory, reject};
 use crate::revision::Revision;
 use crate::revision::load::{Entered, InFlightGuard};
 use crate::revision::wake::Wake;
@@ -10,9 +10,8 @@ use http::{Response, StatusCode};
 use http_proxy::admission::limiter::Acquisition;
 use http_proxy::body::Body;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::view::{HeaderValues, RequestHead};
 use http_proxy::server::refusal::Refusal;
-use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A request that counts as load.
@@ -25,56 +24,53 @@ pub(super) struct Counted {
 /// Reserves the request's memory and requests a slot, or returns the response that refuses the request.
 pub(super) fn admit(
     session: &mut Session,
-    revision: &Arc<Revision>,
-    head: &impl RequestHead,
+    revision: &mut Arc<Revision>,
+    head: &mut (impl RequestHead + HeaderValues),
 ) -> Result<Admission, Box<Response<Body>>> {
     let Some(memory) = memory::charge_running(session, revision) else {
         revision.note_failure(ReasonCode::MemoryFull);
         return Err(Box::new(memory::refuse(session)));
     };
-    let mut admission = request_slot(session, revision, head)
-        .map_err(|refusal| Box::new(reject::refuse(&session.activator, Some(revision), refusal)))?;
+    let mut admission = if session.has_affinity
+        && let Some(acquisition) = affinity::pin(session, revision, head)
+    {
+        admit_pinned(session, revision, head, acquisition)
+    } else {
+        request_slot(session, revision, head)
+            .map_err(|refusal| Box::new(reject::refuse(&session.activator, Some(revision), refusal)))?
+    };
     admission.memory = Some(memory);
     let has_slot = matches!(admission.slot, Slot::Requested(Acquisition::Go(_)));
     if !has_slot {
         // A later refusal may name the cause of a failed start, which only the owner may see.
         client::note_origin(session, head);
     }
-    // The concurrency limit comes before session affinity: a request never waits for its preferred pod.
-    if let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
-        && let Some(key) = affinity_key(revision, session, head)
-        && let Some(pod) = revision.pods.for_affinity(&key)
+    if (session.has_affinity || session.downstream.has_login())
+        && let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
     {
-        permit.prefer(pod);
+        affinity::prefer(permit, session, revision, head);
     }
     Ok(admission)
 }
 
-/// Returns what identifies the client's session: a cookie, a header, or else the client's address.
-#[inline]
-fn affinity_key<'h>(revision: &Revision, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
-    if session.downstream.has_login() {
-        // The login holds only on the connection to one pod.
-        return Some(session.downstream.peer.to_string().into_bytes().into());
+/// Counts a request that has asked for one pod, which exists, so that it awaits no wake-up.
+#[inline(never)]
+fn admit_pinned(
+    session: &mut Session,
+    revision: &Arc<Revision>,
+    head: &impl RequestHead,
+    acquisition: Acquisition,
+) -> Admission {
+    session.may_get_waiting_page = false;
+    revision.note_request(session.arrived_at, || client::sample(session, head));
+    session.telemetry.queued();
+    let slot = Slot::Requested(acquisition);
+    // If the last pod drains, a new one would be of no use to this request.
+    if revision.is_at_zero() {
+        return Admission::uncounted(slot);
     }
-    let rules = revision.rules.load();
-    let affinity = rules.as_ref()?.affinity.as_ref()?;
-    if let Some(name) = &affinity.cookie {
-        return cookie(name, head).map(Cow::from);
-    }
-    if let Some(name) = &affinity.header {
-        return head.header(name).map(Cow::from);
-    }
-    // A Kubernetes Service uses the connection's address, whatever the request's headers claim.
-    let is_ingress = session.activator.shared.is_ingress();
-    let address = if is_ingress { client::address(session, head) } else { session.downstream.ip() };
-    Some(address.to_string().into_bytes().into())
-}
-
-/// Returns the value of the first cookie with this name.
-fn cookie<'h>(name: &str, head: &'h impl RequestHead) -> Option<&'h [u8]> {
-    let mut cookies = head.header_values("cookie").flat_map(|line| line.split(|byte| *byte == b';'));
-    cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+    let Counted { in_flight, .. } = count(session, revision, || Some(client::sample(session, head).text()));
+    Admission { slot, in_flight: Some(in_flight), wake: None, memory: None }
 }
 
 /// Counts a request that has passed [`admit`] before, when it enters a queue in which it is not counted yet.

@@ -243,7 +243,7 @@ async fn call_own_route(
     let downstream = client_session.downstream.clone();
     let mut session = Session::new(activator, downstream, RequestTelemetry::off(), Instant::now());
     let routed = route::for_auth(&mut session, unverified, &mut parts)?;
-    let response = match admit_routed(session, routed, &parts) {
+    let response = match admit_routed(session, routed, &mut parts) {
         Ok(ctx) => {
             let idempotent = parts.method.is_idempotent();
             forward(ctx, Box::new(InboundRequest { parts, idempotent, body: None, interim: None, upgrade: None })).await

@@ -7,6 +7,7 @@ use crate::Activator;
 use crate::revision::Revision;
 use crate::revision::load::InFlightGuard;
 use crate::revision::start_failure::Trial;
+use crate::revision::sticky::Sticky;
 use crate::revision::wake::{ColdStart, Wake};
 use crate::routing::filters::Matched;
 use http::request::Parts;
@@ -56,6 +57,9 @@ pub(super) struct Session {
     pub(super) guarded: Option<Box<Guarded>>,
     /// Whether a browser gets the waiting page instead of a refusal.
     pub(super) may_get_waiting_page: bool,
+    /// Whether the service has an affinity. This spares other requests a second look at the rules.
+    pub(super) has_affinity: bool,
+    pub(super) sticky: Option<Box<Sticky>>,
 }
 
 impl Session {
@@ -81,6 +85,8 @@ impl Session {
             log: None,
             guarded: None,
             may_get_waiting_page: false,
+            has_affinity: false,
+            sticky: None,
         }
     }
 

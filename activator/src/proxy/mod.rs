@@ -17,6 +17,7 @@ mod abandon;
 mod access_log;
 mod additional;
 mod admit;
+mod affinity;
 mod audience;
 mod auth;
 mod client;
@@ -53,7 +54,7 @@ use context::{InboundRequest, RequestContext, Session};
 use http::Response;
 use http_proxy::admission::limiter::Permit;
 use http_proxy::body::Body;
-use http_proxy::message::view::RequestHead;
+use http_proxy::message::view::{HeaderValues, RequestHead};
 use http_proxy::protocol::h1::OnUpgrade;
 use policy::admission::retry::Repeat;
 use retry::Verdict;
@@ -63,10 +64,10 @@ use upstream::AttemptOutcome;
 fn admit_routed(
     mut session: Session,
     routed: route::Outcome,
-    head: &impl RequestHead,
+    head: &mut (impl RequestHead + HeaderValues),
 ) -> Result<Box<RequestContext>, Box<Response<Body>>> {
-    let admitted = routed.and_then(|revision| {
-        let admission = admit::admit(&mut session, &revision, head)?;
+    let admitted = routed.and_then(|mut revision| {
+        let admission = admit::admit(&mut session, &mut revision, head)?;
         Ok((admission, revision))
     });
     match admitted {

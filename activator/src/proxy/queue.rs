@@ -60,7 +60,9 @@ pub(super) fn poll_acquire(
         let result = match std::mem::replace(&mut ctx.admission.slot, Slot::Taken) {
             Slot::Requested(Acquisition::Go(permit)) => Ok(permit),
             Slot::Requested(Acquisition::Refuse(why)) => Err(limiter_refusal(ctx, why)),
-            Slot::Requested(Acquisition::Wait(_)) if successor::exists(ctx) => Err(Refused::RevisionRemoved.into()),
+            Slot::Requested(Acquisition::Wait(position)) if successor::exists(ctx) && !position.is_pinned() => {
+                Err(Refused::RevisionRemoved.into())
+            }
             Slot::Requested(Acquisition::Wait(position)) => match enqueue(ctx, position, held_parts()) {
                 Ok(queued) => ready!(poll_queued(ctx, queued, cx)),
                 Err(refusal) => Err(refusal),

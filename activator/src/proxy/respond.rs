@@ -97,7 +97,10 @@ pub(super) fn respond(
         let origin = if ends_call { Origin::App { grpc: true } } else { Origin::Pod };
         Body::carried(body, origin, deadlines, Box::new(resources))
     };
-    let response = finish(&mut ctx.session, Response::from_parts(parts, body));
+    let mut response = finish(&mut ctx.session, Response::from_parts(parts, body));
+    if let Some(sticky) = &ctx.session.sticky {
+        sticky.filter_response(response.headers_mut());
+    }
     add_meters(ctx, response, stream)
 }
 
@@ -169,6 +172,9 @@ pub(super) fn relay(
     };
     if let Some(matched) = &session.matched {
         matched.filter_response(&mut response);
+    }
+    if let Some(sticky) = &session.sticky {
+        sticky.filter_response(&mut response);
     }
     if let Some(log) = &mut session.log {
         log.status = status;

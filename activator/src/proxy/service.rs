@@ -103,7 +103,7 @@ impl HttpService for Proxy {
     ) -> impl Future<Output = Option<Answered<Body>>> + Send {
         let mut session = receive::fast(self.0.clone(), downstream.clone(), &request);
         let admitted = match route::route(&mut session, &mut request) {
-            Routed::Done(routed) => admit_routed(session, routed, &request).map_err(NotAdmitted::Respond),
+            Routed::Done(routed) => admit_routed(session, routed, &mut request).map_err(NotAdmitted::Respond),
             Routed::Unverified(unverified) => Err(NotAdmitted::Authenticate(Box::new((session, unverified)))),
         };
         async move {
@@ -189,7 +189,7 @@ fn admit_and_forward(
     routed: Outcome,
     mut request: Box<InboundRequest>,
 ) -> Result<impl Future<Output = Response<Body>>, Box<Response<Body>>> {
-    let ctx = admit_routed(session, routed, &request.parts)?;
+    let ctx = admit_routed(session, routed, &mut request.parts)?;
     headers::remove_revision(&mut request.parts.headers);
     Ok(forward(ctx, request))
 }

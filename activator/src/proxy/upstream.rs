@@ -81,7 +81,10 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Prepares an attempt at the permit's pod. Returns `None` if the pod was removed after the slot was granted.
     pub(super) fn new(ctx: &mut RequestContext, permit: &Permit) -> Option<Attempt> {
-        let pod = ctx.revision.pods.get(permit.pod())?;
+        let pod = ctx.revision.pod_of(permit)?;
+        if let Some(sticky) = &mut ctx.session.sticky {
+            sticky.served_by = Some(pod.tag());
+        }
         let behavior = &ctx.session.activator.shared.behavior;
         let is_offer = behavior.retry && pod.condition.has_zeroscale_sidecar();
         let nonce = is_offer.then(offer::nonce);

@@ -10,6 +10,7 @@ pub(crate) mod condition;
 pub(crate) mod internal_tls;
 pub(crate) mod load;
 pub(crate) mod passthrough;
+mod pinning;
 pub(crate) mod plain;
 pub(crate) mod pods;
 pub(crate) mod probe_budget;
@@ -17,6 +18,7 @@ pub(crate) mod readiness;
 pub(crate) mod retirement;
 pub(crate) mod share;
 pub(crate) mod start_failure;
+pub(crate) mod sticky;
 pub(crate) mod wake;
 mod waking;
 
@@ -45,7 +47,7 @@ use parking_lot::{Mutex, RwLock};
 use policy::admission::admit::{Bounds, PodKey, Refused};
 use policy::admission::pick::Rule;
 use policy::load::timeline::Meter;
-use routes::ServiceRules;
+use routes::service::ServiceRules;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -78,6 +80,8 @@ pub(crate) struct Revision {
     pub(crate) last_used: AtomicI64,
     /// The earliest time at which another request is sampled as the "last request", in Unix nanoseconds.
     pub(crate) next_sample: AtomicI64,
+    /// Where the clients of a sticky service carry their tags.
+    pub(crate) sticky: ArcSwapOption<sticky::Carrier>,
     pub(crate) id: RevisionId,
     /// A number that is unique in this process. `id` is not, because a recreated revision has the same one.
     pub(crate) number: u64,
@@ -174,6 +178,7 @@ impl Revision {
             number,
             tls: None,
             rules: ArcSwapOption::empty(),
+            sticky: ArcSwapOption::empty(),
             state: RwLock::new(state),
             meter: Mutex::new(Meter::new()),
             last_used: AtomicI64::new(0),
@@ -266,6 +271,8 @@ impl Revision {
             && let Some(pod) = self.pods.get(key)
         {
             readiness.eject(&pod, self.share_applier());
+        } else if let Some(pod) = self.pods.draining(key) {
+            pod.condition.record_failure();
         }
     }
 

@@ -2,21 +2,24 @@
 //!
 //! A pod is *active* while it may get new requests, although an ejection suspends it for a time. A pod that is removed
 //! with requests in flight is *draining*. If a draining pod becomes active again, it keeps its key, so those requests
-//! still count against its concurrency limit.
+//! still count against its concurrency limit. A pod that serves only [pinned](super::pinning) requests is draining too.
 
 use crate::revision::condition::Condition;
 use crate::revision::retirement::Retirement;
+use crate::revision::sticky::Tag;
 use http::HeaderMap;
-use http_proxy::admission::limiter::Limiter;
+use http_proxy::admission::limiter::{Acquisition, Limiter};
 use http_proxy::message::secret::{SECRET, Secret};
 use http_proxy::server::abandoned::Abandoned;
+use model::moment::Moment;
 use model::world::PodName;
 use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use policy::admission::admit::PodKey;
 use policy::admission::eject::{self, FailureKind};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -34,6 +37,8 @@ pub(crate) struct Pod {
     pub(crate) secret: Option<Secret>,
     /// The abandoned requests whose slots the activator keeps, because no sidecar does.
     pub(crate) abandoned: Abandoned,
+    tag: OnceLock<Tag>,
+    has_been_active: AtomicBool,
 }
 
 /// What tells one pod from another. The secret is needed because a StatefulSet's new pod may have the name and the
@@ -63,6 +68,8 @@ impl Pod {
             condition,
             secret,
             abandoned: Abandoned::default(),
+            tag: OnceLock::new(),
+            has_been_active: AtomicBool::new(false),
         })
     }
 
@@ -76,11 +83,24 @@ impl Pod {
             condition: Condition::without_sidecar(),
             secret: None,
             abandoned: self.abandoned.clone(),
+            tag: OnceLock::new(),
+            has_been_active: AtomicBool::new(false),
         })
     }
 
     fn identity(&self) -> Identity {
         Identity { name: self.name.clone(), address: self.address, secret: self.secret.clone() }
+    }
+
+    pub(crate) fn tag(&self) -> Tag {
+        *self.tag.get_or_init(|| {
+            let secret = self.secret.as_ref().map(|secret| secret.value().as_bytes());
+            Tag::of(&[self.name.as_bytes(), self.host.as_bytes(), secret.unwrap_or_default()])
+        })
+    }
+
+    pub(super) fn has_been_active(&self) -> bool {
+        self.has_been_active.load(Ordering::Relaxed)
     }
 
     /// Adds the pod's secret to the headers of a request for its sidecar.
@@ -116,6 +136,8 @@ struct State {
     active: Vec<ActivePod>,
     /// The removed pods that may still serve requests.
     draining: BTreeMap<PodKey, Arc<Pod>>,
+    /// The pods that a task is polling for a free slot.
+    polled: BTreeSet<PodKey>,
     /// The keys of the active pods, in order of preference.
     order: Vec<PodKey>,
     /// The concurrency limit of each pod; `None` is unlimited.
@@ -131,8 +153,6 @@ struct ActivePod {
     pod: Arc<Pod>,
     /// Whether a task is probing the pod in order to restore it.
     is_ejected: bool,
-    /// Whether a task is polling the pod for a free slot.
-    is_polled: bool,
 }
 
 /// The changes that a new list of pods still requires in the limiter.
@@ -164,12 +184,18 @@ impl State {
     fn insert(&mut self, key: PodKey, pod: Arc<Pod>) {
         let (Ok(index) | Err(index)) = self.search(key);
         self.ring.take();
-        self.active.insert(index, ActivePod { key, pod, is_ejected: false, is_polled: false });
+        pod.has_been_active.store(true, Ordering::Relaxed);
+        self.active.insert(index, ActivePod { key, pod, is_ejected: false });
     }
 
     fn remove(&mut self, key: PodKey) {
         self.ring.take();
         self.active.retain(|active| active.key != key);
+    }
+
+    /// Returns the active pods, and then the draining ones.
+    fn all(&self) -> impl Iterator<Item = (&PodKey, &Arc<Pod>)> {
+        self.active.iter().map(|active| (&active.key, &active.pod)).chain(&self.draining)
     }
 
     fn active_keys(&self) -> HashMap<Identity, PodKey> {
@@ -298,6 +324,31 @@ impl Pods {
         self.state.read().get(key).map(|active| active.pod.clone())
     }
 
+    pub(super) fn draining(&self, key: PodKey) -> Option<Arc<Pod>> {
+        self.state.read().draining.get(&key).cloned()
+    }
+
+    pub(super) fn active_with(&self, tag: Tag) -> Option<PodKey> {
+        self.state.read().active.iter().find(|active| active.pod.tag() == tag).map(|active| active.key)
+    }
+
+    pub(super) fn draining_with(&self, tag: Tag) -> Option<PodKey> {
+        self.state.read().draining.iter().find(|(_, pod)| pod.tag() == tag).map(|(key, _)| *key)
+    }
+
+    /// Requests a slot at a pod that the limiter may not know.
+    pub(super) fn pin_inactive(&self, pod: Arc<Pod>, arrived: Moment) -> Acquisition {
+        let mut state = self.state.write();
+        let ask = |(key, _): (&PodKey, _)| self.limiter.ask_pinned(*key, arrived);
+        if let Some(acquisition) = state.all().filter(|(_, known)| known.tag() == pod.tag()).find_map(ask) {
+            return acquisition;
+        }
+        self.forget_drained(&mut state);
+        let permit = self.limiter.pin_to_new_pod(state.limit, arrived);
+        state.draining.insert(permit.pod(), pod);
+        Acquisition::Go(permit)
+    }
+
     /// Returns the pod for an affinity key. The choice depends only on the pods' addresses, so all activators agree.
     pub(crate) fn for_affinity(&self, affinity_key: &[u8]) -> Option<PodKey> {
         let state = self.state.read();
@@ -371,35 +422,27 @@ impl Pods {
     /// Returns the pods that the caller must poll for free slots, and marks them as polled. A pod needs polling while
     /// requests are queued and other activators have filled it.
     pub(crate) fn begin_polling(&self) -> Vec<(PodKey, Arc<Pod>)> {
-        let full_pods: Vec<PodKey> = {
+        let mut full_pods: Vec<_> = {
             let state = self.state.read();
-            let unpolled = state.active.iter().filter(|active| !active.is_polled).map(|active| active.key);
-            self.limiter.read(|admission| unpolled.filter(|key| admission.is_worth_asking(*key)).collect())
+            self.limiter.read(|admission| {
+                let full = state.all().filter(|(key, _)| admission.is_worth_asking(**key));
+                full.filter(|(key, _)| !state.polled.contains(key)).map(|(key, pod)| (*key, pod.clone())).collect()
+            })
         };
-        if full_pods.is_empty() {
-            return Vec::new();
-        }
-        let mut state = self.state.write();
-        let mut to_poll = Vec::new();
-        for key in full_pods {
-            // Another request may have begun polling the pod while the lock was released.
-            if let Some(active) = state.get_mut(key)
-                && !active.is_polled
-            {
-                active.is_polled = true;
-                to_poll.push((key, active.pod.clone()));
-            }
-        }
-        to_poll
+        // Another request may have begun polling a pod while the lock was released.
+        full_pods.retain(|(key, _)| self.state.write().polled.insert(*key));
+        full_pods
     }
 
     /// Returns whether the caller must poll the pod again. If not, the next queued request may begin a new poll.
     pub(crate) fn continue_polling(&self, key: PodKey) -> bool {
         let mut state = self.state.write();
-        let Some(active) = state.get_mut(key) else { return false };
         // The limiter is read under the lock, so that a request which is queued meanwhile is not missed.
-        active.is_polled = self.limiter.read(|admission| admission.is_worth_asking(key));
-        active.is_polled
+        let continues = self.limiter.read(|admission| admission.is_worth_asking(key));
+        if !continues {
+            state.polled.remove(&key);
+        }
+        continues
     }
 }
 

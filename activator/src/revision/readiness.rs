@@ -11,6 +11,7 @@ use crate::revision::condition::Condition;
 use crate::revision::pods::Pod;
 use crate::revision::probe_budget::{Member, ProbeBudget, ProbePermit};
 use crate::revision::share::{self, KnownPods, Share};
+use crate::revision::sticky::Tag;
 use http::HeaderMap;
 use model::compat::Compat;
 use model::moment::Moment;
@@ -78,6 +79,8 @@ struct State {
     listed: Listed,
     /// The pods in that view, by address.
     known: KnownPods,
+    /// The pods in that view that drain. They are not among the `known`.
+    leaving: Vec<Arc<Pod>>,
     /// The healthy backends from which the current share was computed.
     backends: Backends,
     /// The place from which the current share was computed.
@@ -115,6 +118,7 @@ impl Readiness {
             view: None,
             listed: Listed::default(),
             known: KnownPods::new(),
+            leaving: Vec::new(),
             backends: Backends::default(),
             place: Place::default(),
             is_stale: false,
@@ -136,6 +140,17 @@ impl Readiness {
 
     pub(crate) fn pod_at(&self, address: &Destination) -> Option<Arc<Pod>> {
         self.state.lock().known.get(address).cloned()
+    }
+
+    /// Returns the listed pod with this tag, unless it is unreachable or has stopped being ready.
+    pub(crate) fn pod_with(&self, tag: Tag) -> Option<Arc<Pod>> {
+        let state = self.state.lock();
+        let pod = match state.known.iter().find(|(_, pod)| pod.tag() == tag) {
+            Some((address, pod)) if pod.has_been_active() && !state.listed.ready.contains(address) => return None,
+            Some((_, pod)) => pod,
+            None => state.leaving.iter().find(|pod| pod.tag() == tag)?,
+        };
+        (!state.is_stopped && pod.condition.failures() < UNREACHABLE_AFTER_FAILURES).then(|| pod.clone())
     }
 
     /// Returns the pods that the platform lists as ready, but that keep failing their probes.
@@ -315,6 +330,8 @@ impl State {
         }
         self.identified.retain(|address| known.contains_key(address) && !reused.contains(address));
         self.failed_probes.retain(|address, _| listed.ready.contains(address));
+        let leaving = view.pods.iter().filter(|pod| pod.is_leaving() && pod.address.port() != 0);
+        self.leaving = leaving.map(|pod| same_or_new(pod, self.known.values().chain(&self.leaving))).collect();
         self.listed = listed;
         self.known = known;
     }
@@ -351,12 +368,7 @@ fn list_pods(view: &ServiceView, previous: &KnownPods) -> (Listed, KnownPods) {
             continue;
         }
         let address = Destination::from(pod.address.to_string());
-        let secret = pod.secret.as_ref().and_then(|secret| secret.parse().ok());
-        let known_pod = match previous.get(&address) {
-            Some(old) if old.name == pod.name && old.secret == secret => old.clone(),
-            _ => Pod::with_secret(pod.name.clone(), pod.address, initial_condition(pod.has_sidecar), secret),
-        };
-        known.insert(address.clone(), known_pod);
+        known.insert(address.clone(), same_or_new(pod, previous.get(&address)));
         // An address that two pods share is ready if either pod is.
         if pod.takes_requests() {
             listed.not_ready.remove(&address);
@@ -366,6 +378,16 @@ fn list_pods(view: &ServiceView, previous: &KnownPods) -> (Listed, KnownPods) {
         }
     }
     (listed, known)
+}
+
+/// Returns the listed pod, with the state that it has among the `previous` pods.
+fn same_or_new<'p>(listed: &model::service::Pod, previous: impl IntoIterator<Item = &'p Arc<Pod>>) -> Arc<Pod> {
+    let secret = listed.secret.as_ref().and_then(|secret| secret.parse().ok());
+    let is_same = |old: &&Arc<Pod>| old.address == listed.address && old.name == listed.name && old.secret == secret;
+    match previous.into_iter().find(is_same) {
+        Some(old) => old.clone(),
+        None => Pod::with_secret(listed.name.clone(), listed.address, initial_condition(listed.has_sidecar), secret),
+    }
 }
 
 /// Returns the condition of a new pod. If the platform knows that the pod has a sidecar, the platform has injected

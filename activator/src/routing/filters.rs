@@ -1,6 +1,7 @@
 //! Applies a matched rule's filters to a request and its response, and builds the rule's redirect.
 
 use super::rules::LiveRule;
+use super::table::Contents;
 use super::{matching, path, variables};
 use http::HeaderValue;
 use http::uri::Scheme;
@@ -21,9 +22,11 @@ pub(crate) struct Matched {
 }
 
 impl Matched {
-    /// Chooses the rule's next backend by weight.
-    pub(super) fn new(rule: &Arc<LiveRule>) -> Matched {
-        Matched { rule: rule.clone(), backend: rule.next_backend().map(|index| index as u32) }
+    /// Chooses the backend that has the request's session, or else the next by weight.
+    #[inline]
+    pub(super) fn new(rule: &Arc<LiveRule>, table: &Contents, head: &impl RequestHead) -> Matched {
+        let with_session = if table.has_sticky_service { rule.backend_with_session(table, head) } else { None };
+        Matched { rule: rule.clone(), backend: with_session.or_else(|| rule.next_backend()).map(|index| index as u32) }
     }
 
     pub(super) fn backend(&self) -> Option<&Backend> {

@@ -44,7 +44,7 @@ pub(crate) fn by_rule(
     head: &mut impl RequestHead,
     (rule, matched_length): Found<'_>,
 ) -> Result<(Matched, Option<Destination>), Box<Refusal>> {
-    let matched = Matched::new(rule);
+    let matched = Matched::new(rule, table, head);
     if let Some(rewrite) = &rule.spec().rewrite
         && let Some(redirect) = variables::rewrite(rewrite, head)?
     {
@@ -79,7 +79,7 @@ fn pass_on(
     let Some((rule, matched_length)) = found else {
         return Err(Box::new(Refusal::because(ReasonCode::NoRoute, "no route matches the mapped host")));
     };
-    let matched = Matched::new(rule);
+    let matched = Matched::new(rule, table, head);
     matched.filter_request(head, matched_length)?;
     let revision = matched.backend().and_then(|backend| table.resolve(&backend.target)).cloned();
     Ok((matched, revision.map(Destination::Revision)))

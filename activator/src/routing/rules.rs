@@ -75,6 +75,18 @@ impl LiveRule {
         guard_reads || backend_reads || rule.filters.path.is_some() || rule.rewrite.is_some() || rule.redirect.is_some()
     }
 
+    /// Returns the index of the backend in a split that has the pod of the request's tag. A backend without weight gets
+    /// no request, so that a rollback takes effect.
+    #[inline(never)]
+    pub(super) fn backend_with_session(&self, table: &Contents, head: &impl RequestHead) -> Option<usize> {
+        let backends @ [_, _, ..] = &self.spec().backends[..] else { return None };
+        backends.iter().position(|backend| {
+            let Some(revision) = table.resolve(&backend.target) else { return false };
+            let tag = revision.sticky.load().as_ref().and_then(|carrier| carrier.peek(head));
+            backend.weight > 0 && tag.is_some_and(|tag| revision.has_pod(tag))
+        })
+    }
+
     /// Chooses the backend for the next request, and returns its index.
     pub(super) fn next_backend(&self) -> Option<usize> {
         self.split.next(self.spec().backends.iter().map(|backend| backend.weight))

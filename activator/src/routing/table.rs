@@ -41,6 +41,8 @@ pub(crate) struct Contents {
     /// The ingress ports by number.
     pub(crate) ports: BTreeMap<u16, Arc<PortTable>>,
     guards: Arc<Registry>,
+    /// Whether a tag may have to decide between the backends of a rule.
+    pub(crate) has_sticky_service: bool,
 }
 
 impl Contents {

@@ -1,7 +1,8 @@
 //! The ports, their certificates, and the backends that we do not scale.
 
+use crate::Host;
 use crate::rule::Route;
-use crate::{Host, ServiceRules};
+use crate::service::ServiceRules;
 use model::revision::RevisionId;
 use model::world::Protocol;
 use std::collections::BTreeMap;

@@ -18,7 +18,8 @@ pub mod pattern;
 pub mod released;
 #[doc(hidden)]
 pub mod rule;
-mod service;
+#[doc(hidden)]
+pub mod service;
 #[doc(hidden)]
 pub mod template;
 #[doc(hidden)]
@@ -26,6 +27,6 @@ pub mod text;
 
 pub use config::{Certificate, Upstream};
 pub use host::Host;
-pub use released::{Listener, Match, Port, Route, RouteConfig, Rule};
+pub use released::{Affinity, Listener, Match, Port, Route, RouteConfig, Rule, ServiceRules};
 pub use rule::{Backend, Filters, HeaderChanges, PathMatch, PathRewrite, Redirect, Target};
-pub use service::{Affinity, ServiceRules, StaticResponse, WaitingPage};
+pub use service::{StaticResponse, WaitingPage};

@@ -1,8 +1,10 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
-use crate::{Backend, Certificate, Filters, Host, PathMatch, Redirect, ServiceRules, Upstream, config, rule};
+use crate::{Backend, Certificate, Filters, Host, PathMatch, Redirect, StaticResponse, Upstream, WaitingPage};
+use crate::{config, rule, service};
 use http::{HeaderName, HeaderValue, Method};
 use model::revision::RevisionId;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,9 +96,41 @@ impl Rule {
     }
 }
 
+/// What the activator does with a service's requests before it queues them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ServiceRules {
+    /// The first that matches responds.
+    pub static_responses: Vec<StaticResponse>,
+    /// Shown to browsers while the service has no ready pod.
+    pub waiting_page: Option<WaitingPage>,
+    /// Which requests prefer the same pod.
+    pub affinity: Option<Affinity>,
+}
+
+/// Requests with the same value go to the same pod while it has a free slot. Set one field.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Affinity {
+    /// The name of a request header.
+    pub header: Option<String>,
+    /// The name of a cookie.
+    pub cookie: Option<String>,
+}
+
+impl ServiceRules {
+    /// Platforms publish a user's rules only if they pass.
+    ///
+    /// # Errors
+    /// Names the first invalid field.
+    pub fn validate(&self) -> Result<(), String> {
+        import_service(self).validate()
+    }
+}
+
 /// Converts the ports between the two models, whose fields have the same names.
 macro_rules! convert {
-    ($from:expr, $($to:ident)::+, $rule:expr) => {{
+    ($from:expr, $($to:ident)::+, $rule:expr, $service:expr) => {{
         // A route that several hosts or ports share has one traffic split.
         let mut converted = HashMap::new();
         let mut ports = BTreeMap::new();
@@ -119,7 +153,7 @@ macro_rules! convert {
             ports.insert(*number, Arc::new($($to)::+::Port { public_port, tls, certificates, listeners }));
         }
         let upstreams = $from.upstreams.clone();
-        let services = $from.services.clone();
+        let services = $from.services.iter().map(|(id, rules)| (id.clone(), Arc::new($service(rules)))).collect();
         $($to)::+::RouteConfig { version: $from.version, ports, upstreams, services }
     }};
 }
@@ -132,12 +166,28 @@ mod current {
 
 /// A released configuration as a current one.
 pub fn import(released: &RouteConfig) -> config::RouteConfig {
-    convert!(released, current, import_rule)
+    convert!(released, current, import_rule, import_service)
 }
 
 /// A current configuration as a released one. A rule that this cannot express responds with 500.
 pub fn export(current: &config::RouteConfig) -> RouteConfig {
-    convert!(current, self, export_rule)
+    convert!(current, self, export_rule, export_service)
+}
+
+fn import_service(released: &ServiceRules) -> service::ServiceRules {
+    let ServiceRules { static_responses, waiting_page, affinity } = released.clone();
+    let affinity = affinity.map(|Affinity { header, cookie }| service::Affinity { header, cookie, sticky: false });
+    service::ServiceRules { static_responses, waiting_page, affinity }
+}
+
+fn export_service(current: &service::ServiceRules) -> ServiceRules {
+    let service::ServiceRules { static_responses, waiting_page, affinity } = current.clone();
+    ServiceRules { static_responses, waiting_page, affinity: affinity.map(export_affinity) }
+}
+
+/// Drops `sticky`.
+pub fn export_affinity(current: service::Affinity) -> Affinity {
+    Affinity { header: current.header, cookie: current.cookie }
 }
 
 fn import_rule(released: &Rule) -> rule::Rule {

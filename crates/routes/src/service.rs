@@ -45,7 +45,7 @@ pub struct WaitingPage {
     pub message: Option<String>,
 }
 
-/// Requests with the same value go to the same pod while it has a free slot. Set one field.
+/// Which requests go to the same pod.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -54,15 +54,22 @@ pub struct Affinity {
     pub header: Option<String>,
     /// The name of a cookie.
     pub cookie: Option<String>,
+    /// Gives the client a tag of its pod, so that a session which the app issues stays there. Needs neither header nor
+    /// cookie.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sticky: bool,
 }
 
 impl Affinity {
     /// Requests from the same address. Only a platform sets it, after it has validated the user's rules.
-    #[doc(hidden)]
-    pub const CLIENT_ADDRESS: Affinity = Affinity { header: None, cookie: None };
+    pub const CLIENT_ADDRESS: Affinity = Affinity { header: None, cookie: None, sticky: false };
 }
 
 impl ServiceRules {
+    pub fn is_sticky(&self) -> bool {
+        self.affinity.as_ref().is_some_and(|affinity| affinity.sticky)
+    }
+
     /// Platforms publish a user's rules only if they pass.
     ///
     /// # Errors
@@ -73,7 +80,6 @@ impl ServiceRules {
         self.validate_affinity()
     }
 
-    #[doc(hidden)]
     pub fn validate_static_responses(&self) -> Result<(), String> {
         bounded("staticResponses", self.static_responses.len())?;
         for (index, response) in self.static_responses.iter().enumerate() {
@@ -82,19 +88,22 @@ impl ServiceRules {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn validate_waiting_page(&self) -> Result<(), String> {
         let Some(page) = &self.waiting_page else { return Ok(()) };
         short("waitingPage.title", &page.title)?;
         short("waitingPage.message", &page.message)
     }
 
-    #[doc(hidden)]
     pub fn validate_affinity(&self) -> Result<(), String> {
         let (field, name) = match &self.affinity {
-            None => return Ok(()),
-            Some(Affinity { header: Some(name), cookie: None }) => ("header", name),
-            Some(Affinity { header: None, cookie: Some(name) }) => ("cookie", name),
+            None | Some(Affinity { header: None, cookie: None, sticky: true }) => return Ok(()),
+            Some(Affinity { header: Some(name), cookie: None, sticky: true }) if !can_carry_tag(name) => {
+                return Err(format!(
+                    "affinity.header: with sticky, name the header in which the app issues an id, not {name}"
+                ));
+            }
+            Some(Affinity { header: Some(name), cookie: None, .. }) => ("header", name),
+            Some(Affinity { header: None, cookie: Some(name), .. }) => ("cookie", name),
             Some(_) => return Err("affinity: set either header or cookie".into()),
         };
         // Cookie names are tokens, like header names.
@@ -117,6 +126,12 @@ impl StaticResponse {
         }
         short("body", &self.body)
     }
+}
+
+/// A tag would corrupt the headers that frame a message or hold cookies.
+fn can_carry_tag(header: &str) -> bool {
+    let reserved = "host connection upgrade content-length content-type transfer-encoding te trailer cookie set-cookie";
+    !reserved.split(' ').any(|name| name.eq_ignore_ascii_case(header))
 }
 
 fn short(field: &str, text: &Option<String>) -> Result<(), String> {

@@ -6,7 +6,7 @@ use model::revision::{NO_LIMIT, RevisionId};
 use model::service::{PodState, ServiceSpec};
 use model::settings::{self, CONCURRENCY, Given, Kind, Platform, Setting};
 use model::world::{Network, Path, Routes, TroubleKind};
-use routes::ServiceRules;
+use routes::service::ServiceRules;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

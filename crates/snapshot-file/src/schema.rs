@@ -1,6 +1,6 @@
 //! The schema of the snapshot file.
 
-use routes::{Affinity, StaticResponse, WaitingPage};
+use routes::service::{Affinity, StaticResponse, WaitingPage};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;

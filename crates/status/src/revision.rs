@@ -33,6 +33,9 @@ pub struct Revision {
     /// Where other machines can reach a pod past the proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposure: Option<String>,
+    /// The warning for a service that runs several pods without being set up to scale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_pod: Option<String>,
     /// How often a process has crashed or has failed to start.
     #[serde(default)]
     pub restarts: u32,
@@ -76,6 +79,7 @@ impl Revision {
             not_measured: None,
             obstacle: None,
             exposure: None,
+            second_pod: None,
             restarts: 0,
             last_exit: None,
             awake_for_seconds: None,

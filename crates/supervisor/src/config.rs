@@ -100,6 +100,8 @@ pub struct App {
     pub standby: bool,
     /// Its settings ask for no scale, so the app may be unable to run twice. A pod is gone before its replacement starts.
     pub stops_first: bool,
+    /// Whether clients stay at their pods, so that a second pod needs no warning.
+    pub is_sticky: bool,
     /// Its service's names, for an HTTP probe's `Host`.
     pub hosts: Vec<HeaderValue>,
     pub startup: Option<Startup>,
@@ -157,6 +159,7 @@ impl App {
             container_port: None,
             standby: false,
             stops_first: false,
+            is_sticky: false,
             hosts: Vec::new(),
             startup: None,
             readiness: Check::Tcp,
@@ -171,6 +174,11 @@ impl App {
     /// Whether its pods are containers, as far as its settings show.
     pub fn is_in_container(&self) -> bool {
         self.container.is_some() || is_run_command(&self.command)
+    }
+
+    /// Whether nothing in its settings says that its clients can cope with several pods.
+    pub(crate) fn may_lose_sessions(&self) -> bool {
+        self.stops_first && !self.is_sticky && !self.worker
     }
 
     /// Whether its settings say that no other revision of its service may run beside it.

@@ -214,6 +214,9 @@ impl Reconciler {
         let id = app.revision.clone();
         let app = Arc::new(app);
         let old = self.shared.registry.lock().apps.insert(id.clone(), app.clone());
+        if !app.may_lose_sessions() {
+            self.shared.registry.lock().histories.entry(id.clone()).and_modify(|history| history.second_pod = None);
+        }
         let begins_to_doze = !app.spec.doze.is_zero() && old.is_none_or(|old| old.spec.doze.is_zero());
         if let Some(obstacle) = begins_to_doze.then(|| doze::obstacle_for(&app)).flatten() {
             warn!(revision = %id, "doze: {obstacle}");
@@ -368,6 +371,9 @@ impl Reconciler {
             hurry: CancellationToken::new(),
         };
         info!(pod = %name, "pod starting");
+        if revision.staying() > 1 {
+            self.shared.registry.lock().histories.entry(id.clone()).or_default().scaled_out(&revision.app);
+        }
         let handle = self.tasks.spawn(task.run());
         self.owners.insert(handle.id(), (id.clone(), name));
     }

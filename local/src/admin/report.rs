@@ -115,6 +115,7 @@ impl Source {
                 last_exit: last_exit(&history),
                 obstacle: history.obstacle,
                 exposure: history.exposure.filter(|_| !report.status.pods.is_empty()),
+                second_pod: if report.status.pods.len() > 1 { history.second_pod } else { None },
                 awake_for_seconds: self.holds.left(&report.status.service).map(|time| time.as_secs_f64()),
                 ..Revision::new(report, traffic)
             }

@@ -3,6 +3,7 @@
 use crate::instance::flags::InstanceFlags;
 use crate::instance::setting_flags::{PER_APP, SettingFlags};
 use clap::{Args, ValueEnum};
+use routes::service::{Affinity, ServiceRules};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -42,6 +43,10 @@ pub(crate) struct RunFlags {
     /// Memory that counts as 100% of a pod, such as 512Mi
     #[arg(long, value_name = "BYTES", value_parser = memory, help_heading = "Scaling")]
     pub(crate) memory_request: Option<i64>,
+    /// Keep each client at its pod. KEY says where the app issues a session: header=NAME or cookie=NAME
+    #[arg(long, value_name = "KEY", num_args = 0..=1, default_missing_value = "", value_parser = sticky)]
+    #[arg(conflicts_with = "worker", help_heading = "Scaling")]
+    pub(crate) sticky: Option<ServiceRules>,
     /// The command serves no HTTP, like a queue consumer: no port is opened, and a pod is ready once started
     #[arg(long, conflicts_with_all = ["app_port", "readiness_path"], help_heading = "Pods")]
     pub(crate) worker: bool,
@@ -89,6 +94,19 @@ fn target(text: &str) -> Result<Target, String> {
     }
     let target = text.parse().map(Target::Number).or_else(|_| quantity(text).map(Target::Quantity));
     target.map_err(|_| "expected a number, a percentage, or a quantity such as 500m or 200Mi".to_owned())
+}
+
+fn sticky(key: &str) -> Result<ServiceRules, String> {
+    let mut affinity = Affinity { header: None, cookie: None, sticky: true };
+    match key.split_once(['=', ':']) {
+        Some(("header", name)) => affinity.header = Some(name.trim().to_owned()),
+        Some(("cookie", name)) => affinity.cookie = Some(name.trim().to_owned()),
+        None if matches!(key, "" | "true") => {}
+        _ => return Err("expected header=NAME, cookie=NAME or no value".to_owned()),
+    }
+    let rules = ServiceRules { affinity: Some(affinity), ..ServiceRules::default() };
+    rules.validate()?;
+    Ok(rules)
 }
 
 /// A positive quantity, in thousandths.

@@ -56,6 +56,7 @@ pub(super) fn with_signals(flags: &RunFlags) -> Result<(Settings, Option<Signals
     settings.services.push(App {
         worker: flags.worker,
         stops_first: !scales,
+        is_sticky: flags.sticky.is_some(),
         fixed_port: flags.app_port,
         readiness: flags.readiness_path.clone().map_or(Check::Tcp, |path| Check::Http { path, headers: Vec::new() }),
         probing: Probing { attempt: flags.instance.readiness_timeout, ..Probing::default() },

@@ -3,7 +3,7 @@
 use super::yaml::{self, Field};
 use knative::annotations::{Annotations, keys};
 use model::settings::{self, Setting};
-use routes::{ServiceRules, WaitingPage};
+use routes::service::{ServiceRules, WaitingPage};
 use supervisor::config::Form;
 
 pub(super) const PREFIX: &str = "zeroscale.dev/";
@@ -143,13 +143,14 @@ impl<'a> Own<'a> {
         // `status` is the only number in them.
         let number =
             |key: &str, text: &str| if key == "status" { text.parse::<u16>().ok().map(Into::into) } else { None };
+        let flag = |key: &str, text: &str| if key == "sticky" { yaml::truth(text).map(Into::into) } else { None };
         let rules = ServiceRules {
             static_responses: self.get(STATIC_RESPONSES).embedded(|field| field.typed(number)).unwrap_or_default(),
             waiting_page: self.get(WAITING_PAGE).embedded(|field| match field.is_mapping() || field.is_list() {
                 true => field.typed(number),
                 false => yaml::boolean(field)?.then(WaitingPage::default),
             }),
-            affinity: self.get(AFFINITY).embedded(|field| field.typed(number)),
+            affinity: self.get(AFFINITY).embedded(|field| field.typed(flag)),
         };
         let checks = [
             (STATIC_RESPONSES, rules.validate_static_responses()),

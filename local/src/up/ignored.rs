@@ -31,7 +31,7 @@ const METADATA: [(&str, &str); 19] = [
     ("run.googleapis.com/iap-enabled", NO_ISOLATION),
     ("run.googleapis.com/minScale", "set autoscaling.knative.dev/min-scale"),
     ("run.googleapis.com/maxScale", "set autoscaling.knative.dev/max-scale"),
-    ("run.googleapis.com/sessionAffinity", "set zeroscale.dev/affinity"),
+    ("run.googleapis.com/sessionAffinity", "set zeroscale.dev/affinity to {sticky: true}"),
     ("run.googleapis.com/client-", ""),
     ("run.googleapis.com/description", ""),
     ("run.googleapis.com/launch-stage", ""),

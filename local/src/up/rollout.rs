@@ -270,6 +270,7 @@ impl Rollout {
             let described = self.manifest.services.get(service);
             let triggers = described.and_then(|service| service.triggers.clone());
             let is_dependency = described.is_some_and(|service| service.is_dependency);
+            let is_sticky = described.and_then(|service| service.rules.as_ref()).is_some_and(|rules| rules.is_sticky());
             let form = described.map(|service| service.form).unwrap_or_default();
             let needs = self.needs_of(service);
             let has_triggers = triggers.is_some();
@@ -286,7 +287,18 @@ impl Rollout {
                 let hosts = hosts.clone();
                 desired.insert(
                     revision.clone(),
-                    Desired { service, template, triggers, has_triggers, hosts, needs, is_dependency, standby, form },
+                    Desired {
+                        service,
+                        template,
+                        triggers,
+                        has_triggers,
+                        hosts,
+                        needs,
+                        is_dependency,
+                        is_sticky,
+                        standby,
+                        form,
+                    },
                 );
             }
         }

@@ -26,6 +26,7 @@ pub(super) struct Desired {
     pub(super) needs: Arc<[Dependency]>,
     /// Another service needs its service.
     pub(super) is_dependency: bool,
+    pub(super) is_sticky: bool,
     /// See [`App::standby`].
     pub(super) standby: bool,
     pub(super) form: Form,
@@ -74,10 +75,21 @@ impl Running {
             if known == Some(&desired) {
                 continue;
             }
-            let Desired { service, template, triggers, has_triggers, hosts, needs, is_dependency, standby, form } =
-                &desired;
+            let Desired {
+                service,
+                template,
+                triggers,
+                has_triggers,
+                hosts,
+                needs,
+                is_dependency,
+                is_sticky,
+                standby,
+                form,
+            } = &desired;
             let app = App {
                 standby: *standby,
+                is_sticky: *is_sticky,
                 form: *form,
                 hosts: hosts.clone(),
                 needs: needs.clone(),

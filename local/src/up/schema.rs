@@ -75,7 +75,7 @@ fn of_other(key: &str) -> Value {
             json!({"type": ["boolean", "string", "object"]}),
             "A page for browsers while the service starts: `true`, or a `title` and a `message`",
         ),
-        "affinity" => (mapping, "Which requests prefer the same pod, such as `{cookie: session}`"),
+        "affinity" => (mapping, "Which requests go to the same pod, such as `{cookie: session, sticky: true}`"),
         "cpu-request" => (quantity, "The CPU that counts as 100% of a pod, such as `250m`"),
         "memory-request" => (quantity, "The memory that counts as 100% of a pod, such as `512Mi`"),
         _ => panic!("{key} has no schema"),

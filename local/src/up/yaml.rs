@@ -59,10 +59,14 @@ pub(super) fn read(path: &Path, errors: &Errors, salvages: bool) -> (String, Vec
 
 pub(super) fn boolean(field: &Field<'_>) -> Option<bool> {
     let text = field.text()?;
+    truth(text).or_else(|| field.invalid(format_args!("{text:?} is neither true nor false")))
+}
+
+pub(super) fn truth(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" => Some(true),
         "false" | "no" | "off" => Some(false),
-        _ => field.invalid(format_args!("{text:?} is neither true nor false")),
+        _ => None,
     }
 }
 

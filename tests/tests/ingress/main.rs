@@ -13,6 +13,7 @@ mod patterns;
 mod reload;
 mod routing;
 mod stalls;
+mod sticky;
 mod support;
 mod tls;
 mod unchanged;

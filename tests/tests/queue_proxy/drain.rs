@@ -400,3 +400,19 @@ async fn any_other_sidecar_exits_at_its_deadline() {
     let (_app, program, _client) = draining(GET, &[("ZEROSCALE_DRAIN_DEADLINE", "200ms")]).await;
     assert_eq!(program.exit_code().await, 0);
 }
+
+#[tokio::test]
+async fn a_drain_for_sessions_accepts_requests_while_a_tunnel_is_open() {
+    let variables = [INJECTED, ("ZEROSCALE_DRAIN_SETTLE", "0s"), ("ZEROSCALE_DRAIN_SESSIONS", "true")];
+    let program = SidecarProcess::start(App::start().await.address, &variables);
+    let mut tunnel = send(program.main, UPGRADE).await;
+    assert!(read_until(&mut tunnel, "\r\n\r\n").await.starts_with("HTTP/1.1 101"));
+    program.terminate();
+    // Without the setting, the port closes at once.
+    let began = Instant::now();
+    while began.elapsed().as_millis() < 500 {
+        assert_ok(&mut send(program.main, GET).await).await;
+    }
+    drop(tunnel);
+    assert_eq!(program.exit_code().await, 0);
+}

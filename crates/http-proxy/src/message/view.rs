@@ -23,6 +23,15 @@ pub trait Headers {
     }
 }
 
+/// Headers whose values can be read, and changed where they stand. The rules of [`Headers`] apply.
+#[doc(hidden)]
+pub trait HeaderValues {
+    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]>;
+
+    /// Replaces each value for which `replacement` returns another. An empty replacement removes the line.
+    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>);
+}
+
 /// A request head that has been sanitized for the next hop.
 pub trait RequestHead: Headers {
     fn method(&self) -> &Method;
@@ -77,6 +86,37 @@ impl Headers for HeaderMap {
     }
 }
 
+impl HeaderValues for HeaderMap {
+    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        self.get_all(name).into_iter().map(HeaderValue::as_bytes)
+    }
+
+    fn replace_values(&mut self, name: &str, mut replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
+        let Ok(http::header::Entry::Occupied(mut entry)) = self.try_entry(name) else { return };
+        let replaced = entry.iter().filter_map(|old| match replacement(old.as_bytes()) {
+            Some(new) => HeaderValue::try_from(new).ok().filter(|new| !new.is_empty()),
+            None => Some(old.clone()),
+        });
+        let mut values = Vec::from_iter(replaced).into_iter();
+        let Some(first) = values.next() else {
+            entry.remove();
+            return;
+        };
+        entry.insert(first);
+        values.for_each(|value| entry.append(value));
+    }
+}
+
+impl HeaderValues for Parts {
+    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        self.headers.values_of(name)
+    }
+
+    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
+        self.headers.replace_values(name, replacement);
+    }
+}
+
 impl Headers for Parts {
     fn append_header(&mut self, name: &str, value: &[u8]) {
         self.headers.append_header(name, value);
@@ -110,7 +150,7 @@ impl RequestHead for Parts {
     }
 
     fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        self.headers.get_all(name).into_iter().map(HeaderValue::as_bytes)
+        self.values_of(name)
     }
 
     fn set_target(&mut self, target: &str) {

@@ -25,6 +25,8 @@ pub(super) struct Grace {
     deadline: Duration,
     /// When it does so if only tunnels and event streams are open.
     for_streams: Option<Duration>,
+    /// Whether the pod accepts the requests of its sticky sessions until then. They must not delay an awaited pod.
+    serves_sessions: bool,
 }
 
 impl Grace {
@@ -45,6 +47,8 @@ impl Grace {
             extended_seconds: extended.as_secs().min(i64::MAX.cast_unsigned()),
             deadline,
             for_streams: (injection.is_awaited && deadline > SHORT_DRAIN).then_some(SHORT_DRAIN),
+            serves_sessions: !injection.is_awaited
+                && injection.settings.rules.as_ref().is_some_and(|rules| rules.is_sticky()),
         }
     }
 
@@ -52,6 +56,7 @@ impl Grace {
     pub(super) fn variables(&self) -> Vec<(&'static str, String)> {
         let mut variables = vec![("ZEROSCALE_DRAIN_DEADLINE", duration::text(self.deadline))];
         variables.extend(self.for_streams.map(|grace| ("ZEROSCALE_DRAIN_STREAM_GRACE", duration::text(grace))));
+        variables.extend(self.serves_sessions.then(|| ("ZEROSCALE_DRAIN_SESSIONS", "true".to_owned())));
         variables
     }
 

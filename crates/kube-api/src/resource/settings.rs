@@ -8,7 +8,7 @@ use model::compat::Compat;
 use model::service::ServiceSpec;
 use model::settings::{self, Given, Platform};
 use policy::scaling::{capacity, doze};
-use routes::{Affinity, ServiceRules};
+use routes::service::{Affinity, ServiceRules};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;

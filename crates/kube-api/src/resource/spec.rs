@@ -11,7 +11,7 @@ use kube::CustomResource;
 use model::settings::{self, Platform, Setting};
 use policy::scaling::doze::{WARM_PATH_BYTES_MAX, WARM_PATHS_MAX};
 use policy::scaling::needs::NEEDS_MAX;
-use routes::{Affinity, StaticResponse, WaitingPage};
+use routes::service::{Affinity, StaticResponse, WaitingPage};
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -106,7 +106,7 @@ pub struct Spec {
     /// A page that browsers get while the service starts. Other clients are held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) waiting_page: Option<WaitingPage>,
-    /// Sends requests with the same header or cookie to the same pod while it has a free slot.
+    /// Sends requests with the same header or cookie to the same pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
     /// Further HTTP ports, of the same Service or of others, whose requests wake the workload and are counted.

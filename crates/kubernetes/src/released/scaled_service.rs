@@ -76,6 +76,7 @@ pub struct ScaledServiceSpec {
     pub waiting_page: Option<WaitingPage>,
     /// Sends requests with the same header or cookie to the same pod while it has a free slot.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "without_sticky")]
     pub affinity: Option<Affinity>,
 }
 
@@ -443,6 +444,11 @@ impl TryFrom<&ScaledService> for spec::ScaledService {
     fn try_from(released: &ScaledService) -> Result<Self, serde_json::Error> {
         serde_json::from_value(serde_json::to_value(released)?)
     }
+}
+
+/// The released type refuses unknown fields, but a program must be able to list resources that have `sticky`.
+fn without_sticky<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Affinity>, D::Error> {
+    Ok(Option::deserialize(from)?.map(routes::released::export_affinity))
 }
 
 /// Drops the fields that the released type lacks.

@@ -62,7 +62,16 @@ pub(super) struct Waiter {
     pub(super) handed_back: bool,
     pub(super) outcome: Outcome,
     pub(super) lane: Lane,
+    /// The pod that the request is pinned to. Such a request is in no lane.
+    pub(super) pod: Option<PodKey>,
     client: Option<Client>,
+}
+
+impl Waiter {
+    fn new(seq: u64, arrived: Moment) -> Waiter {
+        let outcome = Outcome::Waiting;
+        Waiter { seq, arrived, handed_back: false, outcome, lane: Lane::Light, pod: None, client: None }
+    }
 }
 
 #[derive(Debug)]
@@ -78,6 +87,8 @@ pub(super) enum Outcome {
 pub(super) struct Queue {
     /// The number of requests in the lanes.
     len: usize,
+    /// The waiting requests that are pinned, by pod and order of arrival.
+    pinned: BTreeMap<(PodKey, u64), Key>,
     pub(super) waste: Waste,
     /// The waiting requests, in the order of arrival.
     lanes: [List; 2],
@@ -113,17 +124,40 @@ impl Queue {
 
     /// Queues a request at its place in the order of arrival.
     pub(super) fn push(&mut self, seq: u64, arrived: Moment, handed_back: bool) -> Key {
-        let waiter = Waiter { seq, arrived, handed_back, outcome: Outcome::Waiting, lane: Lane::Light, client: None };
-        let key = self.entries.insert(waiter);
+        let key = self.entries.insert(Waiter { handed_back, ..Waiter::new(seq, arrived) });
         self.enter_lane(key, seq, Lane::Light);
         self.len += 1;
         key
     }
 
+    /// Queues a request for one pod.
+    pub(super) fn push_pinned(&mut self, pod: PodKey, seq: u64, arrived: Moment) -> Key {
+        let key = self.entries.insert(Waiter { pod: Some(pod), ..Waiter::new(seq, arrived) });
+        self.pinned.insert((pod, seq), key);
+        key
+    }
+
+    /// Returns the number of waiting requests that are pinned. [`Queue::len`] leaves them out.
+    pub(super) fn pinned(&self) -> usize {
+        self.pinned.len()
+    }
+
+    #[cold]
+    pub(super) fn has_pinned(&self, pod: PodKey) -> bool {
+        self.pinned.range((pod, 0)..=(pod, u64::MAX)).next().is_some()
+    }
+
+    /// Returns the oldest pinned request of each pod that has any.
+    pub(super) fn oldest_of_each_pod(&self) -> impl Iterator<Item = (PodKey, Key)> {
+        let first = self.pinned.first_key_value();
+        let fronts = std::iter::successors(first, |((pod, _), _)| self.pinned.range((*pod, u64::MAX)..).next());
+        fronts.map(|((pod, _), key)| (*pod, *key))
+    }
+
     /// Records the client of a waiting request. If that client has many waiting, the request moves to the heavy lane.
     pub(super) fn identify(&mut self, key: Key, client: Client) {
         let Some(waiter) = self.entries.get_mut(key) else { return };
-        if !matches!(waiter.outcome, Outcome::Waiting) || waiter.client.is_some() {
+        if !matches!(waiter.outcome, Outcome::Waiting) || waiter.client.is_some() || waiter.pod.is_some() {
             return;
         }
         waiter.client = Some(client);
@@ -141,7 +175,7 @@ impl Queue {
     pub(super) fn settle(&mut self, key: Key, outcome: Outcome) {
         self.stop_waiting(key);
         let Some(waiter) = self.entries.get_mut(key) else { return };
-        if let Outcome::Granted(_) = outcome {
+        if matches!(outcome, Outcome::Granted(_)) && waiter.pod.is_none() {
             self.slots_in_use[waiter.lane as usize] += 1;
             self.heavy_turns = if waiter.lane == Lane::Heavy { self.heavy_turns.saturating_add(1) } else { 0 };
         }
@@ -245,7 +279,7 @@ impl Queue {
         self.get(key).is_some_and(|waiter| waiter.arrived > time)
     }
 
-    fn seq(&self, key: Key) -> u64 {
+    pub(super) fn seq(&self, key: Key) -> u64 {
         self.get(key).map_or(0, |waiter| waiter.seq)
     }
 
@@ -286,7 +320,11 @@ impl Queue {
 
     /// Takes a request out of its lane and out of the counts, if it is still waiting.
     fn stop_waiting(&mut self, key: Key) {
-        let Some(&Waiter { outcome: Outcome::Waiting, lane, client, .. }) = self.get(key) else { return };
+        let Some(&Waiter { outcome: Outcome::Waiting, lane, client, pod, seq, .. }) = self.get(key) else { return };
+        if let Some(pod) = pod {
+            self.pinned.remove(&(pod, seq));
+            return;
+        }
         self.leave_lane(key, lane);
         self.len -= 1;
         if self.len == 0 {

@@ -78,9 +78,7 @@ spec:
                 maxItems: 16
                 type: array
               affinity:
-                description: >-
-                  Sends requests with the same header or cookie to the same pod while it has a
-                  free slot.
+                description: Sends requests with the same header or cookie to the same pod.
                 nullable: true
                 properties:
                   cookie:
@@ -91,6 +89,11 @@ spec:
                     description: The name of a request header.
                     nullable: true
                     type: string
+                  sticky:
+                    description: |-
+                      Gives the client a tag of its pod, so that a session which the app issues stays there. Needs neither header nor
+                      cookie.
+                    type: boolean
                 type: object
               appAddress:
                 description: |-
@@ -1144,7 +1147,9 @@ spec:
                 nullable: true
                 type: string
               singleReplica:
-                description: Set if the workload had at most one replica when it was adopted.
+                description: >-
+                  Set if the workload had at most one replica when it was adopted, and still
+                  counts as one copy.
                 type: boolean
               state:
                 description: "The conditions in a word: Awake, Dozing, Asleep, Starting, Paused, Failing, Pending or Refused."

@@ -20,6 +20,7 @@ mod real_apps;
 mod room;
 mod server;
 mod serving;
+mod sessions;
 mod state;
 mod stateful;
 mod status;

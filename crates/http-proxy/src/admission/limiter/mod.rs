@@ -173,6 +173,20 @@ impl Limiter {
         self.acquisition(self.update(|admission, woken| admission.ask_for(client, at, draw, woken)))
     }
 
+    /// See [`Admission::ask_pinned`].
+    #[doc(hidden)]
+    pub fn ask_pinned(&self, pod: PodKey, at: Moment) -> Option<Acquisition> {
+        let verdict = self.shared.state.lock().admission.ask_pinned(pod, at)?;
+        Some(self.acquisition(verdict))
+    }
+
+    /// See [`Admission::pin_to_new_pod`].
+    #[doc(hidden)]
+    pub fn pin_to_new_pod(&self, capacity: Option<u32>, at: Moment) -> Permit {
+        let slot = self.shared.state.lock().admission.pin_to_new_pod(capacity, at);
+        self.permit(slot)
+    }
+
     fn acquisition(&self, verdict: Verdict) -> Acquisition {
         match verdict {
             Verdict::Go(slot) => Acquisition::Go(self.permit(slot)),
@@ -250,6 +264,11 @@ impl Permit {
         self.pod
     }
 
+    #[doc(hidden)]
+    pub fn is_pinned(&self) -> bool {
+        self.slot.is_some_and(|slot| slot.is_pinned())
+    }
+
     /// Moves the slot into a new permit.
     #[doc(hidden)]
     pub fn take(&mut self) -> Permit {
@@ -287,7 +306,7 @@ impl Permit {
         }
     }
 
-    /// Requeues the request at its old position after a handback.
+    /// Requeues the request at its old position after a handback. It stays pinned only to a pod that is merely full.
     #[doc(hidden)]
     pub fn requeue(mut self, why: RequeueCause) -> Waiting {
         let limiter = self.limiter.clone();
@@ -298,7 +317,10 @@ impl Permit {
                     RequeueCause::Full => admission.note_full(slot.pod),
                     RequeueCause::Ejected => admission.suspend_pod(slot.pod),
                 }
-                let ticket = admission.hand_back(slot, woken);
+                let ticket = match slot.is_pinned() && why == RequeueCause::Full {
+                    true => admission.hand_back_pinned(slot, woken),
+                    false => admission.hand_back(slot, woken),
+                };
                 (ticket, admission.holds(slot.pod))
             });
             if !held {
@@ -325,6 +347,11 @@ pub struct Waiting {
 }
 
 impl Waiting {
+    #[doc(hidden)]
+    pub fn is_pinned(&self) -> bool {
+        self.ticket.is_some_and(|ticket| self.limiter.read(|admission| admission.is_pinned(ticket)))
+    }
+
     /// See [`Admission::identify`].
     #[doc(hidden)]
     pub fn identify(&self, client: IpAddr) {

@@ -19,6 +19,7 @@
 mod balance;
 #[cfg(test)]
 mod overload_tests;
+mod pinned;
 mod pods;
 #[cfg(test)]
 mod tests;
@@ -53,6 +54,15 @@ pub struct Slot {
     arrived: Moment,
     /// The lane that was granted the slot, if the request had to wait.
     lane: Option<Lane>,
+    is_pinned: bool,
+}
+
+impl Slot {
+    /// Returns whether the request has asked for this very pod.
+    #[doc(hidden)]
+    pub fn is_pinned(&self) -> bool {
+        self.is_pinned
+    }
 }
 
 /// A queued request's handle.
@@ -101,10 +111,12 @@ pub enum Claim {
 
 impl Claim {
     fn of(waiter: &Waiter) -> Claim {
-        let Waiter { seq, arrived, lane, .. } = *waiter;
+        let Waiter { seq, arrived, .. } = *waiter;
+        let is_pinned = waiter.pod.is_some();
+        let lane = (!is_pinned).then_some(waiter.lane);
         match waiter.outcome {
             Outcome::Waiting => Claim::Pending,
-            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, arrived, lane: Some(lane) }),
+            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, arrived, lane, is_pinned }),
             Outcome::Refused(why) => Claim::Refused(why),
         }
     }
@@ -289,7 +301,9 @@ impl Admission {
     /// the pod is dropped and its key is returned.
     pub fn abandon(&mut self, ticket: Ticket, woken: &mut Vec<Ticket>) -> Option<PodKey> {
         let waiter = self.queue.remove(ticket.0)?;
-        let Claim::Go(slot) = Claim::of(&waiter) else { return None };
+        let Claim::Go(slot) = Claim::of(&waiter) else {
+            return waiter.pod.filter(|pod| self.drop_if_drained(*pod));
+        };
         let is_pod_dropped = self.release(slot, woken);
         is_pod_dropped.then_some(slot.pod)
     }
@@ -302,11 +316,8 @@ impl Admission {
         };
         debug_assert!(pod.in_flight > 0, "a slot is given back once");
         pod.in_flight = pod.in_flight.saturating_sub(1);
-        let is_pod_dropped = pod.removed && pod.in_flight == 0;
+        let is_pod_dropped = pod.removed && self.drop_if_drained(slot.pod);
         self.running = self.running.saturating_sub(1);
-        if is_pod_dropped {
-            self.pods.remove(slot.pod.0);
-        }
         if let Some(lane) = slot.lane {
             self.queue.release(lane);
         }
@@ -326,8 +337,12 @@ impl Admission {
         Ticket(key)
     }
 
-    /// Rejects every queued request and appends its ticket to `woken`.
+    /// Rejects every queued request and appends its ticket to `woken`. A pinned request's pod still serves, so that
+    /// request is rejected only if the process drains.
     pub fn refuse_all(&mut self, why: Refused, woken: &mut Vec<Ticket>) {
+        if why == Refused::Draining {
+            self.refuse_pinned(why, woken);
+        }
         while let Some(key) = self.queue.oldest() {
             self.queue.settle(key, Outcome::Refused(why));
             woken.push(Ticket(key));
@@ -336,13 +351,13 @@ impl Admission {
 
     /// The number of queued requests.
     pub fn waiting(&self) -> usize {
-        self.queue.len()
+        self.queue.len() + self.queue.pinned()
     }
 
     /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
-        let oldest = self.queue.oldest()?;
-        Some(self.queue.get(oldest)?.arrived)
+        let oldest = self.queue.oldest_of_each_pod().map(|(_, key)| key).chain(self.queue.oldest());
+        oldest.filter_map(|key| self.queue.get(key)).map(|waiter| waiter.arrived).min()
     }
 
     /// The number of slots in use.
@@ -358,6 +373,9 @@ impl Admission {
         if !self.queue.is_empty() && self.current_pods().any(|pod| pod.is_free() && !pod.is_ejected()) {
             return Err(format!("{} wait while a slot is free", self.queue.len()));
         }
+        if self.queue.oldest_of_each_pod().any(|(pod, _)| self.pods.get(pod.0).is_none_or(Pod::has_slot)) {
+            return Err("a request waits for a pod that is gone or has a free slot".to_owned());
+        }
         let newcomers = self.queue.iter().filter(|waiter| !waiter.handed_back).count();
         if newcomers > self.bounds.waiting_max {
             return Err(format!("{newcomers} newcomers wait, {} may", self.bounds.waiting_max));
@@ -371,7 +389,7 @@ impl Admission {
 
     /// Returns whether the queue would be within its bounds with `more` additional requests.
     fn has_room_for(&self, more: usize) -> bool {
-        let waiting = self.queue.len() + more;
+        let waiting = self.waiting() + more;
         waiting <= self.bounds.waiting_max && self.running + waiting <= self.bounds.places_max
     }
 
@@ -386,17 +404,23 @@ impl Admission {
             state.in_flight += 1;
         }
         self.running += 1;
-        Slot { pod, seq, arrived, lane: None }
+        Slot { pod, seq, arrived, lane: None, is_pinned: false }
     }
 
     /// Grants free slots to waiting requests, while there are both.
     #[inline]
     fn grant_free_slots(&mut self, woken: &mut Vec<Ticket>) {
-        while !self.queue.is_empty() && self.grant_one_slot(woken).is_some() {}
+        while self.waiting() > 0 && self.grant_one_slot(woken).is_some() {}
     }
 
     /// Grants a free slot to the next waiting request. Returns `None` if there is no slot for it.
     fn grant_one_slot(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
+        if self.queue.pinned() > 0 {
+            let granted = self.grant_pinned_slot(woken);
+            if granted.is_some() || self.queue.is_empty() {
+                return granted;
+            }
+        }
         // No caller supplies random bits here, so a hash stands in for them. `woken` grows with each grant, which
         // spreads consecutive waiters over the pods.
         let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(HASH_MULTIPLIER);
@@ -404,6 +428,11 @@ impl Admission {
             Some(pod) => (pod, self.queue.next(self.now)?),
             None => self.ejected_pod_for_oldest(draw)?,
         };
+        self.grant(key, pod, woken)
+    }
+
+    #[inline]
+    fn grant(&mut self, key: Key, pod: PodKey, woken: &mut Vec<Ticket>) -> Option<()> {
         let &Waiter { seq, arrived, .. } = self.queue.get(key)?;
         self.queue.settle(key, Outcome::Granted(pod));
         self.occupy_slot(pod, seq, arrived);

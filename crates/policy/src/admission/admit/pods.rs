@@ -28,14 +28,17 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    fn new(capacity: Option<u32>, in_flight: u32) -> Pod {
+    pub(super) fn new(capacity: Option<u32>, in_flight: u32) -> Pod {
         Pod { capacity, in_flight, share: None, suspended: false, removed: false, streak: None, refusals: 0 }
     }
 
     /// Returns whether the pod can take another request. This ignores an ejection for server errors.
     pub(super) fn is_free(&self) -> bool {
-        let has_slot = self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_filled_by_others();
-        has_slot && !self.suspended && !self.removed
+        self.has_slot() && !self.suspended && !self.removed
+    }
+
+    pub(super) fn has_slot(&self) -> bool {
+        self.capacity.is_none_or(|capacity| self.in_flight < capacity) && !self.is_filled_by_others()
     }
 
     /// Returns whether this process uses its whole share, so that the pod's other slots belong to other activators.
@@ -62,8 +65,15 @@ impl Admission {
     pub fn remove_pod(&mut self, key: PodKey) -> bool {
         self.pod_order.retain(|&other| other != key);
         let Some(pod) = self.pods.get_mut(key.0) else { return true };
-        if pod.in_flight > 0 {
-            pod.removed = true;
+        pod.removed = true;
+        self.drop_if_drained(key)
+    }
+
+    /// Drops a removed pod that no request uses or waits for, and returns whether it did.
+    #[cold]
+    pub(super) fn drop_if_drained(&mut self, key: PodKey) -> bool {
+        let is_idle = self.pods.get(key.0).is_some_and(|pod| pod.removed && pod.in_flight == 0);
+        if !is_idle || self.queue.has_pinned(key) {
             return false;
         }
         self.pods.remove(key.0);
@@ -156,10 +166,9 @@ impl Admission {
 
     /// Returns whether to poll a pod for free slots, because requests are queued and other activators have filled it.
     pub fn is_worth_asking(&self, key: PodKey) -> bool {
-        if self.queue.is_empty() {
-            return false;
-        }
-        self.pods.get(key.0).is_some_and(|pod| !pod.removed && !pod.suspended && pod.is_filled_by_others())
+        let Some(pod) = self.pods.get(key.0).filter(|pod| pod.is_filled_by_others()) else { return false };
+        let serves_queue = !self.queue.is_empty() && !pod.removed && !pod.suspended;
+        serves_queue || self.queue.has_pinned(key)
     }
 
     /// Returns whether the pod is still tracked. A removed pod is dropped when its last request ends.

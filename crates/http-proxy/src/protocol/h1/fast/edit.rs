@@ -4,7 +4,7 @@
 use super::fields::{Field, field, write};
 use super::relay::Source;
 use super::request::{FastRequest, Host, Rewritten};
-use crate::message::view::{Headers, RequestHead};
+use crate::message::view::{HeaderValues, Headers, RequestHead};
 use http::Method;
 use memchr::memchr;
 use std::ops::Range;
@@ -40,6 +40,29 @@ fn remove(head: &mut Vec<u8>, mut start: usize, is_removed: impl Fn(&[u8]) -> bo
         } else {
             start = end;
         }
+    }
+}
+
+#[inline]
+fn values<'h>(head: &'h [u8], mut start: usize, name: &str) -> impl Iterator<Item = &'h [u8]> {
+    let lines = std::iter::from_fn(move || {
+        let end = line_end(head, start);
+        let line = &head[std::mem::replace(&mut start, end)..end];
+        (!line.is_empty()).then_some(line)
+    });
+    lines.filter_map(move |line| value_if_named(line, name))
+}
+
+fn replace(head: &mut Vec<u8>, mut start: usize, name: &str, mut replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
+    while start < head.len() {
+        let end = line_end(head, start);
+        let bytes_after = head.len() - end;
+        match value_if_named(&head[start..end], name).and_then(&mut replacement) {
+            Some(value) if value.is_empty() => drop(head.drain(start..end)),
+            Some(value) => drop(head.splice(start + name.len() + 2..end - 2, value)),
+            None => {}
+        }
+        start = head.len() - bytes_after;
     }
 }
 
@@ -116,6 +139,18 @@ impl Headers for FastRequest {
     }
 }
 
+impl HeaderValues for FastRequest {
+    #[inline]
+    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        values(&self.rewritten.head, self.rewritten.headers_start(), name)
+    }
+
+    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
+        let start = self.rewritten.headers_start();
+        self.rewritten.edit(|head| replace(head, start, name, replacement));
+    }
+}
+
 impl RequestHead for FastRequest {
     fn method(&self) -> &Method {
         &self.rewritten.method
@@ -138,14 +173,7 @@ impl RequestHead for FastRequest {
     }
 
     fn header_values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        let head = &self.rewritten.head;
-        let mut start = self.rewritten.headers_start();
-        let lines = std::iter::from_fn(move || {
-            let end = line_end(head, start);
-            let line = &head[std::mem::replace(&mut start, end)..end];
-            (!line.is_empty()).then_some(line)
-        });
-        lines.filter_map(move |line| value_if_named(line, name))
+        self.values_of(name)
     }
 
     fn set_target(&mut self, target: &str) {
@@ -158,6 +186,17 @@ impl RequestHead for FastRequest {
         let start = end - 2 - old.len();
         rewritten.edit(|head| drop(head.splice(start..end - 2, host.bytes())));
         rewritten.host = Host::Within(start as u32, (start + host.len()) as u32);
+    }
+}
+
+impl HeaderValues for Source {
+    fn values_of(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        values(&self.head.out, line_end(&self.head.out, 0), name)
+    }
+
+    fn replace_values(&mut self, name: &str, replacement: impl FnMut(&[u8]) -> Option<Vec<u8>>) {
+        let start = line_end(&self.head.out, 0);
+        replace(&mut self.head.out, start, name, replacement);
     }
 }
 

@@ -1,0 +1,80 @@
+//! Keeps a client at one pod.
+//!
+//! A request with a valid [tag](crate::revision::sticky) is pinned to its pod. Any other request with a key only
+//! prefers the pod that the key hashes to.
+
+use super::client;
+use super::context::Session;
+use crate::revision::Revision;
+use crate::revision::sticky::{self, Sticky, Tag};
+use crate::routing::variables;
+use http_proxy::admission::limiter::{Acquisition, Permit};
+use http_proxy::message::view::{HeaderValues, RequestHead};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Takes the tag out of a request to a sticky service, and requests a slot at its pod. If that pod belongs to a
+/// revision that `revision` has replaced, the request moves there.
+#[inline(never)]
+pub(super) fn pin(
+    session: &mut Session,
+    revision: &mut Arc<Revision>,
+    head: &mut (impl RequestHead + HeaderValues),
+) -> Option<Acquisition> {
+    let carrier = revision.sticky.load_full()?;
+    let presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
+    let tag = presented.tag;
+    session.sticky = Some(Box::new(Sticky { carrier, presented, served_by: None }));
+    let tag = tag?;
+    if let Some(acquisition) = revision.pin(tag, session.arrived_at) {
+        return Some(acquisition);
+    }
+    let (replaced, acquisition) = pin_at_replaced(session, revision, tag)?;
+    *revision = replaced;
+    Some(acquisition)
+}
+
+#[cold]
+fn pin_at_replaced(session: &Session, revision: &Revision, tag: Tag) -> Option<(Arc<Revision>, Acquisition)> {
+    let shared = &session.activator.shared;
+    let table = shared.table.load();
+    let successors = shared.successors.load();
+    let replaced_ids = successors.iter().filter(|(_, successor)| **successor == revision.id);
+    let mut replaced = replaced_ids.filter_map(|(id, _)| table.revisions.get(id));
+    replaced.find_map(|replaced| Some((replaced.clone(), replaced.pin(tag, session.arrived_at)?)))
+}
+
+/// Exchanges the slot for one at the pod that the request's key hashes to, if that pod has a free slot.
+#[inline(never)]
+pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision, head: &impl RequestHead) {
+    if !permit.is_pinned()
+        && let Some(key) = key(revision, session, head)
+        && let Some(pod) = revision.pods.for_affinity(&key)
+    {
+        permit.prefer(pod);
+    }
+}
+
+/// Returns what identifies the client's session: a cookie, a header, or else the client's address.
+fn key<'h>(revision: &Revision, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
+    if session.downstream.has_login() {
+        // The login holds only on the connection to one pod.
+        return Some(session.downstream.peer.to_string().into_bytes().into());
+    }
+    let rules = revision.rules.load();
+    let affinity = rules.as_ref()?.affinity.as_ref()?;
+    if let Some(name) = &affinity.cookie {
+        return sticky::cookie(name, head).map(Cow::from);
+    }
+    if let Some(name) = &affinity.header {
+        return head.header(name).map(Cow::from);
+    }
+    // By their address, all new clients behind one proxy would go to one pod.
+    if affinity.sticky {
+        return None;
+    }
+    // A Kubernetes Service uses the connection's address, whatever the request's headers claim.
+    let is_ingress = session.activator.shared.is_ingress();
+    let address = if is_ingress { client::address(session, head) } else { session.downstream.ip() };
+    Some(address.to_string().into_bytes().into())
+}

@@ -1,0 +1,280 @@
+//! Sticky sessions: how a client carries the tag of its pod.
+//!
+//! A tag is only ever compared with the tags of a service's own pods, so it needs no signature.
+
+use http_proxy::message::view::{HeaderValues, Headers, RequestHead};
+use ring::digest::{Context, SHA256};
+use routes::service::Affinity;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+/// A tagged id is this prefix, the tag, a dot and the app's id.
+const ID_PREFIX: &[u8] = b"zs";
+
+/// Names one pod, in hexadecimal digits. Every activator derives the same tag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tag([u8; 16]);
+
+impl Tag {
+    /// The hash must not change between releases, or an upgrade would end all sessions.
+    pub(crate) fn of(parts: &[&[u8]]) -> Tag {
+        let mut hash = Context::new(&SHA256);
+        for part in parts {
+            hash.update(part);
+            hash.update(b"\n");
+        }
+        let hash = hash.finish();
+        Tag(std::array::from_fn(|index| b"0123456789abcdef"[usize::from(hash.as_ref()[index] & 0xf)]))
+    }
+}
+
+/// Where a service's clients carry the tag.
+pub(crate) enum Carrier {
+    /// In front of the id in this header, whose name is in lower case.
+    Header(String),
+    /// In our own cookie, which is set together with the app's if that is named.
+    Cookie { ours: String, apps: Option<String> },
+}
+
+/// What a request has said about its session.
+#[derive(Default)]
+pub(crate) struct Presented {
+    pub(crate) tag: Option<Tag>,
+    /// An id without a tag, which the client has chosen itself.
+    own_id: Option<Box<[u8]>>,
+    is_https: bool,
+}
+
+/// The state of a request to a sticky service.
+pub(crate) struct Sticky {
+    pub(crate) carrier: Arc<Carrier>,
+    pub(crate) presented: Presented,
+    /// The tag of the latest attempt's pod.
+    pub(crate) served_by: Option<Tag>,
+}
+
+impl Sticky {
+    #[inline(never)]
+    pub(crate) fn filter_response(&self, response: &mut (impl Headers + HeaderValues)) {
+        if let Some(pod) = self.served_by {
+            self.carrier.issue(&self.presented, pod, response);
+        }
+    }
+}
+
+impl Carrier {
+    /// Returns `None` unless the affinity is sticky.
+    pub(crate) fn new(affinity: &Affinity, namespace: &str, service: &str) -> Option<Carrier> {
+        if !affinity.sticky {
+            return None;
+        }
+        if let Some(name) = &affinity.header {
+            return Some(Carrier::Header(name.to_ascii_lowercase()));
+        }
+        // A browser shares cookies between the ports and paths of a host, so each service needs a name of its own.
+        let Tag(digits) = Tag::of(&[namespace.as_bytes(), service.as_bytes()]);
+        let ours = format!("zeroscale-{}", digits[..8].escape_ascii());
+        Some(Carrier::Cookie { ours, apps: affinity.cookie.clone() })
+    }
+
+    /// Returns the request's tag.
+    pub(crate) fn peek(&self, head: &impl RequestHead) -> Option<Tag> {
+        match self {
+            Carrier::Header(name) => split_id(head.header(name)?).map(|(tag, _)| tag),
+            Carrier::Cookie { ours, .. } => cookie(ours, head)?.try_into().ok().map(Tag),
+        }
+    }
+
+    /// Takes the tag out of a request, so that the app sees only what it has issued.
+    pub(crate) fn take<H: HeaderValues>(&self, head: &mut H, is_https: impl FnOnce(&H) -> bool) -> Presented {
+        let mut presented = Presented::default();
+        match self {
+            Carrier::Header(name) => head.replace_values(name, |value| {
+                let Some((tag, id)) = split_id(value) else {
+                    presented.own_id = Some(value.into());
+                    return None;
+                };
+                presented.tag.get_or_insert(tag);
+                Some(id.to_vec())
+            }),
+            Carrier::Cookie { ours, .. } => {
+                head.replace_values("cookie", |line| without_cookie(line, ours, &mut presented.tag));
+                presented.is_https = is_https(head);
+            }
+        }
+        presented
+    }
+
+    /// Gives the client the tag of the `pod` that has responded, if the response calls for that.
+    fn issue(&self, presented: &Presented, pod: Tag, response: &mut (impl Headers + HeaderValues)) {
+        match self {
+            Carrier::Header(name) => response.replace_values(name, |id| {
+                let is_issued = !id.is_empty() && presented.own_id.as_deref() != Some(id);
+                is_issued.then(|| [ID_PREFIX, &pod.0, b".", id].concat())
+            }),
+            Carrier::Cookie { ours, apps: Some(apps) } => {
+                // With the same attributes, our cookie goes wherever the app's goes, and ends with it.
+                let of_app = response.values_of("set-cookie").filter_map(|line| cookie_value(line, apps));
+                let lines: Vec<_> =
+                    of_app.map(|rest| set_cookie(ours, pod, items(rest, b';').skip(1), presented.is_https)).collect();
+                for line in lines {
+                    response.append_header("set-cookie", &line);
+                }
+            }
+            Carrier::Cookie { ours, apps: None } => {
+                if presented.tag != Some(pod) && !is_for_shared_caches(response) {
+                    response.append_header("set-cookie", &set_cookie(ours, pod, [&b"Path=/"[..]], presented.is_https));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the value of the first cookie with this name.
+pub(crate) fn cookie<'h>(name: &str, head: &'h impl RequestHead) -> Option<&'h [u8]> {
+    head.header_values("cookie").flat_map(|line| items(line, b';')).find_map(|pair| cookie_value(pair, name))
+}
+
+/// Returns what follows `NAME=`.
+fn cookie_value<'p>(pair: &'p [u8], name: &str) -> Option<&'p [u8]> {
+    pair.strip_prefix(name.as_bytes())?.strip_prefix(b"=")
+}
+
+fn items(list: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
+    list.split(move |byte| *byte == separator).map(<[u8]>::trim_ascii)
+}
+
+/// Splits a tagged id into the tag and the app's id.
+fn split_id(value: &[u8]) -> Option<(Tag, &[u8])> {
+    let (digits, rest) = value.strip_prefix(ID_PREFIX)?.split_first_chunk()?;
+    Some((Tag(*digits), rest.strip_prefix(b".")?))
+}
+
+/// Returns a `Cookie` line without the cookies of this name, or `None` if it has none. The first sets `tag`.
+fn without_cookie(line: &[u8], name: &str, tag: &mut Option<Tag>) -> Option<Vec<u8>> {
+    let mut kept = Vec::with_capacity(line.len() + 1);
+    let mut start = 0;
+    for end in memchr::memchr_iter(b';', line).chain([line.len()]) {
+        let pair = &line[start..end];
+        start = end + 1;
+        if let Some(value) = cookie_value(pair.trim_ascii(), name) {
+            *tag = tag.or(value.try_into().ok().map(Tag));
+            continue;
+        }
+        kept.extend_from_slice(if kept.is_empty() { pair.trim_ascii_start() } else { pair });
+        kept.push(b';');
+    }
+    kept.pop();
+    (kept.len() < line.len()).then_some(kept)
+}
+
+fn set_cookie<'a>(name: &str, tag: Tag, attributes: impl IntoIterator<Item = &'a [u8]>, is_https: bool) -> Vec<u8> {
+    let mut attributes: Vec<_> = attributes.into_iter().filter(|attribute| !attribute.is_empty()).collect();
+    let required: &[&[u8]] = if is_https { &[b"HttpOnly", b"Secure"] } else { &[b"HttpOnly"] };
+    attributes.retain(|attribute| !required.iter().any(|flag| flag.eq_ignore_ascii_case(attribute)));
+    attributes.extend(required);
+    [name.as_bytes(), b"=", &tag.0, b"; ", &attributes.join(&b"; "[..])].concat()
+}
+
+/// Returns whether the response invites a shared cache to store it. With a cookie, the cache would either not store
+/// it, or give one pod's tag to everyone.
+fn is_for_shared_caches(response: &impl HeaderValues) -> bool {
+    let verdict = |name| allows_sharing(response.values_of(name).flat_map(|line| items(line, b',')));
+    if ["cdn-cache-control", "surrogate-control"].into_iter().any(|name| verdict(name) == Some(true)) {
+        return true;
+    }
+    let mut expiry = response.values_of("expires").filter_map(|date| str::from_utf8(date).ok());
+    let is_fresh = |date| httpdate::parse_http_date(date).is_ok_and(|date| date > SystemTime::now());
+    verdict("cache-control").unwrap_or_else(|| expiry.any(is_fresh))
+}
+
+/// Returns `None` if the cache directives do not say.
+fn allows_sharing<'d>(directives: impl Iterator<Item = &'d [u8]>) -> Option<bool> {
+    let mut is_marked = false;
+    let mut has_lifetime = None;
+    for directive in directives {
+        match &directive.to_ascii_lowercase()[..] {
+            b"private" | b"no-store" => return Some(false),
+            b"no-cache" | b"max-age=0" => has_lifetime = Some(false),
+            other if other.starts_with(b"max-age=") => has_lifetime = has_lifetime.or(Some(true)),
+            other => is_marked |= other == b"public" || other.starts_with(b"s-maxage="),
+        }
+    }
+    if is_marked { Some(true) } else { has_lifetime }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::HeaderMap;
+
+    const POD: Tag = Tag(*b"0123456789abcdef");
+
+    fn issued(carrier: &Carrier, presented: &Presented, lines: &str) -> Vec<String> {
+        let fields = lines.lines().map(|line| line.split_once(": ").unwrap());
+        let mut response: HeaderMap =
+            fields.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+        carrier.issue(presented, POD, &mut response);
+        let values = response.values().map(|value| value.to_str().unwrap().replace("0123456789abcdef", "TAG"));
+        values.filter(|value| value.contains("TAG")).collect()
+    }
+
+    #[test]
+    fn tags_are_the_same_in_every_release() {
+        assert_eq!(Tag::of(&[b"a", b"b"]), Tag(*b"119da16f595c649f"));
+    }
+
+    #[test]
+    fn other_cookies_reach_the_app_byte_for_byte() {
+        for (sent, seen) in [
+            ("ours=TAG", Some("")),
+            ("ours=TAG; a=1", Some("a=1")),
+            ("a=1;b=\"x y\";  c; ours=TAG", Some("a=1;b=\"x y\";  c")),
+            ("a=1; ours=short; ours=TAG; b=2;", Some("a=1; b=2;")),
+            ("yours=TAG; ours2=TAG; a=ours=TAG;", None),
+        ] {
+            let mut tag = None;
+            let kept = without_cookie(sent.replace("TAG", "0123456789abcdef").as_bytes(), "ours", &mut tag);
+            assert_eq!((kept.as_deref(), tag), (seen.map(str::as_bytes), seen.map(|_| POD)), "{sent}");
+        }
+    }
+
+    #[test]
+    fn our_cookie_has_the_scope_and_life_of_the_apps() {
+        let carrier = Carrier::Cookie { ours: "ours".into(), apps: Some("id".into()) };
+        for (apps, is_https, ours) in [
+            ("id=1", false, &["ours=TAG; HttpOnly"][..]),
+            ("id=1; httponly;Path=/a; secure;", true, &["ours=TAG; Path=/a; HttpOnly; Secure"]),
+            ("id=; Max-Age=0; SameSite=None; Secure", false, &["ours=TAG; Max-Age=0; SameSite=None; Secure; HttpOnly"]),
+            ("id2=1; id=1", false, &[]),
+        ] {
+            let presented = Presented { is_https, ..Presented::default() };
+            assert_eq!(issued(&carrier, &presented, &format!("set-cookie: {apps}")), ours);
+        }
+    }
+
+    #[test]
+    fn a_response_for_shared_caches_gets_no_cookie() {
+        let carrier = Carrier::Cookie { ours: "ours".into(), apps: None };
+        for (lines, cookies) in [
+            ("", 1),
+            ("cache-control: max-age=60, Private", 1),
+            ("cache-control: max-age=0\nexpires: Fri, 01 Jan 2100 00:00:00 GMT", 1),
+            ("expires: 0", 1),
+            ("expires: Fri, 01 Jan 2100 00:00:00 GMT", 0),
+            ("cache-control: max-age=60", 0),
+            ("cache-control: max-age=0\ncache-control: PUBLIC", 0),
+            ("cache-control: max-age=0,s-maxage=9", 0),
+            ("cache-control: no-store\ncdn-cache-control: max-age=9", 0),
+        ] {
+            assert_eq!(issued(&carrier, &Presented::default(), lines).len(), cookies, "{lines}");
+        }
+    }
+
+    #[test]
+    fn an_id_that_the_app_only_echoes_stays_as_it_is() {
+        let carrier = Carrier::Header("id".into());
+        let presented = Presented { own_id: Some(b"mine"[..].into()), ..Presented::default() };
+        assert_eq!(issued(&carrier, &presented, "id: mine\nid: new"), ["zsTAG.new"]);
+    }
+}
