@@ -116,7 +116,7 @@ impl Downstream {
     }
 
     /// Closes the connection as a drain does: with `Connection: close` on the next response, or with a GOAWAY. Call it
-    /// from one of the connection's requests.
+    /// from the connection's own task, which also runs its requests.
     #[doc(hidden)]
     pub fn retire(&self) {
         self.stage.advance(Stage::Retired);

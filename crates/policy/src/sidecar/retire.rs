@@ -114,7 +114,13 @@ mod tests {
             let kinds = [Connection::Http1, Connection::Http2 { requests: 50 }, Connection::Http2 { requests: 200 }];
             let retired = kinds.map(|connection| {
                 let mut allowance = Allowance::after(&second);
-                (0..1000).filter(|_| allowance.take(connection, 200)).count()
+                let mut count = 0;
+                for _ in 0..1000 {
+                    if allowance.take(connection, 200) {
+                        count += 1;
+                    }
+                }
+                count
             });
             assert_eq!(retired, expected, "{case}");
         }

@@ -135,7 +135,7 @@ fn connection<S: HttpService>(
         if is_surplus {
             downstream.retire();
         }
-        let requests = Requests { port: &port, downstream: &downstream, stage: &downstream.stage, is_surplus };
+        let requests = Requests { port: &port, downstream: &downstream, is_surplus };
         let idle = port.idle_timeout.map(|timeout| Box::new(IdleTimer::new(timeout)));
         let mut ending = Ending { registration: Registration::new(&port.drain_start), idle, stages: None };
         let mut part: Part<'_> = Box::pin(requests.http1(stream));
@@ -171,11 +171,11 @@ impl<'c> Ending<'c> {
         if self.stages.is_none() && self.registration.waits(cx.waker()) {
             return Poll::Pending;
         }
-        let Requests { port, stage, .. } = *requests;
+        let Requests { port, downstream, .. } = *requests;
         let stages = async move {
-            stage.advance(Stage::Announced);
+            downstream.stage.advance(Stage::Announced);
             port.shutdown.draining().await;
-            stage.advance(Stage::PortClosed);
+            downstream.stage.advance(Stage::PortClosed);
             port.shutdown.stopping().await;
         };
         self.stages.get_or_insert_with(|| Box::pin(stages)).as_mut().poll(cx)
@@ -184,7 +184,7 @@ impl<'c> Ending<'c> {
     fn poll_idle<S>(&mut self, requests: &Requests<'_, S>, cx: &mut Context<'_>) {
         if self.idle.take_if(|idle| idle.poll(requests.downstream, cx).is_ready()).is_some() {
             // This connection alone drains, so that a request already on its way is served.
-            requests.stage.advance(Stage::Retired);
+            requests.downstream.retire();
             cx.waker().wake_by_ref();
         }
     }

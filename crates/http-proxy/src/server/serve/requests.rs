@@ -2,7 +2,7 @@
 
 use super::HttpService;
 use super::connection::Served;
-use super::stage::{CurrentStage, Stage};
+use super::stage::Stage;
 use crate::admission::memory;
 use crate::body::Body;
 use crate::body::incoming::Incoming;
@@ -53,7 +53,6 @@ impl From<End<Body>> for Next {
 pub(super) struct Requests<'c, S> {
     pub(super) port: &'c Served<S>,
     pub(super) downstream: &'c Arc<Downstream>,
-    pub(super) stage: &'c CurrentStage,
     /// It came while memory was scarce, and is retired from the start: its request is served, but it cannot stay idle.
     pub(super) is_surplus: bool,
 }
@@ -61,13 +60,13 @@ pub(super) struct Requests<'c, S> {
 impl<S> Requests<'_, S> {
     /// How long the connection may still wait for a request; `None` while there is no such limit.
     fn linger(&self) -> Option<Duration> {
-        if !self.stage.has_reached(Stage::Retired) {
+        if !self.downstream.stage.has_reached(Stage::Retired) {
             return None;
         }
         let is_remote = !self.downstream.ip().is_loopback();
         Some(if self.is_surplus {
             self.port.linger.max(SURPLUS_LINGER)
-        } else if is_remote && self.stage.has_reached(Stage::PortClosed) {
+        } else if is_remote && self.downstream.stage.has_reached(Stage::PortClosed) {
             self.port.remote_linger
         } else {
             self.port.linger
@@ -156,14 +155,14 @@ impl<S: HttpService> Requests<'_, S> {
 
     /// Ready once the next HTTP/1 response is the last.
     fn drain(&self) -> impl Future<Output = ()> + Unpin {
-        once(|| self.stage.has_reached(Stage::Announced))
+        once(|| self.downstream.is_closing())
     }
 
     async fn http2(&self, socket: Upgraded) -> Next {
         let _memory = self.port.service.charges_connections().then(memory::Connection::http2);
         self.downstream.note_http2();
         if self.port.memory_room() != Room::Free {
-            self.stage.advance(Stage::Retired);
+            self.downstream.retire();
         }
         let settings = &self.port.settings;
         let limits = http2::Limits {
@@ -176,12 +175,12 @@ impl<S: HttpService> Requests<'_, S> {
             let answer = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
             if self.downstream.fds_scarce {
                 // HTTP/2 has no `Connection: close`, and every later request would be refused too.
-                self.stage.advance(Stage::Retired);
+                self.downstream.retire();
             }
             (answer, self.downstream.begin())
         };
         // Some clients fail their open requests at a GOAWAY. While the port is open, they would reconnect and fail again.
-        let is_leaving = || self.stage.has_reached(Stage::Retired);
+        let is_leaving = || self.downstream.stage.has_reached(Stage::Retired);
         if let Err(error) = http2::serve(socket, self.downstream, limits, once(is_leaving), begin).await {
             tracing::debug!(peer = %self.downstream.peer, %error, "a connection ended with an error");
         }
