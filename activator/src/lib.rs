@@ -279,10 +279,14 @@ impl Activator {
 
     /// Renders the per-revision and request metrics in the Prometheus text format.
     pub fn exposition(&self) -> String {
-        match self.shared.observer.metrics() {
-            Some(metrics) => observe::metrics::page(&metrics),
-            None => observe::metrics::families(&exposition::collect(&self.shared).families),
-        }
+        self.request_exposition()
+            .unwrap_or_else(|| observe::metrics::families(&exposition::collect(&self.shared).families))
+    }
+
+    /// Returns [`Activator::exposition`] if request metrics are on.
+    #[doc(hidden)]
+    pub fn request_exposition(&self) -> Option<String> {
+        self.shared.observer.metrics().map(|metrics| observe::metrics::page(&metrics))
     }
 
     /// Returns the revision that the request's host leads to, if the activator knows one.

@@ -8,26 +8,25 @@ mod on_files;
 mod on_knative;
 #[cfg(feature = "kube")]
 mod on_kubernetes;
+mod startup;
 mod wiring;
 
-use activator::env::{self, ProgramSettings};
+use activator::env::ProgramSettings;
 use activator::serve::Links;
 use activator::stats::websocket::Reach;
-use activator::{Activator, IngressSettings, Sockets};
-use http_proxy::message::trust::Ranges;
-use http_proxy::server::client_timeouts::ClientTimeouts;
+use activator::{Activator, Sockets};
 use http_proxy::server::worker::Workers;
 use model::duration;
 use model::world::Holding;
 use observe::Sending;
-use runtime::config::env::{Env, help_or_version};
-use runtime::config::errors::ConfigErrors;
+use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
 use runtime::shutdown::Shutdown;
 use runtime::signals::Signals;
 use runtime::telemetry::log_writer::FlushGuard;
 use runtime::telemetry::{self, metrics, stats};
-use runtime::{cgroup, clock, critical};
+use runtime::{clock, critical};
+use startup::{Mode, Startup};
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -46,24 +45,10 @@ const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 /// The least time that the nodes get to stop routing here, after the EndpointSlices no longer list this activator.
 const PROXY_DELAY: Duration = Duration::from_secs(5);
 
-/// The defaults of an activator that was started by hand. It serves only its own machine, and avoids the usual ports,
-/// which an autoscaler and a sidecar on that machine use. No Service routes to it, so a drain need not wait for the
-/// traffic to move.
-const STANDALONE_DEFAULTS: [(&str, &str); 10] = [
-    ("POD_NAME", "activator"),
-    ("POD_IP", "127.0.0.1"),
-    ("SYSTEM_NAMESPACE", "default"),
-    ("ZEROSCALE_BIND", "127.0.0.1"),
-    ("ZEROSCALE_HTTP_PORT", "8010"),
-    ("ZEROSCALE_HTTP2_PORT", "8011"),
-    ("METRICS_PROMETHEUS_PORT", "9092"),
-    ("PROFILING_PORT", "0"),
-    ("ZEROSCALE_AUTOSCALER", "grpc://127.0.0.1:8081"),
-    ("ZEROSCALE_DRAIN_SETTLE", "0s"),
-];
+const HELP: &str = include_str!("help.txt");
 
 fn main() -> ExitCode {
-    if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", include_str!("help.txt")) {
+    if let Some(text) = help_or_version(std::env::args_os().skip(1), "activator", HELP) {
         let _ = write!(std::io::stdout(), "{text}");
         return ExitCode::SUCCESS;
     }
@@ -79,7 +64,7 @@ fn main() -> ExitCode {
             }
         });
     }
-    let startup = match read_startup() {
+    let startup = match startup::read() {
         Ok(startup) => startup,
         Err(errors) => {
             let _ = write!(std::io::stderr(), "{errors}");
@@ -89,68 +74,6 @@ fn main() -> ExitCode {
     let (format, level) = startup.settings.log;
     telemetry::install(format, level);
     block_on(serve(startup))
-}
-
-/// Everything that the program needs to start.
-struct Startup {
-    settings: ProgramSettings,
-    /// The limit on the memory that clients can make the process hold, in bytes.
-    memory_limit: usize,
-    mode: Mode,
-}
-
-/// The platform, with the settings that only it has.
-enum Mode {
-    Files,
-    #[cfg(feature = "kube")]
-    Kubernetes(on_kubernetes::Options),
-    #[cfg(feature = "kube")]
-    Knative(on_knative::Options),
-}
-
-/// Reads the environment, and returns all of its errors together.
-fn read_startup() -> Result<Startup, ConfigErrors> {
-    const PLATFORM: &str = "ZEROSCALE_PLATFORM";
-    let is_kubernetes = cfg!(feature = "kube") && std::env::var_os(PLATFORM).is_some_and(|name| name == "kubernetes");
-    #[cfg(feature = "kube")]
-    let is_knative = kube_watch::knative::detected();
-    #[cfg(not(feature = "kube"))]
-    let is_knative = false;
-    let is_in_cluster = is_kubernetes || is_knative;
-
-    let mut variables: Vec<_> = std::env::vars_os().collect();
-    if is_in_cluster {
-        // The public `Platform` knows only files, and a new variant would break its users' matches. So the library
-        // reads a placeholder, and `Mode` holds the real platform.
-        variables.push((PLATFORM.into(), "file:unused".into()));
-    }
-    let mut env = Env::new(variables);
-    if !is_in_cluster && env.is_standalone("POD_IP") {
-        env.set_defaults(&STANDALONE_DEFAULTS);
-    }
-    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let mut settings = env::read_settings(&mut env, &resolv_conf);
-
-    #[cfg(feature = "kube")]
-    let mode = if is_kubernetes {
-        Mode::Kubernetes(on_kubernetes::Options::read(&mut env))
-    } else if is_knative {
-        Mode::Knative(on_knative::Options::read(&mut env, settings.config.compat))
-    } else {
-        Mode::Files
-    };
-    #[cfg(not(feature = "kube"))]
-    let mode = Mode::Files;
-    if is_kubernetes {
-        // Callers are the users' own clients, never an ingress that sets internal headers.
-        settings.config.trust.peers = Ranges::nobody();
-    }
-    let memory_limit = env
-        .own("ZEROSCALE_MEMORY_MIB_MAX", activator::memory_limit::parse)
-        .unwrap_or_else(|| activator::memory_limit::default(&settings.config, cgroup::memory_limit()));
-    settings.config.ingress = IngressSettings::read(&mut env);
-    settings.config.client_timeouts = ClientTimeouts::read(&mut env);
-    env.finish(Startup { settings, memory_limit, mode })
 }
 
 /// Runs the socket keeper in place of an activator, until a signal arrives.
@@ -177,8 +100,11 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
 
 /// Serves until a signal arrives, and then drains. A second signal ends the program at once.
 async fn serve(startup: Startup) -> ExitCode {
-    let Startup { mut settings, memory_limit, mode } = startup;
+    let Startup { mut settings, memory_limit, mode, warnings } = startup;
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting the activator");
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
     settings.http1.warn_if_deprecated();
     // The handlers are installed before a port opens, so that an early signal also causes a drain.
     let mut signals = match Signals::new() {
@@ -282,17 +208,14 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
     let (sink, source) = stats::link();
     let (reach_sender, reach) = watch::channel(Reach::NeverYet);
     let stats = StatsChannels { source, reach: reach_sender };
-    #[cfg(feature = "kube")]
-    let joined = if let Some(connected) = knative {
-        on_knative::join(settings, connected, stats, &stages).await
-    } else if let Mode::Kubernetes(options) = mode {
-        on_kubernetes::join(settings, options, stats, &stages.link)
-    } else {
-        on_files::join(settings, stats, &stages)
-    };
-    #[cfg(not(feature = "kube"))]
     let joined = match mode {
-        Mode::Files => on_files::join(settings, stats, &stages),
+        Mode::Files(options) => on_files::join(settings, options, stats, &stages),
+        #[cfg(feature = "kube")]
+        Mode::Kubernetes(options) => on_kubernetes::join(settings, options, stats, &stages.link),
+        #[cfg(feature = "kube")]
+        Mode::Knative(_) => {
+            on_knative::join(settings, knative.ok_or("not connected to Knative")?, stats, &stages).await
+        }
     };
     let Joined { world, serving, stats_task, membership, on_created } = joined?;
 

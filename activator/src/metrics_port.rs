@@ -46,21 +46,22 @@ pub(crate) fn spawn(
 
 /// Opens the metrics port, or returns `None` if it is to stay closed.
 fn open(settings: &ProgramSettings) -> Result<Option<TcpListener>, String> {
+    let address = address(settings)?;
+    address
+        .map(|address| wiring::open_port("metrics", "--metrics-listen or METRICS_PROMETHEUS_PORT", address))
+        .transpose()
+}
+
+pub(crate) fn address(settings: &ProgramSettings) -> Result<Option<SocketAddr>, String> {
     let ports = &settings.ports;
-    let address = match &settings.observe.metrics {
-        Metrics::Prometheus(listener) if listener.tls.is_some() => {
-            tracing::error!(
-                "METRICS_PROMETHEUS_TLS_CERT: this build serves no TLS here; the metrics port stays closed"
-            );
-            return Ok(None);
+    match (&settings.observe.metrics, settings.metrics_address) {
+        (Metrics::Prometheus(listener), _) if listener.tls.is_some() => {
+            Err("METRICS_PROMETHEUS_TLS_CERT: this build serves no TLS here".to_owned())
         }
-        Metrics::Prometheus(listener) => listener.address(ports.bind)?,
-        Metrics::Off | Metrics::Otlp { .. } => {
-            let Some(port) = ports.metrics else { return Ok(None) };
-            ports.address(port)
-        }
-    };
-    wiring::open_port("metrics", "METRICS_PROMETHEUS_PORT", address).map(Some)
+        (_, Some(address)) => Ok(Some(address)),
+        (Metrics::Prometheus(listener), None) => listener.address(ports.bind).map(Some),
+        (Metrics::Off | Metrics::Otlp { .. }, None) => Ok(ports.metrics.map(|port| ports.address(port))),
+    }
 }
 
 /// Responds to one request. `api_server_responds` is `None` on a platform that does not check the API server.

@@ -35,6 +35,9 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn read(env: &mut Env, compat: Compat) -> Options {
         let address = env.own_form("POD_IP", "IP address").unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        if env.is_from_flag("ZEROSCALE_LOG_LEVEL") {
+            env.warn("config-logging overrides --log-level; set ZEROSCALE_LOG_LEVEL");
+        }
         Options { address, tls: tls::variables::read(env, "ACTIVATOR", Path::new(""), compat) }
     }
 }
@@ -131,10 +134,11 @@ pub(crate) async fn join(
         // The activator presents the certificate from its Secret, whichever server name the client asks for.
         None => Acceptor::choosing(&options.tls, move |_server_name| certificates.own()),
     };
-    let mut serving = wiring::open_clear_text_ports(ports)?;
+    let http = wiring::open_port("http", "ZEROSCALE_HTTP_PORT", ports.address(ports.http))?;
+    let http2 = wiring::open_port("http2", "ZEROSCALE_HTTP2_PORT", ports.address(ports.http2))?;
     let https = wiring::open_port("https", "ZEROSCALE_HTTPS_PORT", ports.address(ports.https))?;
     let acceptor = acceptor.map_err(|error| format!("https: {error}"))?;
-    serving.push(Port::with_tls(https, acceptor));
+    let serving = vec![http.into(), http2.into(), Port::with_tls(https, acceptor)];
     let profiling = wiring::open_port("profiling", "PROFILING_PORT", ports.address(ports.profiling))?;
     // The profiling port doubles as the replica port, on which other activators and sidecars query this activator.
     let replica_port = side::serve(profiling, stages.side_ports.clone(), move |request| {

@@ -30,6 +30,16 @@ use tokio::task::JoinSet;
 /// How often the state of the uplinks is published, and how often an idle activator sends a heartbeat.
 const TICK_EVERY: Duration = Duration::from_secs(1);
 
+/// Each service has a port of its own here, and the autoscalers are found through the API server.
+const NOT_ON_KUBERNETES: [&str; 6] = [
+    "ZEROSCALE_LISTEN",
+    "ZEROSCALE_HTTP_PORT",
+    "ZEROSCALE_HTTP2_PORT",
+    "ZEROSCALE_HTTPS_PORT",
+    "ZEROSCALE_CERT_DIR",
+    "ZEROSCALE_AUTOSCALER",
+];
+
 /// The settings that only this platform has.
 pub(crate) struct Options {
     /// The file with the token that the activator presents to the autoscalers.
@@ -43,6 +53,10 @@ impl Options {
         // The options are read even if the ingress is off, so that an invalid value is reported.
         let ingress = IngressOptions::read(env);
         let ingress = if env.flag(INGRESS_VARIABLE) { Some(ingress) } else { None };
+        if ingress.is_none() {
+            env.has_no_effect(&["ZEROSCALE_ACCESS_LOG", "ZEROSCALE_PROXY_PROTOCOL_FROM"], "while the ingress is off");
+        }
+        env.has_no_effect(&NOT_ON_KUBERNETES, "on Kubernetes");
         Options { token_file: env.required("ZEROSCALE_TOKEN_FILE").into(), ingress }
     }
 }

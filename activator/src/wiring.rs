@@ -1,7 +1,7 @@
 //! What the wiring of all platforms has in common: its inputs and its result, the listeners, and the link for stats.
 
 use activator::Activator;
-use activator::env::{Autoscaler, Ports, ProgramSettings};
+use activator::env::{Autoscaler, ProgramSettings};
 use activator::stats::grpc;
 use activator::stats::websocket::{self, Reach};
 use futures::future::BoxFuture;
@@ -65,13 +65,6 @@ pub(crate) struct Membership {
 /// Describes this activator for its telemetry.
 pub(crate) fn telemetry_setup(settings: &ProgramSettings) -> Setup {
     Setup { component: Component::Activator, who: settings.identity.clone(), compat: settings.config.compat, app: None }
-}
-
-/// Opens the two request ports without TLS.
-pub(crate) fn open_clear_text_ports(ports: &Ports) -> Result<Vec<Port>, String> {
-    let http = open_port("http", "ZEROSCALE_HTTP_PORT", ports.address(ports.http))?;
-    let http2 = open_port("http2", "ZEROSCALE_HTTP2_PORT", ports.address(ports.http2))?;
-    Ok(vec![http.into(), http2.into()])
 }
 
 /// Listens on `address`, and logs that under `name`. An error tells the user to set `variable`.

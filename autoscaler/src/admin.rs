@@ -1,5 +1,6 @@
 //! Serves `/livez` and the routes of [`autoscaler::diagnostics::admin`] on the admin port and the diagnostics port.
 
+use crate::settings::Settings;
 use autoscaler::Autoscaler;
 use autoscaler::diagnostics::admin::{self, Page, Reports, SnapshotStatus, Status};
 use autoscaler::diagnostics::record::answer::Body;
@@ -9,6 +10,7 @@ use http_proxy::server::side;
 use hyper::body::Incoming;
 use metrics_exporter_prometheus::PrometheusHandle;
 use model::service::Snapshot;
+use runtime::config::flags::METRICS_LISTEN;
 use runtime::critical;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::log_writer;
@@ -66,8 +68,21 @@ struct HealthBody {
 }
 
 impl Source {
-    /// Starts serving both ports. If there is a `diagnostics` port, the admin port serves only health and metrics.
-    pub(crate) fn serve(self, admin: TcpListener, diagnostics: Option<TcpListener>, shutdown: &Shutdown) {
+    /// Starts serving the ports. If there is a `diagnostics` port, the admin port serves only health and metrics.
+    pub(crate) fn serve(
+        self,
+        admin: TcpListener,
+        diagnostics: Option<TcpListener>,
+        settings: &Settings,
+        shutdown: &Shutdown,
+    ) {
+        if let Some(address) = settings.metrics.filter(|address| address.port() == 0 || *address != settings.admin) {
+            // As in the proxies, a failure here does not stop the program.
+            match crate::open("metrics", METRICS_LISTEN.variable, address) {
+                Ok(listener) => self.spawn_server(listener, Paths::HealthAndMetrics, shutdown),
+                Err(error) => tracing::error!(error, "only the admin port serves metrics"),
+            }
+        }
         match diagnostics {
             Some(diagnostics) => {
                 self.spawn_server(diagnostics, Paths::All, shutdown);

@@ -6,10 +6,11 @@
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use runtime::config::errors::ConfigErrors;
+use runtime::config::{flags as shared, unused};
 use std::ffi::OsString;
 
 pub(crate) const PLATFORM: &str = "ZEROSCALE_PLATFORM";
-pub(crate) const SNAPSHOTS: &str = "ZEROSCALE_SNAPSHOT_FILE";
+pub(crate) const SNAPSHOTS: &str = shared::SNAPSHOTS.variable;
 pub(crate) const ORDERS: &str = "ZEROSCALE_ORDER_FILE";
 pub(crate) const SCHEDULES: &str = "ZEROSCALE_SCHEDULE_FILE";
 pub(crate) const STATE: &str = "ZEROSCALE_STATE_FILE";
@@ -28,8 +29,8 @@ pub(crate) const KEDA_KEY: &str = "ZEROSCALE_KEDA_TLS_KEY";
 pub(crate) const KEDA_CLIENT_CA: &str = "ZEROSCALE_KEDA_TLS_CLIENT_CA";
 pub(crate) const KEDA_STREAMS: &str = "ZEROSCALE_KEDA_STREAMS_MAX";
 pub(crate) const COMPAT: &str = "ZEROSCALE_COMPAT";
-pub(crate) const LOG_FORMAT: &str = "ZEROSCALE_LOG_FORMAT";
-pub(crate) const LOG_LEVEL: &str = "ZEROSCALE_LOG_LEVEL";
+pub(crate) const LOG_FORMAT: &str = shared::LOG_FORMAT.variable;
+pub(crate) const LOG_LEVEL: &str = shared::LOG_LEVEL.variable;
 pub(crate) const WEBSOCKET: &str = "ZEROSCALE_WEBSOCKET_LISTEN";
 pub(crate) const WEBSOCKET_MESSAGE_BYTES: &str = "ZEROSCALE_WEBSOCKET_MESSAGE_BYTES_MAX";
 pub(crate) const SILENCE: &str = "ZEROSCALE_WEBSOCKET_SILENCE_MAX";
@@ -54,21 +55,56 @@ impl Flag {
     }
 
     fn to_arg(&self) -> Arg {
+        let summary = USUAL.iter().find(|(name, _)| *name == self.name).map(|(_, summary)| *summary);
         Arg::new(self.variable)
             .long(self.name)
             .value_name(self.value_name)
             .value_parser(value_parser!(OsString))
             .allow_hyphen_values(true)
             .action(ArgAction::Set)
-            .help(format!("{} [env: {}]", self.help, self.variable))
+            .hide_short_help(summary.is_none())
+            .help(summary.unwrap_or_default())
+            .long_help(format!("{} [env: {}]", self.help, self.variable))
     }
 }
+
+/// The flags that `-h` shows, each with a text for one line.
+const USUAL: [(&str, &str); 10] = [
+    ("snapshots", "Read revisions and pods from this file"),
+    ("orders", "Write the wanted scale to this file"),
+    ("listen", "Address for the proxies' stats [default: :8081]"),
+    ("bind", "IP address of the ports [default: as --listen]"),
+    ("admin-listen", "Address for status and why [default: port 9090]"),
+    ("metrics-listen", "Also serve metrics here"),
+    ("scrape-port", "Pod port to scrape; 0 = none [default: 9090]"),
+    ("state", "Keep windows and history across restarts"),
+    ("log-format", "text or json [default: text]"),
+    ("log-level", "error, warn, info or debug [default: info]"),
+];
 
 const FLAGS: &[Flag] = &[
     Flag::new("platform", "NAME", PLATFORM, "file, kubernetes or knative [default: file; knative in its Deployment]"),
     Flag::new("snapshots", "FILE", SNAPSHOTS, "File platform: read revisions and pods from this file (required)"),
     Flag::new("orders", "FILE", ORDERS, "File platform: write the wanted scale to this file (required)"),
-    Flag::new("stats-listen", "ADDR", STATS, "Address for stats over gRPC [default: [::]:8081]"),
+    Flag::new(
+        "listen",
+        "ADDR",
+        shared::LISTEN.variable,
+        "Address for stats over gRPC: 8081 (loopback), :8081 (all interfaces) or IP:PORT [default: [::]:8081]",
+    ),
+    Flag::new(
+        "bind",
+        "IP",
+        shared::BIND.variable,
+        "IP address of the ports that name none, such as Knative's unused PROFILING_PORT, 8008 [default: that of --listen]",
+    ),
+    Flag::new(
+        "metrics-listen",
+        "ADDR",
+        shared::METRICS_LISTEN.variable,
+        "Also serve metrics and health here: 9464 (loopback), :9464 (all interfaces) or IP:PORT",
+    ),
+    Flag::new("stats-listen", "ADDR", STATS, "Like --listen, but it leaves the other ports alone"),
     Flag::new(
         "websocket-listen",
         "ADDR",
@@ -174,7 +210,7 @@ pub(crate) fn parse(mut arguments: Vec<OsString>) -> Invocation {
         errors.push(match error.kind() {
             ErrorKind::InvalidValue => format!("{name}: a value is required"),
             ErrorKind::TooManyValues => format!("{name}: takes no value"),
-            _ => format!("{name}: unknown flag; see --help"),
+            _ => format!("{name}: unknown flag; {}", unused::advice(name, unused::names_in(&names()))),
         });
         remove_argument(&mut arguments, name);
     }
@@ -214,10 +250,9 @@ fn command() -> Command {
     let command = Command::new("autoscaler")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Decides how many pods each revision should have")
-        .after_help("A flag overrides its variable. See docs/reference/autoscaler.md for all settings.")
+        .after_help("A flag overrides its variable. See docs/reference/autoscaler.md.")
         .no_binary_name(true)
         .args_override_self(true)
-        .next_line_help(true)
         .max_term_width(80)
         .args(FLAGS.iter().map(Flag::to_arg));
     #[cfg(feature = "kube")]
@@ -230,11 +265,16 @@ fn command() -> Command {
 /// Returns a flag that takes no value.
 #[cfg(feature = "kube")]
 fn switch(name: &'static str, help: &'static str) -> Arg {
-    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
+    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help).hide_short_help(true)
+}
+
+/// Returns a text with all flags and their variables.
+pub(crate) fn names() -> String {
+    FLAGS.iter().map(|flag| format!("{} {}\n", spellings(flag.variable), flag.help)).collect()
 }
 
 /// Returns the name of the flag that sets `variable`.
-fn flag_of(variable: &str) -> Option<&'static str> {
+pub(crate) fn flag_of(variable: &str) -> Option<&'static str> {
     FLAGS.iter().find(|flag| flag.variable == variable).map(|flag| flag.name)
 }
 
@@ -285,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_help_names_each_variable_and_the_version_names_the_program() {
-        let Invocation::Print(help) = parse(&["-h"]) else { panic!() };
+        let Invocation::Print(help) = parse(&["--help"]) else { panic!() };
         assert!(FLAGS.iter().all(|flag| help.contains(flag.name) && help.contains(flag.variable)), "{help}");
         let Invocation::Print(version) = parse(&["-V"]) else { panic!() };
         assert_eq!(version, format!("autoscaler {}\n", env!("CARGO_PKG_VERSION")));

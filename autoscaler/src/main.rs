@@ -77,6 +77,9 @@ fn main() -> ExitCode {
 
 fn run(settings: Settings) -> ExitCode {
     telemetry::install(settings.log_format, settings.log_level);
+    for warning in &settings.warnings {
+        tracing::warn!("{warning}");
+    }
     let runtime = match runtime::executor::for_main() {
         Ok(runtime) => runtime,
         Err(error) => return startup_failed(&error.to_string()),

@@ -11,6 +11,7 @@ use autoscaler::stats::{grpc, scrape, websocket};
 use http_proxy::server::side;
 use metrics_exporter_prometheus::PrometheusHandle;
 use runtime::net::fds::Budget;
+use runtime::net::listen::warn_if_public;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats::{self, StatSource};
 use runtime::{clock, critical};
@@ -45,6 +46,8 @@ pub(crate) fn start(
         Some(address) => Some(open("diagnostics", flags::DIAGNOSTICS, address)?),
         None => None,
     };
+
+    warn_of_public_ports(settings);
 
     let file = snapshot_file::Source { path: options.snapshots.clone(), now: clock::now };
     // The second result would receive the file's routes. Dropping it keeps routes and certificates from being read.
@@ -82,8 +85,18 @@ pub(crate) fn start(
         recorder,
         platform_metrics: None,
     };
-    source.serve(admin_port, diagnostics_port, shutdown);
+    source.serve(admin_port, diagnostics_port, settings, shutdown);
     Ok(Running { autoscaler, world: snapshots.world, platform: order_writer })
+}
+
+fn warn_of_public_ports(settings: &Settings) {
+    for address in [settings.stats, settings.transports.websocket] {
+        warn_if_public(address, "report load, and so start pods");
+    }
+    let keda = settings.keda.as_ref().filter(|keda| !keda.checks_clients).map(|keda| keda.address);
+    for address in [Some(settings.admin), settings.diagnostics, settings.metrics, keda].into_iter().flatten() {
+        warn_if_public(address, "read the services' load");
+    }
 }
 
 /// Returns a channel whose owners never change. It stays open until the drain begins.

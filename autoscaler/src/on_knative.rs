@@ -41,6 +41,10 @@ impl Options {
         if !env.text("STATEFUL_CONTROLLER_ORDINAL").is_empty() {
             env.fault("STATEFUL_CONTROLLER_ORDINAL: under Knative, replicas share buckets by Lease; unset it");
         }
+        env.has_no_effect(
+            &[flags::STATS, flags::STREAMS, flags::MESSAGE_BYTES],
+            "in Knative, where the gRPC port is closed",
+        );
         // `required` reports a missing variable, and `own_form` below reports a malformed one.
         env.required("POD_IP");
         Options {
@@ -114,7 +118,7 @@ pub(crate) async fn start(
         recorder,
         platform_metrics: None,
     };
-    source.serve(admin_port, Some(diagnostics_port), shutdown);
+    source.serve(admin_port, Some(diagnostics_port), settings, shutdown);
     Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
 }
 

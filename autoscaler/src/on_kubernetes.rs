@@ -42,6 +42,15 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn read(env: &mut Env) -> Options {
+        let for_other_transports = [
+            flags::WEBSOCKET,
+            flags::WEBSOCKET_MESSAGE_BYTES,
+            flags::SILENCE,
+            flags::SCRAPE,
+            flags::SCRAPE_MAX,
+            flags::MESH,
+        ];
+        env.has_no_effect(&for_other_transports, "on Kubernetes, where stats come over gRPC");
         let injector =
             env.own("ZEROSCALE_INJECTOR", |json| serde_json::from_str(json).map_err(|error| error.to_string()));
         Options {
@@ -128,7 +137,7 @@ pub(crate) fn start(
         recorder,
         platform_metrics: Some(Arc::new(move || outages.exposition())),
     };
-    source.serve(admin_port, Some(diagnostics_port), shutdown);
+    source.serve(admin_port, Some(diagnostics_port), settings, shutdown);
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
     critical::spawn("stats port", grpc::accept(grpc_port, intake, settings.limits, access, shutdown.clone()));
 

@@ -5,7 +5,7 @@ use crate::flags::{
     KEDA_STREAMS, LOG_FORMAT, LOG_LEVEL, MESSAGE_BYTES, ORDERS, PLATFORM, RATE, SCHEDULES, SNAPSHOTS, STATE, STATS,
     STREAMS, TICK,
 };
-use crate::transports::{self, Transports};
+use crate::transports::{self, Bind, Transports};
 use autoscaler::keda::{self, Tls, TlsFiles};
 use autoscaler::scaler::schedule;
 use autoscaler::stats::forward::Owners;
@@ -13,9 +13,10 @@ use autoscaler::stats::grpc::Limits;
 use autoscaler::{AFTER_ANSWERS, Config};
 use runtime::config::env::Env;
 use runtime::config::errors::ConfigErrors;
+use runtime::config::flags::{BIND, LISTEN, METRICS_LISTEN};
 use runtime::telemetry::Format;
 use std::ffi::OsString;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -63,6 +64,8 @@ pub(crate) struct Settings {
     pub(crate) stats: SocketAddr,
     pub(crate) admin: SocketAddr,
     pub(crate) diagnostics: Option<SocketAddr>,
+    /// A further address for health and metrics.
+    pub(crate) metrics: Option<SocketAddr>,
     /// The limits of the gRPC stats server.
     pub(crate) limits: Limits,
     pub(crate) transports: Transports,
@@ -71,12 +74,15 @@ pub(crate) struct Settings {
     pub(crate) config: Config,
     pub(crate) log_format: Format,
     pub(crate) log_level: tracing::Level,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The server of KEDA's external scaler.
 #[derive(Debug)]
 pub(crate) struct KedaServer {
     pub(crate) address: SocketAddr,
+    /// Whether a client needs a certificate.
+    pub(crate) checks_clients: bool,
     pub(crate) settings: keda::Settings,
 }
 
@@ -99,7 +105,12 @@ pub(crate) fn read(
             env.finish(Action::DozeAgent(options))
         }
         Invocation::Run { variables: overrides, errors } => {
-            let mut env = Env::new(variables.chain(overrides));
+            let mut env = Env::new(variables);
+            for (variable, value) in overrides {
+                let variable = variable.to_string_lossy();
+                let flag = format!("--{}", flags::flag_of(&variable).unwrap_or_default());
+                env.set_by_flag(&flag, &variable, value.to_string_lossy().into_owned());
+            }
             for error in errors {
                 env.fault(error);
             }
@@ -122,7 +133,8 @@ fn read_settings(env: &mut Env) -> Settings {
         config.tick = tick;
     }
     let limits = read_grpc_limits(env);
-    let transports = transports::read(env, config.compat, limits.connections, limits.rate);
+    let bind = read_bind(env);
+    let transports = transports::read(env, bind, config.compat, limits.connections, limits.rate);
     if transports.scrape.is_some() {
         // Decisions run later in the second, so that they see the results of that second's scrapes.
         config.after_reports = AFTER_ANSWERS;
@@ -136,18 +148,32 @@ fn read_settings(env: &mut Env) -> Settings {
     let platform = read_platform(env);
     let default_log_format = if platform.is_knative() { Format::Json } else { Format::Text };
     Settings {
-        keda: read_keda(env, &platform, &transports),
+        keda: read_keda(env, bind, &platform, &transports),
         platform,
-        diagnostics: env.listen_address(DIAGNOSTICS),
+        diagnostics: bind.read(env, DIAGNOSTICS),
+        metrics: METRICS_LISTEN.read_address(env),
         state: optional_path(env, STATE),
-        stats: env.listen_address(STATS).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8081))),
-        admin: env.listen_address(ADMIN).unwrap_or(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9090))),
+        stats: bind.read(env, STATS).unwrap_or(bind.default(8081)),
+        admin: bind.read(env, ADMIN).unwrap_or(bind.default(9090)),
         limits,
         transports,
         config,
         log_format: env.own(LOG_FORMAT, str::parse).unwrap_or(default_log_format),
         log_level: env.own_form(LOG_LEVEL, "log level").unwrap_or(tracing::Level::INFO),
+        // This field comes last, because it depends on what was read.
+        warnings: env.warnings(&flags::names()),
     }
+}
+
+/// Reads `--bind`, and `--listen`, whose IP address is its default.
+fn read_bind(env: &mut Env) -> Bind {
+    let ip = BIND.read(env).and_then(|ip| ip.parse().ok());
+    let Some(mut address) = LISTEN.read_address(env) else { return Bind(ip) };
+    if !env.text(LISTEN.variable).contains(':') {
+        address.set_ip(ip.unwrap_or(address.ip()));
+    }
+    LISTEN.pass_on(env, STATS, address.to_string());
+    Bind(ip.or(Some(address.ip())))
 }
 
 fn read_grpc_limits(env: &mut Env) -> Limits {
@@ -161,7 +187,7 @@ fn read_grpc_limits(env: &mut Env) -> Limits {
 }
 
 /// Reads the settings of the KEDA server. Returns `None` if the server is off or its TLS settings are invalid.
-fn read_keda(env: &mut Env, platform: &Platform, transports: &Transports) -> Option<KedaServer> {
+fn read_keda(env: &mut Env, bind: Bind, platform: &Platform, transports: &Transports) -> Option<KedaServer> {
     let streams_max = read_positive(env, KEDA_STREAMS).unwrap_or(keda::STREAMS_MAX);
     let has_tls_files = [KEDA_CERT, KEDA_KEY, KEDA_CLIENT_CA].iter().any(|name| is_set(env, name));
     if has_tls_files && !is_set(env, KEDA) {
@@ -177,12 +203,19 @@ fn read_keda(env: &mut Env, platform: &Platform, transports: &Transports) -> Opt
             }
         }
     }
-    let address = env.listen_address(KEDA)?;
+    let Some(address) = bind.read(env, KEDA) else {
+        env.has_no_effect(&[KEDA_STREAMS], "without --keda-listen");
+        return None;
+    };
     let has_buckets = platform.is_knative() || transports.owners != Owners::default();
     if has_buckets {
         env.fault(format!("{KEDA}: not available in Knative or with buckets, where no replica has all stats"));
     }
-    Some(KedaServer { address, settings: keda::Settings { tls, streams_max } })
+    Some(KedaServer {
+        address,
+        checks_clients: is_set(env, KEDA_CLIENT_CA),
+        settings: keda::Settings { tls, streams_max },
+    })
 }
 
 fn load_keda_tls(env: &Env) -> Result<Tls, String> {
@@ -211,6 +244,7 @@ fn read_platform(env: &mut Env) -> Platform {
     if !is_file_platform {
         env.fault(format!("{PLATFORM}: `{name}` is not a platform of this build; see --help"));
     }
+    env.start_by_hand(&[(SNAPSHOTS, name.strip_prefix("file:").unwrap_or_default())]);
     let snapshots = required_path(env, SNAPSHOTS);
     let orders = required_path(env, ORDERS);
     Platform::Files(crate::on_files::Options { snapshots, orders })

@@ -11,7 +11,7 @@ use autoscaler::stats::websocket::Limits;
 use model::compat::Compat;
 use policy::discovery::mesh::MeshMode;
 use runtime::config::env::Env;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 pub(crate) const ADDRESSABLE: &str = "ZEROSCALE_POD_ADDRESSABILITY";
@@ -36,10 +36,26 @@ pub(crate) struct Transports {
     pub(crate) owners: Owners,
 }
 
+/// The IP address of the ports that name none, if the user has chosen one.
+#[derive(Clone, Copy)]
+pub(crate) struct Bind(pub(crate) Option<IpAddr>);
+
+impl Bind {
+    pub(crate) fn read(self, env: &mut Env, name: &str) -> Option<SocketAddr> {
+        match self.0 {
+            Some(ip) => env.own(name, |text| runtime::net::listen::parse_address(text, ip)),
+            None => env.listen_address(name),
+        }
+    }
+
+    pub(crate) fn default(self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.0.unwrap_or(Ipv6Addr::UNSPECIFIED.into()), port)
+    }
+}
+
 /// Reads the settings. `connections` and `rate` are the limits that the WebSocket and gRPC servers have in common.
-pub(crate) fn read(env: &mut Env, compat: Compat, connections: usize, rate: u32) -> Transports {
-    let default_address = SocketAddr::from((Ipv6Addr::UNSPECIFIED, WEBSOCKET_PORT));
-    let websocket = env.listen_address(WEBSOCKET).unwrap_or(default_address);
+pub(crate) fn read(env: &mut Env, bind: Bind, compat: Compat, connections: usize, rate: u32) -> Transports {
+    let websocket = bind.read(env, WEBSOCKET).unwrap_or(bind.default(WEBSOCKET_PORT));
     let mut limits = Limits { connections, rate, ..Limits::default() };
     if let Some(message_bytes) = env.own(WEBSOCKET_MESSAGE_BYTES, parse_positive) {
         limits.message_bytes = message_bytes;
@@ -70,7 +86,11 @@ fn read_scrape(env: &mut Env, compat: Compat) -> Option<scrape::Settings> {
     if let Some(port) = env.own_form(SCRAPE, "port") {
         settings.port = port;
     }
-    if settings.port == 0 { None } else { Some(settings) }
+    if settings.port == 0 {
+        env.has_no_effect(&[SCRAPE_MAX, MESH, ADDRESSABLE], "while scraping is off");
+        return None;
+    }
+    Some(settings)
 }
 
 /// Reads the owners of the buckets. Each replica of a StatefulSet owns the bucket with its ordinal. Outside a
@@ -144,7 +164,7 @@ mod tests {
 
     fn given(compat: Compat, lines: &[(&str, &str)]) -> Result<Transports, String> {
         let mut env = Env::new(lines.iter().map(|(name, value)| (name.into(), value.into())));
-        let read = read(&mut env, compat, 10, 20);
+        let read = read(&mut env, Bind(None), compat, 10, 20);
         env.finish(read).map_err(|faults| faults.to_string())
     }
 

@@ -18,6 +18,7 @@ use model::compat::Compat;
 use model::revision::RevisionId;
 use model::service::Snapshot;
 use model::world::Holding;
+use observe::{Component, Identity, Sending, Setup};
 use parking_lot::Mutex;
 use policy::load::collect::Silence;
 use routes::config::RouteConfig;
@@ -67,6 +68,7 @@ pub(crate) struct Components {
     pub(crate) recorder: PrometheusHandle,
     autoscaler_task: AbortHandle,
     sidecar_task: AbortHandle,
+    telemetry: Sending,
 }
 
 /// The ingress ports of an instance that has routes.
@@ -155,6 +157,9 @@ pub(crate) fn start(
 
     let front = Shutdown::with_drain(stopping);
     let mut config = activator_config(&settings, ingress);
+    let setup = Setup { component: Component::Activator, who: Identity::default(), compat: settings.compat, app: None };
+    let telemetry = Sending::start(settings.observe.clone(), setup);
+    config.observer = telemetry.observer.clone();
     config.on_first_request = Some(naming_wakers(autoscaler.clone()));
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
@@ -200,6 +205,7 @@ pub(crate) fn start(
         recorder,
         autoscaler_task,
         sidecar_task,
+        telemetry,
     })
 }
 
@@ -230,6 +236,7 @@ fn activator_config(settings: &Settings, ingress: Option<Ingress>) -> Config {
         config.routes = Some(routes);
         config.ingress = settings;
     }
+    config.ingress.access_log = settings.access_log;
     let callers = Callers::default();
     config.may_be_app = Some(Arc::new(move |socket| callers.may_be_app(socket)));
     config.client_timeouts = settings.client_timeouts;
@@ -289,6 +296,7 @@ impl Components {
         if tokio::time::timeout(stages * longest + PLATFORM_MARGIN, self.platform_ended).await.is_err() {
             tracing::warn!("pods did not exit in time; the reaper will kill them");
         }
+        self.telemetry.end().await;
         self.control.stop();
     }
 }

@@ -1,10 +1,15 @@
-//! `zeroscale check`: of the files of `up`, or against a cluster.
+//! `zeroscale check`: of the files of `up`, of snapshot files, or of Kubernetes objects.
 
 use crate::up::{self, UpFlags};
+use std::io::Write;
+use std::path::Path;
 use std::process::ExitCode;
 
 pub(crate) const NOTES: &str = "\
-Files with Ingresses and no Knative Service are judged as the ingress would serve them. For those, - is standard input:
+Files for `up` are judged with the same flags, and a snapshot file as the activator reads it. Among Kubernetes objects \
+without a Knative Service, it judges Ingresses and ScaledServices, and names the others.
+
+For Kubernetes objects, - is standard input:
 
   kubectl get ingress -A -o yaml | zeroscale check -
 
@@ -29,21 +34,76 @@ pub(crate) struct CheckFlags {
     system_namespace: Option<String>,
 }
 
-pub(crate) fn main(flags: &CheckFlags) -> ExitCode {
+pub(crate) fn main(flags: CheckFlags) -> ExitCode {
     if !flags.kube {
-        return up::check(&flags.up);
+        return offline(flags.up);
     }
-    crate::run::on_runtime(in_cluster(flags)).unwrap_or_else(|error| {
+    crate::run::on_runtime(in_cluster(&flags)).unwrap_or_else(|error| {
         report!("{}", input::printable(&format!("{error:#}")));
         ExitCode::FAILURE
     })
+}
+
+fn offline(mut flags: UpFlags) -> ExitCode {
+    let mut are_snapshots_valid = true;
+    for file in flags.files.extract_if(.., |file| is_snapshot_file(file)) {
+        are_snapshots_valid &= check_snapshot_file(&file);
+    }
+    let code = check_others(&flags);
+    if are_snapshots_valid { code } else { ExitCode::FAILURE }
+}
+
+fn check_others(flags: &UpFlags) -> ExitCode {
+    if !flags.has_projects() {
+        if flags.files.is_empty() {
+            return ExitCode::SUCCESS;
+        }
+        #[cfg(feature = "kube")]
+        if let Some(code) = crate::check_objects::check(&flags.files) {
+            return code;
+        }
+    }
+    up::check(flags)
+}
+
+/// Judges by the keys that only a snapshot file has, so that an invalid one is recognized too.
+fn is_snapshot_file(file: &Path) -> bool {
+    // Opening a FIFO would block.
+    if !file.is_file() {
+        return false;
+    }
+    let Ok(text) =
+        input::file::read(file, snapshot_file::check::MIB_MAX).and_then(|bytes| input::file::unicode(&bytes))
+    else {
+        return false;
+    };
+    if !text.contains("revisions") && !text.contains("routes") {
+        return false;
+    }
+    match input::dialect::Dialect::Plain.typed::<serde_json::Value>(&text) {
+        Ok(root) if root.get("apps").or(root.get("kind")).is_some() => false,
+        Ok(root) => root.get("revisions").or(root["ingress"].get("routes")).is_some(),
+        Err(_) => text.lines().any(|line| line.starts_with("revisions:")),
+    }
+}
+
+/// Prints the verdict, and returns whether the file is valid.
+fn check_snapshot_file(file: &Path) -> bool {
+    let found = snapshot_file::check::check(file);
+    for problem in found.errors.iter().chain(&found.warnings) {
+        report!("{}: {}", file.display(), input::printable(problem));
+    }
+    if found.errors.is_empty() {
+        let verdict = "a valid snapshot file; the certificates and htpasswd files that it may name were not checked";
+        let _ = writeln!(std::io::stdout(), "{}: {verdict}", file.display());
+    }
+    found.errors.is_empty()
 }
 
 #[cfg(feature = "kube")]
 async fn in_cluster(flags: &CheckFlags) -> anyhow::Result<ExitCode> {
     use anyhow::Context;
     use kube_state::dry_run::{self, Question};
-    use std::io::Write;
 
     let mut objects = None::<Vec<_>>;
     for file in &flags.up.files {

@@ -20,10 +20,10 @@ pub(crate) enum Command {
     /// Run a command as a service that scales with load, down to zero.
     #[command(after_help = run::EXAMPLE, after_long_help = format!("{}\n\n{}", run::NOTES, run::EXAMPLE), mut_args = run::in_short_help)]
     Run(Box<run::RunFlags>),
-    /// Run the services in YAML files and Compose projects, and follow their edits.
+    /// Run the services in YAML files and Compose projects.
     #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
     Up(Box<up::UpFlags>),
-    /// Validate files for `up` with the same flags, or Kubernetes objects, without running anything.
+    /// Validate files for `up`, Kubernetes objects and snapshot files.
     #[command(after_help = crate::check::NOTES, mut_args = up::in_short_help)]
     Check(Box<crate::check::CheckFlags>),
     /// Print the recent output of local services.
@@ -53,7 +53,7 @@ pub(crate) enum Command {
     /// Add the sidecar to Kubernetes manifests, as the webhook would.
     #[cfg(feature = "kube")]
     Inject(crate::inject::InjectFlags),
-    /// Wait until a ScaledService's new pod template has started or failed, also at zero.
+    /// Wait until a ScaledService's new template starts or fails.
     #[cfg(feature = "kube")]
     RolloutStatus(crate::rollout_status::RolloutFlags),
     /// Print a shell completion script.
@@ -77,7 +77,7 @@ struct Refusal {
     alternative: &'static str,
 }
 
-const REFUSALS: [Refusal; 4] = [
+const REFUSALS: [Refusal; 3] = [
     Refusal {
         command: "sleep",
         flag: "--kube",
@@ -85,7 +85,6 @@ const REFUSALS: [Refusal; 4] = [
     },
     Refusal { command: "restart", flag: "--kube", alternative: "use `kubectl rollout restart deployment/NAME`" },
     Refusal { command: "logs", flag: "--kube", alternative: "use `kubectl logs deployment/NAME`" },
-    Refusal { command: "run", flag: "--access-log", alternative: "use `zeroscale up --access-log`" },
 ];
 
 /// A better error than clap's, if these invalid arguments have a flag of [`REFUSALS`].

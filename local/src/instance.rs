@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod activities;
 pub(crate) mod busy_cpu;
 pub(crate) mod demand;
+pub(crate) mod environment;
 pub(crate) mod flags;
 pub(crate) mod give_up;
 pub(crate) mod holds;
@@ -50,11 +51,6 @@ pub(crate) fn main(
         LogFormat::Json => Format::Json,
     };
     telemetry::install(format, flags.log_level.parse().unwrap_or(tracing::Level::INFO));
-    if std::env::var_os("OTEL_EXPORTER_OTLP_ENDPOINT").is_some_and(|url| !url.is_empty()) {
-        tracing::warn!(
-            "OTEL_EXPORTER_OTLP_ENDPOINT reaches only the apps; for Zeroscale's metrics, set --metrics-listen"
-        );
-    }
     on_runtime(serve(settings)).unwrap_or_else(|error| {
         report!("{error:#}");
         ExitCode::FAILURE

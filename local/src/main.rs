@@ -30,7 +30,7 @@ mod admin;
 mod assemble;
 mod check;
 #[cfg(feature = "kube")]
-mod check_ingress;
+mod check_objects;
 mod cli;
 mod client;
 mod cluster;
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
     match cli.command {
         Command::Run(flags) => run::main(&flags),
         Command::Up(flags) => up::main(&flags),
-        Command::Check(flags) => check::main(&flags),
+        Command::Check(flags) => check::main(*flags),
         Command::Logs(flags) => exit_code(on_runtime(daily::logs(&flags))),
         Command::Wake(flags) if let Some(error) = flags.usage_error() => {
             report!("{error}");

@@ -12,6 +12,7 @@ pub(crate) use crate::instance::{end, on_runtime, prepare};
 use crate::settings::Settings;
 use crate::signals::Links;
 use flags::RunFlags;
+use runtime::config::env::Env;
 use runtime::signals::Signals;
 use std::process::ExitCode;
 
@@ -25,11 +26,12 @@ pub(crate) fn main(flags: &RunFlags) -> ExitCode {
 
 async fn serve(
     flags: &RunFlags,
-    settings: Settings,
+    mut settings: Settings,
     scaling: Option<crate::signals::Signals>,
 ) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?;
     let sockets = Sockets::inherit()?;
+    instance::environment::apply("run", &mut Env::new(std::env::vars_os()), &mut settings);
     let listeners = if flags.worker { Vec::new() } else { sockets.all(flags.instance.listen)? };
     let state = State::of_run(&flags.instance, &settings);
     let revision = settings.services[0].revision.clone();

@@ -73,6 +73,8 @@ pub(crate) struct Settings {
     pub(crate) shutdown_timeout: Duration,
     pub(crate) workers: usize,
     pub(crate) metrics_listen: Option<SocketAddr>,
+    pub(crate) access_log: bool,
+    pub(crate) observe: observe::Config,
 }
 
 impl Settings {
@@ -105,6 +107,8 @@ impl Settings {
             shutdown_timeout: flags.shutdown_timeout,
             workers: flags.workers.unwrap_or(cores.min(4)),
             metrics_listen: flags.metrics_listen,
+            access_log: flags.access_log,
+            observe: observe::Config::default(),
         }
     }
 }

@@ -100,12 +100,13 @@ pub(crate) struct UpFlags {
     load: SettingFlags<LOAD>,
     #[command(flatten)]
     instance: InstanceFlags,
-    /// Log each request as a line of JSON on standard output, as ZEROSCALE_ACCESS_LOG=true does
-    #[arg(long, help_heading = "Runtime")]
-    access_log: bool,
 }
 
 impl UpFlags {
+    pub(crate) fn has_projects(&self) -> bool {
+        !self.compose.projects.is_empty()
+    }
+
     fn defaults(&self) -> Defaults {
         Defaults::new(&self.instance, &self.load.0, &self.compose)
     }
@@ -138,12 +139,6 @@ impl UpFlags {
 
 /// Validates as `up` would with the same flags, without opening ports or starting anything.
 pub(crate) fn check(flags: &UpFlags) -> ExitCode {
-    #[cfg(feature = "kube")]
-    if flags.compose.projects.is_empty()
-        && let Some(code) = crate::check_ingress::check(&flags.files)
-    {
-        return code;
-    }
     let defaults = flags.defaults();
     let errors = defaults.errors();
     if !errors.is_empty() {
@@ -217,14 +212,15 @@ fn fatal_errors(flags: &UpFlags, edit: &Edit, awaits_engine: bool) -> Option<Vec
     }
 }
 
-async fn serve(flags: &UpFlags, settings: Settings) -> anyhow::Result<ExitCode> {
+async fn serve(flags: &UpFlags, mut settings: Settings) -> anyhow::Result<ExitCode> {
     let signals = Signals::new()?.without_hangup();
     let hangup = signal(SignalKind::hangup())?;
     let mut sockets = Sockets::inherit()?;
     let mut env = Env::new(std::env::vars_os());
     let mut ingress = IngressSettings::read(&mut env);
     ingress.trust = settings.trust.clone();
-    ingress.access_log |= flags.access_log;
+    env.has_no_effect(&["ZEROSCALE_TRUSTED_PEERS"], "in this program; see --trusted-proxies");
+    instance::environment::apply("up", &mut env, &mut settings);
     let ingress = env.finish(ingress).map_err(|errors| anyhow::anyhow!("{errors}"))?;
 
     let mut defaults = flags.defaults();

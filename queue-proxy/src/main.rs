@@ -15,7 +15,7 @@ use queue_proxy::process_log::ProcessLog;
 use queue_proxy::{Links, Sockets};
 use runtime::config::env::help_or_version;
 use runtime::net::fds::{self, Budget};
-use runtime::net::listen::listen;
+use runtime::net::listen::{listen, warn_if_public};
 use runtime::shutdown::Shutdown;
 use runtime::signals::Signals;
 use runtime::telemetry::log_writer::FlushGuard;
@@ -29,8 +29,10 @@ use tokio::net::TcpListener;
 /// The `commit` field of log lines.
 const COMMIT: &str = env!("CARGO_PKG_VERSION");
 
+const HELP: &str = include_str!("help.txt");
+
 fn main() -> ExitCode {
-    if let Some(text) = help_or_version(std::env::args_os().skip(1), "queue-proxy", include_str!("help.txt")) {
+    if let Some(text) = help_or_version(std::env::args_os().skip(1), "queue-proxy", HELP) {
         let _ = write!(std::io::stdout(), "{text}");
         return ExitCode::SUCCESS;
     }
@@ -62,8 +64,11 @@ fn main() -> ExitCode {
 }
 
 /// Serves until a signal arrives, then drains. A second signal exits immediately.
-async fn serve(Startup { settings, options }: Startup) -> ExitCode {
+async fn serve(Startup { settings, options, warnings }: Startup) -> ExitCode {
     tracing::info!("Starting queue-proxy");
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
     let signals = Signals::new();
     let sockets = bind(&settings, options.standalone);
     let mut signals = match signals {
@@ -77,6 +82,7 @@ async fn serve(Startup { settings, options }: Startup) -> ExitCode {
     let app = settings.config.app;
     if options.standalone {
         tracing::info!("Forwarding requests on {} to the app at {app}", settings.ports.bind);
+        warn_of_public_ports(&sockets);
     }
     let setup = Setup {
         component: Component::Sidecar,
@@ -111,6 +117,18 @@ async fn serve(Startup { settings, options }: Startup) -> ExitCode {
     tokio::select! {
         () = ended => ExitCode::SUCCESS,
         _ = signals.next() => ExitCode::FAILURE,
+    }
+}
+
+fn warn_of_public_ports(sockets: &Sockets) {
+    for (listener, risk) in [
+        (&sockets.admin, "reach the drain hook"),
+        (&sockets.autometric, "read the pod's load"),
+        (&sockets.user_metrics, "read the metrics"),
+    ] {
+        if let Some(Ok(address)) = listener.as_ref().map(TcpListener::local_addr) {
+            warn_if_public(address, risk);
+        }
     }
 }
 
@@ -157,7 +175,7 @@ fn open_user_metrics(ports: &Ports, metrics: &Metrics) -> Option<TcpListener> {
         return None;
     }
     let address = prometheus.address(ports.bind);
-    match address.and_then(|address| open("user-metrics", "METRICS_PROMETHEUS_PORT", address)) {
+    match address.and_then(|address| open("user-metrics", "--metrics-listen or METRICS_PROMETHEUS_PORT", address)) {
         Ok(listener) => Some(listener),
         Err(error) => {
             tracing::error!(error, "the user metrics port stays closed");

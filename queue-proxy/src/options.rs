@@ -104,7 +104,7 @@ impl Options {
             progress_timeout: env.duration(crate::env::PROGRESS_TIMEOUT).filter(|timeout| !timeout.is_zero()),
             drain_deadline: env.duration("ZEROSCALE_DRAIN_DEADLINE"),
             stream_grace: env.duration("ZEROSCALE_DRAIN_STREAM_GRACE"),
-            drains_sessions: env.flag("ZEROSCALE_DRAIN_SESSIONS"),
+            drains_sessions: read_optional_flag(env, "ZEROSCALE_DRAIN_SESSIONS"),
             hurry: None,
             activity: None,
             app_exited: None,

@@ -3,7 +3,7 @@
 //! A sidecar is standalone if a person has started it, and not a controller. It then gets defaults for the variables
 //! that a controller would set.
 
-use crate::flags;
+use crate::{HELP, flags};
 use queue_proxy::Options;
 use queue_proxy::env::{self, Settings};
 use runtime::config::env::Env;
@@ -35,6 +35,7 @@ const STANDALONE_DEFAULTS: [(&str, &str); 17] = [
 pub(crate) struct Startup {
     pub(crate) settings: Settings,
     pub(crate) options: Options,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Reads the process's arguments and environment.
@@ -43,22 +44,24 @@ pub(crate) struct Startup {
 /// Returns one line for each invalid setting.
 pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut env = Env::new(std::env::vars_os());
-    let arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
-    let unknown = flags::apply(arguments, &mut env);
+    let mistakes = flags::apply(runtime::config::flags::arguments(), &mut env);
     // Every controller sets the pod's IP address.
     let is_standalone = env.is_standalone("SERVING_POD_IP");
     if is_standalone {
-        env.set_defaults(&STANDALONE_DEFAULTS);
-        // Unknown arguments are errors only for a standalone sidecar, because in a pod they may be meant for
-        // Knative's sidecar.
-        for argument in unknown {
-            env.fault(format!("{argument}: unknown flag; see --help"));
-        }
+        env.start_by_hand(&STANDALONE_DEFAULTS);
+    }
+    for error in mistakes.invalid {
+        env.fault(error);
+    }
+    for error in mistakes.unknown {
+        // In a pod, an unknown argument may be meant for Knative's sidecar.
+        if is_standalone { env.fault(error) } else { env.warn(error) }
     }
     let settings = env::read(&mut env, |file| file.is_file());
     let mut options = Options::read(&mut env);
     options.standalone = is_standalone;
-    match env.finish(Startup { settings, options }) {
+    let warnings = env.warnings(HELP);
+    match env.finish(Startup { settings, options, warnings }) {
         Ok(startup) => Ok(startup),
         Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::with_flag_hint(error)).collect()),
         Err(errors) => Err(errors.lines().to_vec()),

@@ -17,11 +17,12 @@ use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::net::tls;
 use model::compat::Compat;
 use model::duration;
-use observe::config::{Metrics, Tracing};
+use observe::config::{Metrics, Rules, Tracing};
 use observe::{Component, Identity};
 use policy::discovery::mesh::MeshMode;
 use policy::discovery::probing;
 use runtime::config::env::Env;
+use runtime::config::flags::METRICS_LISTEN;
 use runtime::telemetry::Format;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -34,6 +35,10 @@ const HTTPS_PORT: u16 = 8112;
 const PROFILING_PORT: u16 = 8008;
 const METRICS_PORT: u16 = 9090;
 const AUTOSCALER_PORT: u16 = 8080;
+/// Our autoscaler's default port for gRPC.
+const AUTOSCALER_GRPC_PORT: u16 = 8081;
+/// On one machine, the autoscaler and the sidecar have the two ports before this one.
+const STANDALONE_METRICS_PORT: u16 = 9092;
 
 /// How long Knative's activator keeps accepting requests after SIGTERM.
 const SETTLE: Duration = Duration::from_secs(45);
@@ -64,6 +69,8 @@ pub struct ProgramSettings {
     /// The settings of request metrics, traces and logs.
     pub observe: observe::Config,
     pub ports: Ports,
+    /// The value of `--metrics-listen`, which overrides the other settings of that port.
+    pub metrics_address: Option<SocketAddr>,
     /// The settings of the HTTPS port, or `None` if there are no certificates.
     pub tls: Option<tls::Settings>,
     /// Where stats are sent.
@@ -135,9 +142,19 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         let autoscaler = format!("autoscaler.{namespace}.svc.{domain}:{AUTOSCALER_PORT}");
         Autoscaler::Websocket(websocket::Settings { autoscaler, compat })
     });
+    let address = env.text("ZEROSCALE_AUTOSCALER");
+    if !address.contains("://") && address.ends_with(&format!(":{AUTOSCALER_GRPC_PORT}")) {
+        env.warn(format!(
+            "ZEROSCALE_AUTOSCALER without a scheme names a WebSocket port; did you mean grpc://{address}?"
+        ));
+    }
     validate_idle_connections(env);
     let platform = read_platform(env);
     let mut observe = read_observability(env, compat);
+    let metrics_address = METRICS_LISTEN.read_address(env);
+    if let Some(address) = metrics_address {
+        observe.serve_metrics_at(address);
+    }
     let ports = read_ports(env, compat, &mut observe);
     let identity = Identity {
         namespace: namespace.into(),
@@ -149,6 +166,7 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
         config,
         identity,
         ports,
+        metrics_address,
         observe,
         tls: read_tls(env, compat),
         autoscaler,
@@ -237,7 +255,14 @@ fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
         "continue" => Ok(true),
         _ => Err(format!("`{text}` is neither `pass` nor `continue`")),
     });
-    let mut config = observe::Config::from_env(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), env, compat);
+    let json: serde_json::Value = serde_json::from_str(&env.text("OBSERVABILITY_CONFIG")).unwrap_or_default();
+    let has_endpoint = json["metrics"]["endpoint"].as_str().is_some_and(|endpoint| !endpoint.is_empty());
+    if env.is_by_hand() && !has_endpoint && env.text("METRICS_PROMETHEUS_PORT").is_empty() {
+        env.set("METRICS_PROMETHEUS_PORT", STANDALONE_METRICS_PORT.to_string());
+    }
+    // In Knative's Deployment, the program reads these settings again under Knative's rules.
+    let mut config =
+        observe::Config::read(Component::Activator, &env.text("OBSERVABILITY_CONFIG"), env, compat, Rules::Own);
     if continues_traces == Some(true) && config.tracing == Tracing::Off {
         config.tracing = Tracing::Unrecorded;
     }
@@ -248,7 +273,11 @@ fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
 /// it stays closed instead, and `observe` gets a notice and loses its Prometheus exporter.
 fn read_ports(env: &mut Env, compat: Compat, observe: &mut observe::Config) -> Ports {
     // Knative opens the metrics port only if a ConfigMap enables it.
-    let default_metrics_port = if compat == Compat::Strict { None } else { Some(METRICS_PORT) };
+    let default_metrics_port = match compat {
+        Compat::Strict => None,
+        Compat::Better if env.is_by_hand() => Some(STANDALONE_METRICS_PORT),
+        Compat::Better => Some(METRICS_PORT),
+    };
     let mut ports = Ports {
         bind: env.own_form("ZEROSCALE_BIND", "IP address").unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
         http: env.own_form("ZEROSCALE_HTTP_PORT", "port").unwrap_or(HTTP_PORT),
@@ -314,7 +343,8 @@ fn read_tls(env: &mut Env, compat: Compat) -> Option<tls::Settings> {
 fn read_platform(env: &mut Env) -> Platform {
     const NAME: &str = "ZEROSCALE_PLATFORM";
     if env.raw(NAME).is_none_or(str::is_empty) {
-        env.fault(format!("required key {NAME} missing value"));
+        let hint = if env.is_by_hand() { "; set --snapshots" } else { "" };
+        env.fault(format!("required key {NAME} missing value{hint}"));
     }
     env.own(NAME, parse_platform).unwrap_or_else(|| Platform::File(PathBuf::new()))
 }
@@ -368,6 +398,7 @@ fn read_knative_duration(env: &mut Env, name: &str) -> Option<Duration> {
 fn validate_idle_connections(env: &mut Env) {
     for name in ["MAX_IDLE_PROXY_CONNS", "MAX_IDLE_PROXY_CONNS_PER_HOST"] {
         let _ = env.int(name);
+        env.has_no_effect(&[name], "because the connection pool has fixed limits");
     }
 }
 

@@ -1,4 +1,6 @@
-//! The ingress's access log: one JSON line per request on standard output.
+//! The access log: one JSON line per request on standard output. At the level `debug`, the process log also gets a line
+//! for each step of a request.
+//!
 //! Fields are encoded as they become known, so that the request head need not be kept.
 
 use crate::revision::Revision;
@@ -10,8 +12,10 @@ use input::message::is_unprintable;
 use runtime::telemetry::log_writer;
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use tokio::time::Instant;
+use tracing::level_filters::LevelFilter;
 
 /// The number of bytes after which a value is cut.
 const VALUE_MAX: usize = 1024;
@@ -21,9 +25,13 @@ const CLIENT_GONE: u16 = 499;
 /// One request's line, written when it is dropped.
 pub(super) struct AccessLog {
     line: Vec<u8>,
+    /// Whether the line goes to the access log. Otherwise the request is only followed in the process log.
+    is_written: bool,
+    /// The number by which the process log follows the request.
+    number: u64,
     arrived: Instant,
     /// The pod of the last attempt.
-    pub(super) pod: Option<Arc<Pod>>,
+    pod: Option<Arc<Pod>>,
     pub(super) status: u16,
     /// The length of the response body so far.
     body_bytes: u64,
@@ -34,10 +42,24 @@ pub(super) struct AccessLog {
 }
 
 impl AccessLog {
-    /// Starts the line with the fields of the request head.
-    pub(super) fn begin(head: &impl RequestHead, request_id: &[u8], tls: bool, arrived: Instant) -> Box<AccessLog> {
+    /// Returns whether a request needs an entry, for the access log if that `is_on`, or for the process log.
+    #[inline]
+    pub(super) fn is_wanted(is_on: bool) -> bool {
+        is_on || LevelFilter::current() >= LevelFilter::DEBUG
+    }
+
+    /// Starts the line with the fields of the request head. Only the ingress gives a request an id.
+    pub(super) fn begin(
+        head: &impl RequestHead,
+        request_id: Option<&[u8]>,
+        tls: bool,
+        arrived: Instant,
+        is_written: bool,
+    ) -> Box<AccessLog> {
         let mut log = Box::new(AccessLog {
             line: Vec::with_capacity(512),
+            is_written,
+            number: 0,
             arrived,
             pod: None,
             status: CLIENT_GONE,
@@ -46,7 +68,9 @@ impl AccessLog {
             stalled: false,
         });
         log.start_with_time();
-        log.field("request_id", request_id);
+        if let Some(id) = request_id {
+            log.field("request_id", id);
+        }
         // A long list is cut at its start, because the peer's address comes last.
         let clients = head.header("x-forwarded-for").unwrap_or_default();
         log.field("client", &clients[clients.len().saturating_sub(VALUE_MAX)..]);
@@ -57,7 +81,24 @@ impl AccessLog {
         let (path, _query) = head.path_and_query();
         log.field("path", path.as_bytes());
         log.field("user_agent", head.header("user-agent").unwrap_or_default());
+        if tracing::enabled!(tracing::Level::DEBUG) {
+            static FOLLOWED: AtomicU64 = AtomicU64::new(1);
+            log.number = FOLLOWED.fetch_add(1, Ordering::Relaxed);
+            tracing::debug!(request = log.number, method = %head.method(), host = head.host(), path, "received a request");
+        }
         log
+    }
+
+    /// Logs a step of the request at the level `debug`.
+    #[cold]
+    pub(super) fn step(&self, step: std::fmt::Arguments<'_>) {
+        tracing::debug!(request = self.number, "{step}");
+    }
+
+    /// Records that an attempt begins.
+    pub(super) fn attempt(&mut self, pod: &Arc<Pod>) {
+        tracing::debug!(request = self.number, pod = %pod.name, after = ?self.arrived.elapsed(), "sending the request");
+        self.pod = Some(pod.clone());
     }
 
     /// Returns the bytes that the line has allocated.
@@ -67,6 +108,7 @@ impl AccessLog {
 
     /// Adds the fields that name the request's backend.
     pub(super) fn backend(&mut self, revision: &Revision) {
+        tracing::debug!(request = self.number, revision = %revision.id, "routed the request");
         if !revision.is_plain() {
             self.field("namespace", revision.id.namespace.as_bytes());
         }
@@ -152,14 +194,19 @@ impl Drop for AccessLog {
     fn drop(&mut self) {
         // A log that is dropped before its response has ended belongs to a client that has left.
         let (how, ended_at) = self.ended.unwrap_or_else(|| (Ended::Left, Instant::now()));
+        let duration = ended_at - self.arrived;
+        let aborted = self.abort_reason(how).map(ReasonCode::name);
+        tracing::debug!(request = self.number, status = self.status, aborted, ?duration, "the request has ended");
+        if !self.is_written {
+            return;
+        }
         if let Some(pod) = self.pod.take() {
             self.push([",\"upstream\":\"", &pod.host, "\""]);
         }
-        if let Some(reason) = self.abort_reason(how) {
-            self.field("aborted", reason.name().as_bytes());
+        if let Some(reason) = aborted {
+            self.field("aborted", reason.as_bytes());
         }
         let mut number = itoa::Buffer::new();
-        let duration = ended_at - self.arrived;
         self.push([",\"status\":", number.format(self.status)]);
         self.push([",\"bytes\":", number.format(self.body_bytes)]);
         self.push([",\"duration_ms\":", number.format(duration.as_millis() as u64)]);

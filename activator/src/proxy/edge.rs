@@ -83,12 +83,15 @@ pub(super) fn identify(head: &mut impl RequestHead, session: &Session, public_po
         }
     }
 
-    if !settings.access_log {
+    if !AccessLog::is_wanted(settings.access_log) {
         return Identified { log: None, forwarded };
     }
     let id_from_proxy = if is_trusted { head.header(REQUEST_ID) } else { None };
     let id = id_from_proxy.unwrap_or(new_id.as_flattened());
-    Identified { log: Some(AccessLog::begin(head, id, downstream.tls, session.arrived)), forwarded }
+    Identified {
+        log: Some(AccessLog::begin(head, Some(id), downstream.tls, session.arrived, settings.access_log)),
+        forwarded,
+    }
 }
 
 /// Removes the headers that an app must not believe. Returns whether any of them shows a proxy.

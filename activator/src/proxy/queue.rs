@@ -105,6 +105,9 @@ pub(super) fn give_up(ctx: &mut RequestContext, refusal: Refusal) -> Response<Bo
 
 /// Charges the request as a held one, and starts its timeout.
 fn enqueue(ctx: &mut RequestContext, position: Waiting, parts: HeldParts) -> Result<Queued, Refusal> {
+    if let Some(log) = &ctx.session.log {
+        log.step(format_args!("the request waits for a {}", if ctx.revision.is_at_zero() { "pod" } else { "slot" }));
+    }
     ctx.admission.memory = Some(memory::charge_waiting(&ctx.revision));
     let revision = &ctx.revision;
     let downstream = &ctx.session.downstream;

@@ -222,6 +222,7 @@ pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Res
     if let Some(mut log) = session.log.take() {
         log.status = response.status().as_u16();
         if let Some(reason) = response.headers().get(headers::REASON) {
+            log.step(format_args!("a proxy responds with the reason {reason:?}"));
             log.field("reason", reason.as_bytes());
         }
         response = response.map(|body| body.also_metered(*log));

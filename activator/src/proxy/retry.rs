@@ -101,6 +101,14 @@ pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
         Retry::NotServed(cause) => cause,
         Retry::PodDied => RequeueCause::Ejected,
     };
+    if let Some(log) = &session.log {
+        let state = match cause {
+            RequeueCause::Gone => "is gone",
+            RequeueCause::Full => "is full",
+            RequeueCause::Ejected => "has failed",
+        };
+        log.step(format_args!("retrying the request, because the pod {state}"));
+    }
     let position = permit.requeue(cause);
     match why {
         Retry::NotServed(RequeueCause::Ejected) => {

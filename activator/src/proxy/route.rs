@@ -3,6 +3,7 @@
 //! On an ingress port, [`route`] finds the rule and runs its guards. If a guard has to wait, routing stops with an
 //! [`Unverified`] rule, and [`resume`] completes it once the client is authenticated.
 
+use super::access_log::AccessLog;
 use super::context::Session;
 use super::guard::{self, Next, Sender};
 use super::{audience, directory, edge, loops, respond, wake_rules};
@@ -142,6 +143,11 @@ fn find_destination(
     earlier_passes: &mut usize,
 ) -> Result<Destination, Stop> {
     let shared = &session.activator.shared;
+    // The access log leaves out the ports of Kubernetes' Services, whose callers are inside the cluster.
+    let is_logged = shared.config.ingress.access_log && matches!(shared.listener, Listener::Shared);
+    if AccessLog::is_wanted(is_logged) && !shared.is_ingress() {
+        session.log = Some(AccessLog::begin(head, None, session.downstream.tls, session.arrived, is_logged));
+    }
     match &shared.listener {
         Listener::Shared => Ok(Destination::Revision(routing::by_name_or_host(shared, head)?)),
         Listener::Revision(revision) | Listener::Additional(revision, _) => {

@@ -91,7 +91,7 @@ impl Attempt {
         // With `charge_wait`, the time in the queue counts towards the timeouts.
         let timeouts_start = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
         if let Some(log) = &mut ctx.session.log {
-            log.pod = Some(pod.clone());
+            log.attempt(&pod);
         }
         let (mut timeouts, progress_timeout) = timeouts(ctx);
         if let Some(rule) = ctx.session.rule_with_timeouts() {

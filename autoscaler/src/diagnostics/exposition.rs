@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Knative's instrumentation scope, as its exporter writes it.
 const SCOPE: &str = "knative.dev/serving/pkg/autoscaler";
-/// The name of the histogram of how long a round of scrapes takes.
+/// How long a round of scrapes takes.
 const SCRAPE_DURATION: &str = "kn_autoscaler_scrape_duration_seconds";
 const REVISION_LABEL: &str = "kn_revision_name";
 

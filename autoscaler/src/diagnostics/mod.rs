@@ -21,6 +21,7 @@ use crate::Autoscaler;
 use crate::scaler::decider::Decider;
 use model::moment::Moment;
 use model::revision::RevisionId;
+use policy::load::collect::Silence;
 use record::{Ask, Recording, Refused};
 use runtime::clock;
 use status::RevisionStatus;
@@ -82,11 +83,13 @@ impl Autoscaler {
             // The inquiry is a copy of the decider's state, so the explanation is computed without the lock.
             let inquiry = Inquiry::new(decider, &deciders, now);
             let tick_schedule = deciders.beat(self.config.tick, now);
+            let expects_stats = self.config.silence == Silence::Unknown;
+            let silent_pods = if expects_stats { decider.silent_pods(now) } else { Vec::new() };
             drop(deciders);
 
             let result = match at {
                 Some(at) => inquiry.explain_past(at, tick_schedule, now),
-                None => Ok(inquiry.explain_present(tick_schedule, now)),
+                None => Ok(Explanation { silent_pods, ..inquiry.explain_present(tick_schedule, now) }),
             };
             match result {
                 Ok(explanation) => explanations.push(explanation),

@@ -35,6 +35,7 @@ pub mod state;
 pub mod task;
 #[cfg(test)]
 mod tests;
+mod unlisted;
 pub(crate) mod wakes;
 
 pub use crate::released::{Links, run};
@@ -82,6 +83,7 @@ pub struct Autoscaler {
     pub(crate) state_error: Arc<Mutex<Option<String>>>,
     /// What has been learned about each service. Code that also locks `deciders` must lock `deciders` first.
     pub(crate) profiles: Arc<Mutex<profiles::Profiles>>,
+    unlisted: Arc<Mutex<unlisted::Unlisted>>,
     /// Copies the deciders' inputs to the recordings.
     pub(crate) tap: Arc<Tap>,
     /// Lets only one `why` query run at a time.
@@ -105,6 +107,7 @@ impl Autoscaler {
             saved: Arc::default(),
             state_error: Arc::default(),
             profiles: Arc::default(),
+            unlisted: Arc::default(),
             tap: Arc::default(),
             why_lock: Arc::default(),
             work_due: Arc::default(),

@@ -3,7 +3,7 @@
 use metrics::{Gauge, gauge};
 use std::time::{Duration, Instant};
 
-/// The metric for the duration of the last round.
+/// How long the last round of decisions took.
 const ROUND_SECONDS: &str = "zeroscale_autoscaler_tick_seconds";
 
 /// The timing of one round of decisions over all revisions. Each tick begins a round.

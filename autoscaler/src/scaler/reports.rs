@@ -9,6 +9,7 @@ use model::moment::Moment;
 use model::revision::RevisionId;
 use model::service::Order;
 use model::stat::StatBatch;
+use policy::load::collect::Silence;
 use policy::load::scrape::Outcome;
 use policy::scaling::capacity::Responses;
 use runtime::telemetry::stats::Report;
@@ -43,7 +44,10 @@ impl Autoscaler {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
         for (id, stat) in &batch.stats {
-            let Some(decider) = deciders.get_mut(id) else { continue };
+            let Some(decider) = deciders.get_mut(id) else {
+                self.note_unlisted(id, &stat.pod_name, now);
+                continue;
+            };
             let mut effect = self.apply_input(decider, &Input::Stat { at: batch.at, stat, urgent: batch.poke }, now);
             // Knative's stat link cannot mark a burst as urgent, so a burst is recognized by its size.
             let is_under_knative = self.reconciler.is_some();
@@ -65,7 +69,10 @@ impl Autoscaler {
             let decider_indexes = batch.iter().map(|row| row.found);
             deciders.prefetch(decider_indexes, |position, decider| decider.prefetch(at, batch[position].reporter));
             for row in batch {
-                let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else { continue };
+                let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else {
+                    self.note_unlisted(&row.revision, &row.stat.pod_name, now);
+                    continue;
+                };
                 // The faster `apply_row` would bypass the recordings and the reconciler.
                 let is_observed = self.tap.is_on() || self.reconciler.is_some();
                 let effect = if is_observed {
@@ -78,6 +85,19 @@ impl Autoscaler {
         }
         self.evaluate_dependencies(&mut deciders, &mut orders, now);
         orders
+    }
+
+    #[cold]
+    fn note_unlisted(&self, revision: &RevisionId, pod: &str, now: Moment) {
+        // The other platforms name their sidecars themselves, and have revisions that this autoscaler does not scale.
+        let is_on_files = self.reconciler.is_none() && self.config.silence == Silence::Unknown;
+        if is_on_files && self.unlisted.lock().note(revision, now) {
+            tracing::warn!(
+                revision = revision.to_string(),
+                pod,
+                "ignoring stats for a revision that the snapshot file does not list; check the sidecar's --service"
+            );
+        }
     }
 
     /// Returns the revisions that have pods to scrape.

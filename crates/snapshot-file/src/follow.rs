@@ -179,7 +179,11 @@ impl Follower {
         let fault = fault.to_string();
         let file = self.source.path.display();
         let kept = self.history.version();
-        tracing::warn!(%file, fault, kept, "invalid snapshot file; keeping the last good one");
+        if kept == 0 {
+            tracing::warn!(%file, fault, "invalid snapshot file; there are no revisions until it is valid");
+        } else {
+            tracing::warn!(%file, fault, kept, "invalid snapshot file; keeping the last good one");
+        }
         self.health.send_modify(|health| {
             health.fault = Some(fault.into());
             health.bad += 1;

@@ -5,6 +5,7 @@
 //! This crate is no API, and may change in any release. `platform` has the released paths.
 #![doc(hidden)]
 
+pub mod check;
 pub mod follow;
 mod history;
 mod ingress;

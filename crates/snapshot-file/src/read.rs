@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::Path;
 
 /// Largest file that is read: about 40,000 pods.
-const MIB_MAX: u64 = 8;
+pub const MIB_MAX: u64 = 8;
 
 /// YAML's end marker, required as the last line: half a file is often valid, with half of the pods.
 pub(super) const END: &str = "...";

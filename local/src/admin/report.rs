@@ -77,7 +77,10 @@ impl Source {
     pub(super) fn exposition(&self) -> String {
         let of_process = self.recorder.render() + &runtime::telemetry::log_writer::exposition();
         let of_services = gauges::exposition(&self.instance()) + &self.activator.service_exposition();
-        of_process + &self.autoscaler.own_exposition() + &of_services
+        of_process
+            + &self.autoscaler.own_exposition()
+            + &of_services
+            + &self.activator.request_exposition().unwrap_or_default()
     }
 
     pub(crate) fn instance(&self) -> Instance {

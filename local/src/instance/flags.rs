@@ -1,5 +1,6 @@
 //! The flags that `run` and `up` share.
 
+use super::environment::if_valid;
 use super::setting_flags::{SHARED, SettingFlags};
 use crate::cli::duration;
 use activator::memory_limit::parse as parse_memory_limit;
@@ -9,6 +10,7 @@ use http_proxy::config::head_limit::head_limit;
 use model::compat::Compat;
 use model::service::DEFAULT_REQUEST_TIMEOUT;
 use model::settings::{Given, TIMEOUT};
+use runtime::config::flags::{LISTEN, LOG_FORMAT, LOG_LEVEL};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use std::time::Duration;
 #[command(mut_arg("retention", |flag| flag.conflicts_with("sleep_after")))]
 pub(crate) struct InstanceFlags {
     /// Address to listen on: 8080 (loopback), :8080 (all interfaces) or IP:PORT; port 0 picks a free port
-    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", value_parser = listen_address)]
+    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080", env = if_valid(&LISTEN), value_parser = listen_address)]
     pub(crate) listen: SocketAddr,
 
     /// Stop a service's last pod this long after its last request (1s or more) [default: the stable window, 60s]
@@ -94,11 +96,14 @@ pub(crate) struct InstanceFlags {
     /// Serve /metrics for Prometheus here, without a password: 9090 (loopback), :9090 (all interfaces) or IP:PORT
     #[arg(long, value_name = "ADDR", env = "ZEROSCALE_METRICS_LISTEN", value_parser = listen_address, help_heading = "Runtime")]
     pub(crate) metrics_listen: Option<SocketAddr>,
+    /// Log each request as a line of JSON on standard output [env: ZEROSCALE_ACCESS_LOG]
+    #[arg(long, help_heading = "Runtime")]
+    pub(crate) access_log: bool,
     /// Log format
-    #[arg(long, value_enum, ignore_case = true, default_value_t = LogFormat::Text, help_heading = "Runtime")]
+    #[arg(long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t = LogFormat::Text, env = if_valid(&LOG_FORMAT), help_heading = "Runtime")]
     pub(crate) log_format: LogFormat,
     /// Log level: error, warn, info, debug or trace
-    #[arg(long, value_name = "LEVEL", default_value = "info", help_heading = "Runtime")]
+    #[arg(long, value_name = "LEVEL", default_value = "info", env = if_valid(&LOG_LEVEL), help_heading = "Runtime")]
     pub(crate) log_level: String,
 }
 

@@ -137,7 +137,9 @@ impl Rollout {
             tokio::select! {
                 Some(edit) = edits.recv() => {
                     self.rejected = self.apply(edit).await.err().unwrap_or_default();
-                    self.rejected.iter().for_each(|error| error!("{error}; the running services are unchanged"));
+                    let is_restricted = self.access.services != self.manifest.access().services;
+                    let outcome = if is_restricted { "the edit only takes access away" } else { "the running services are unchanged" };
+                    self.rejected.iter().for_each(|error| error!("{error}; {outcome}"));
                     self.describe();
                 }
                 Some(ended) = self.starts.join_next_with_id() => {

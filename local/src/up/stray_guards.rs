@@ -18,6 +18,20 @@ const VISIBILITY: [(&str, &str); 4] = [
     ("run.googleapis.com/iap-enabled", "false"),
 ];
 
+/// Words that keep nobody out, although they contain the name of an access check.
+const LOOKALIKES: [&str; 10] = [
+    "access-log",
+    "accesslog",
+    "log-access",
+    "accessib",
+    "accessor",
+    "author",
+    "shallow",
+    "swallow",
+    "blocking",
+    "blockchain",
+];
+
 /// The access checks in a part of a file that are not in force.
 #[derive(Default)]
 pub(super) struct Strays {
@@ -105,9 +119,13 @@ pub(super) fn is_check(key: &str, value: &Field<'_>) -> bool {
 }
 
 fn is_ours(key: &str, value: &Field<'_>, level: Level) -> bool {
-    let is_variable = level == Level::Other && !key.contains(char::is_lowercase);
-    if is_variable {
+    let is_upper_case = !key.contains(char::is_lowercase);
+    if is_upper_case && level == Level::Other {
         return false;
+    }
+    // A variable that is indented too little stands among an app's keys.
+    if is_upper_case && level == Level::App && key.contains('_') && letters(key) != "basicauth" {
+        return is_check(key, value);
     }
     let is_named = (level == Level::App || has_our_prefix(key)) && suggests_check(last_part(key));
     is_named
@@ -136,10 +154,24 @@ fn has_our_prefix(key: &str) -> bool {
 /// Judges a name among our own keys, where an unknown one is a mistake in any case.
 fn suggests_check(name: &str) -> bool {
     let is_other_key = flat::keys().chain(apps::KEYS).any(|known| known == name && known != "guards");
-    let letters = letters(name);
+    let name = without_harmless_words(name);
+    let letters = letters(&name);
     let has_word = ["access", "allow", "guard", "passw"].iter().any(|word| letters.contains(word));
     let is_near = input::closest(&letters, ["guards", "basicauth", "responses"]).is_some();
-    !is_other_key && (has_word || is_near || names_access_check(name))
+    !is_other_key && (has_word || is_near || names_access_check(&name))
+}
+
+/// Removes the words that only look like an access check. Any other unknown word still counts, because a site that is
+/// closed by mistake is better than one that stays open.
+fn without_harmless_words(name: &str) -> String {
+    let mut name = name.to_ascii_lowercase().replace('_', "-");
+    if name.contains("authori") {
+        return name;
+    }
+    for word in LOOKALIKES {
+        name = name.replace(word, "");
+    }
+    name
 }
 
 /// Judges a key that may be anybody's, so its value must fit too.

@@ -8,6 +8,7 @@
 
 mod legacy;
 mod ports;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +22,7 @@ use http_proxy::message::trust::{Ranges, Trust};
 use model::compat::Compat;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::DEFAULT_REQUEST_TIMEOUT;
-use observe::{Component, Identity};
+use observe::Identity;
 use policy::sidecar::drain::Rules;
 use runtime::config::env::Env;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -71,12 +72,12 @@ pub fn read(env: &mut Env, exists: impl Fn(&Path) -> bool) -> Settings {
     ports::reject_clashes(env, &ports, tls.is_some(), app, compat);
     let configuration = env.required("SERVING_CONFIGURATION");
     let pod_ip = env.required("SERVING_POD_IP");
-    let log = Log { config: env.required("SERVING_LOGGING_CONFIG"), level: env.required("SERVING_LOGGING_LEVEL") };
+    let log = telemetry::read_log(env);
     let mut config = read_config(env, app, compat);
     if legacy::is_legacy_controller(env) {
         config.timeouts = legacy::timeouts(config.timeouts);
     }
-    let mut observe = read_observability(env, compat);
+    let mut observe = telemetry::read_observability(env, compat);
     ports::disable_clashing_metrics(&mut observe, &ports, tls.is_some(), app);
     let identity = Identity {
         namespace: config.revision.namespace.clone(),
@@ -95,6 +96,10 @@ fn read_tls(env: &mut Env, compat: Compat, exists: impl Fn(&Path) -> bool) -> Op
     let folder = env.raw("ZEROSCALE_CERT_DIR").filter(|text| !text.is_empty()).unwrap_or(CERT_DIR).to_owned();
     let files = http_proxy::net::tls::Settings::of(Path::new(&folder));
     if !exists(&files.certificate) || !exists(&files.key) {
+        env.has_no_effect(
+            &["ZEROSCALE_CERT_DIR", "QUEUE_SERVING_TLS_PORT"],
+            &format!("without tls.crt and tls.key in {folder}"),
+        );
         return None;
     }
     Some(http_proxy::net::tls::variables::read(env, "QUEUE_PROXY", Path::new(&folder), compat))
@@ -111,6 +116,15 @@ fn read_config(env: &mut Env, app: SocketAddr, compat: Compat) -> Config {
     config.limit_to(read_concurrency(env));
     if let Some(depth) = env.own_form("ZEROSCALE_QUEUE_DEPTH", "number of requests") {
         config.queue_depth = depth;
+    }
+    if config.container_concurrency == 0 && !is_injected(env) {
+        env.has_no_effect(&["ZEROSCALE_QUEUE_DEPTH"], "without --container-concurrency");
+    }
+    if compat == Compat::Strict && !is_injected(env) {
+        env.has_no_effect(
+            &["ZEROSCALE_TRUSTED_PEERS", "ZEROSCALE_TRUSTED_PROXIES", "ZEROSCALE_LEASE_PORT"],
+            "in strict mode",
+        );
     }
     if let Some(limit) = http_proxy::config::head_limit::read_head_limit(env) {
         config.serve.head_bytes_max = limit;
@@ -222,28 +236,20 @@ fn unless_unlimited(timeout: Duration) -> Option<Duration> {
     if timeout == NO_LIMIT { None } else { Some(timeout) }
 }
 
-fn read_observability(env: &mut Env, compat: Compat) -> observe::Config {
-    let mut notices = Vec::new();
-    let text = if legacy::is_legacy_controller(env) {
-        legacy::observability_config(env, &mut notices)
-    } else {
-        env.text("OBSERVABILITY_CONFIG")
-    };
-    if let Some(port) = env.raw("AGGREGATE_PROMETHEUS_METRICS_PORT").filter(|port| !port.is_empty()) {
-        notices.push(format!(
-            "AGGREGATE_PROMETHEUS_METRICS_PORT: KServe's metrics aggregation is not supported and port {port} \
-             stays closed; scrape the model server and the sidecar separately"
-        ));
-    }
-    let mut config = observe::Config::from_env(Component::Sidecar, &text, env, compat);
-    config.notices.append(&mut notices);
-    config
+fn is_injected(env: &Env) -> bool {
+    !env.text("ZEROSCALE_TOKEN_FILE").is_empty()
 }
 
 fn read_readiness(env: &mut Env, app: SocketAddr, compat: Compat) -> Readiness {
     let is_list = env.flag("ENABLE_MULTI_CONTAINER_PROBES");
     let detect_http2 = env.flag("ENABLE_HTTP2_AUTO_DETECTION");
-    match Readiness::parse(&env.text("SERVING_READINESS_PROBE"), is_list, app, compat) {
+    let json = env.text("SERVING_READINESS_PROBE");
+    if env.is_by_hand() {
+        for warning in observe::config::unused_keys("SERVING_READINESS_PROBE", &json, Readiness::KEYS) {
+            env.warn(warning);
+        }
+    }
+    match Readiness::parse(&json, is_list, app, compat) {
         Ok(readiness) => Readiness { detect_http2, ..readiness },
         Err(fault) => {
             env.fault(format!("SERVING_READINESS_PROBE: {fault}"));

@@ -2,6 +2,25 @@
 
 use serde_json::{Map, Value};
 
+/// The keys of the configuration that the sidecar reads.
+pub(crate) const KEYS: &[&str] = &[
+    "level",
+    "encoding",
+    "outputPaths",
+    "disableCaller",
+    "initialFields",
+    "encoderConfig",
+    "encoderConfig.levelKey",
+    "encoderConfig.timeKey",
+    "encoderConfig.nameKey",
+    "encoderConfig.callerKey",
+    "encoderConfig.messageKey",
+    "encoderConfig.levelEncoder",
+    "encoderConfig.timeEncoder",
+    "encoderConfig.callerEncoder",
+    "encoderConfig.lineEnding",
+];
+
 /// zap's log levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {

@@ -22,6 +22,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
 
+pub(crate) use config::KEYS;
 pub use config::Level;
 
 const LOGGER: &str = "queueproxy";

@@ -83,6 +83,7 @@ impl RequestContext<'_> {
     /// which only a gRPC call that failed at once has.
     #[inline]
     pub(super) fn note_response(&mut self, status: u16, grpc_status: impl FnOnce() -> Option<u8>, at: Moment) {
+        tracing::debug!(peer = %self.downstream.peer, status, "the app has responded");
         self.telemetry.answered_at(status, at);
         let Some(in_flight) = &self.slot.in_flight else { return };
         if self.sidecar.retirement.is_due() && self.offer.is_none() {

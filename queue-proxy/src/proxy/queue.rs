@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 /// Waits for a slot if the request needs one, and stores its permit in `ctx`.
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
+    tracing::debug!(peer = %ctx.downstream.peer, method = %head.method(), path = head.path_and_query().0, "admitted a request");
     // An activator's offer took its permit on admission. A request that is not counted is not limited either.
     let has_permit = ctx.slot.permit.is_some();
     let is_counted = ctx.slot.in_flight.is_some();
@@ -33,6 +34,7 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
         Acquisition::Refuse(reason) => return Err(Rejection::Refused(reason.into())),
         Acquisition::Wait(waiting) => waiting,
     };
+    tracing::debug!(peer = %ctx.downstream.peer, "the request waits for a slot");
     let granted = ctx.within_deadlines(waiting).await?;
     let permit = granted.map_err(|reason| Rejection::Refused(reason.into()))?;
     let arrived = ctx.moment;

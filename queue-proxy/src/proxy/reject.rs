@@ -43,7 +43,7 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
         (Rejection::Upstream(error), _) => upstream_failure(sidecar, error),
         (Rejection::Refused(refusal), _) => refusal,
     };
-    tracing::debug!(pod = %sidecar.config.pod, reason = %refusal.reason, "refused a request");
+    tracing::debug!(peer = %ctx.downstream.peer, pod = %sidecar.config.pod, reason = %refusal.reason, "refused a request");
     let end = if refusal.is_timeout() { End::TimedOut } else { End::Whole };
     ctx.telemetry.answers(refusal.response(), end)
 }

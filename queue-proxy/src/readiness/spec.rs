@@ -82,6 +82,28 @@ impl From<SocketAddr> for Target {
 }
 
 impl Readiness {
+    /// The keys of a probe that the sidecar reads.
+    pub(crate) const KEYS: &[&str] = &[
+        "httpGet",
+        "httpGet.path",
+        "httpGet.port",
+        "httpGet.host",
+        "httpGet.scheme",
+        "httpGet.httpHeaders",
+        "httpGet.httpHeaders.name",
+        "httpGet.httpHeaders.value",
+        "tcpSocket",
+        "tcpSocket.port",
+        "tcpSocket.host",
+        "grpc",
+        "grpc.port",
+        "grpc.service",
+        "exec",
+        "periodSeconds",
+        "timeoutSeconds",
+        "successThreshold",
+    ];
+
     /// Returns a readiness without probes, which is always ready.
     pub fn none() -> Readiness {
         Readiness::default()

@@ -29,6 +29,7 @@ pub fn assert_prints(script: &str, expected: &[&str]) {
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}\n{stdout}\n{stderr}", output.status);
+    assert!(!stderr.contains("has no effect"), "{stderr}");
     let mut rest = &*stdout;
     for text in expected {
         let Some((_, after)) = rest.split_once(text) else {

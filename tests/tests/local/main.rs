@@ -11,6 +11,7 @@ mod package;
 mod processes;
 mod readme;
 mod release;
+mod settings;
 mod signals;
 mod start_failures;
 mod support;

@@ -78,6 +78,9 @@ pub struct Explanation {
     /// Whether requests are in flight although none has arrived recently; false for a past time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_only_open_requests: bool,
+    /// The ready pods whose load is unknown; empty for a past time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) silent_pods: Vec<Arc<str>>,
 }
 
 impl From<Why> for Explanation {
@@ -94,6 +97,7 @@ impl From<Why> for Explanation {
             needs: None,
             woken: None,
             has_only_open_requests: false,
+            silent_pods: Vec::new(),
         }
     }
 }

@@ -47,6 +47,15 @@ pub fn text(revisions: &[Why], zone: &TimeZone) -> String {
     explain(&explanations, zone)
 }
 
+fn describe_silent_pods(names: &[std::sync::Arc<str>]) -> String {
+    const SHOWN_MAX: usize = 10;
+    let mut list = names[..names.len().min(SHOWN_MAX)].join(", ");
+    if names.len() > SHOWN_MAX {
+        let _ = write!(list, " and {} more", names.len() - SHOWN_MAX);
+    }
+    format!("no stats come from {}\na standalone sidecar needs --autoscaler, --service and --pod", list.escape_debug())
+}
+
 /// Collects the rows of one revision.
 struct Block<'a> {
     explanation: &'a Explanation,
@@ -71,6 +80,9 @@ impl<'a> Block<'a> {
             self.add_load_and_signals(decision);
             self.add_details();
             self.add_result(decision);
+        }
+        if !explanation.silent_pods.is_empty() {
+            self.rows.add("silent", &describe_silent_pods(&explanation.silent_pods));
         }
         if let Some(changes) = &why.changes {
             self.rows.add("what if", &describe_forecast(changes, &why.metric));

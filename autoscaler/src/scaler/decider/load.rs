@@ -115,6 +115,20 @@ impl Decider {
         Some(Target { revision: self.id.clone(), view: self.view.clone(), pods })
     }
 
+    /// Returns the ready pods that push no stats, unless a scrape covers them.
+    pub(crate) fn silent_pods(&self, now: Moment) -> Vec<PodName> {
+        match self.scrape_target(now) {
+            Some(target) if !self.has_recent_scrape(now) => {
+                target.pods.iter().map(|&index| self.view.pods[index].name.clone()).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn has_recent_scrape(&self, now: Moment) -> bool {
+        self.last_scrape.is_some_and(|scraped| now.since(scraped) < SCRAPE_VALID_FOR)
+    }
+
     /// Whether `pod` has pushed its stats recently.
     pub(crate) fn is_pushed_by(&self, pod: &str, now: Moment) -> bool {
         self.reporters.push(pod, now)
@@ -139,7 +153,7 @@ impl Decider {
     /// Adds an estimate to the windows for each reporter whose stat is late, unless a recent scrape covers the
     /// reporter.
     pub(super) fn fill_in_late_stats(&mut self, now: Moment) {
-        let has_recent_scrape = self.last_scrape.is_some_and(|scraped| now.since(scraped) < SCRAPE_VALID_FOR);
+        let has_recent_scrape = self.has_recent_scrape(now);
         self.reporters.fill(now, &mut self.collection, |reporter| {
             // A scrape covers only pods, and no activator.
             has_recent_scrape && self.view.pods.iter().any(|pod| *pod.name == *reporter)

@@ -54,6 +54,7 @@ impl Connector {
         loop {
             let failed = match self.once(address).await {
                 Ok(stream) => {
+                    tracing::debug!(%address, "opened a connection to an upstream");
                     let _ = stream.set_nodelay(true);
                     return Ok(Made { stream, fd: self.fds.take(1) });
                 }

@@ -209,7 +209,7 @@ impl Http1 {
         let now = Instant::now();
         let mut servers = self.servers.lock();
         let mut due = None;
-        for server in servers.by_address.values_mut() {
+        for (address, server) in &mut servers.by_address {
             let Server { idle, limit, .. } = server;
             idle.retain(|idle| {
                 let age = now.saturating_duration_since(idle.since);
@@ -217,7 +217,11 @@ impl Http1 {
                 if !open {
                     limit.closed_after(age);
                 }
-                open && age < IDLE_MAX
+                let is_kept = open && age < IDLE_MAX;
+                if !is_kept {
+                    tracing::debug!(%address, ?age, by_upstream = !open, "an idle connection was closed");
+                }
+                is_kept
             });
             let oldest = idle.first().map(|idle| idle.since + IDLE_MAX);
             due = due.into_iter().chain(oldest).min();

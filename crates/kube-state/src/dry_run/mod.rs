@@ -8,6 +8,7 @@ mod checklist;
 mod defaults;
 mod files;
 mod installation;
+pub mod offline;
 mod reader;
 
 use super::context::{Context, Setup};

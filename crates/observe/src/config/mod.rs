@@ -9,6 +9,7 @@ mod json;
 mod variables;
 
 pub use endpoint::Endpoint;
+pub use json::unused_keys;
 pub(crate) use variables::exporter_variable;
 
 use super::component::Component;
@@ -22,6 +23,20 @@ use variables::Variables;
 
 /// The default metrics export interval.
 const EXPORT_EVERY: Duration = Duration::from_secs(60);
+/// A shorter `exportInterval` was meant as seconds or milliseconds, and would flood the collector.
+const EXPORT_EVERY_MIN: Duration = Duration::from_millis(10);
+
+/// Whose rules the settings follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Rules {
+    /// Only the JSON turns traces on, a missing rate is 0, and the JSON has keys for other programs.
+    Knative,
+    /// The standard variables turn traces on too.
+    Own,
+    /// Only the JSON turns traces on, because the standard variables may be meant for apps that inherit them.
+    BesideApps,
+}
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
@@ -135,7 +150,7 @@ impl Config {
         text: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Config, Vec<String>> {
-        let (config, errors) = Config::parse_lenient(component, text, variable);
+        let (config, errors) = Config::parse_lenient(component, text, &variable, Rules::Knative);
         if errors.is_empty() { Ok(config) } else { Err(errors) }
     }
 
@@ -145,7 +160,15 @@ impl Config {
     /// errors become notices. They are added to `env` instead in strict mode, and
     /// when startup has already failed and the notices would never be logged.
     pub fn from_env(component: Component, text: &str, env: &mut Env, compat: Compat) -> Config {
-        let (mut config, errors) = Config::parse_lenient(component, text, |name| env.raw(name).map(str::to_owned));
+        Config::read(component, text, env, compat, Rules::Knative)
+    }
+
+    /// [`Config::from_env`] under any rules. Strict mode always has Knative's.
+    #[doc(hidden)]
+    pub fn read(component: Component, text: &str, env: &mut Env, compat: Compat, rules: Rules) -> Config {
+        let rules = if compat == Compat::Strict { Rules::Knative } else { rules };
+        let (mut config, errors) =
+            Config::parse_lenient(component, text, &|name| env.raw(name).map(str::to_owned), rules);
         if compat == Compat::Strict || env.has_faults() {
             errors.into_iter().for_each(|error| env.fault(error));
         } else {
@@ -154,21 +177,34 @@ impl Config {
         config
     }
 
+    /// Serves the request metrics at `address`, unless they go to a collector.
+    #[doc(hidden)]
+    pub fn serve_metrics_at(&mut self, address: SocketAddr) {
+        let tls = match &mut self.metrics {
+            Metrics::Off => None,
+            Metrics::Prometheus(listener) => listener.tls.take(),
+            Metrics::Otlp { .. } => return,
+        };
+        self.metrics = Metrics::Prometheus(Listener { host: address.ip().to_string(), port: address.port(), tls });
+    }
+
     /// The valid settings, and an error for each of the others.
     fn parse_lenient(
         component: Component,
         text: &str,
-        variable: impl Fn(&str) -> Option<String>,
+        variable: &dyn Fn(&str) -> Option<String>,
+        rules: Rules,
     ) -> (Config, Vec<String>) {
         let mut errors = Vec::new();
         let mut notices = Vec::new();
         let root = Fields::parse(text, &mut errors);
-        let mut env = Variables::new(&variable);
+        let mut env = Variables::new(variable, rules);
         let metrics = read_metrics(component, &root, &mut env, &mut errors);
         let tracing = root.object("tracing", &mut errors);
         let (tracing, sampler) = read_tracing(&tracing, &mut env, &mut errors);
         let metrics_field = component.metrics_field();
-        env.warn_of_unused(names_an_export(&root, "tracing"), names_an_export(&root, metrics_field), metrics_field);
+        let has_traces = tracing != Tracing::Off || names_an_export(&root, "tracing");
+        env.warn_of_unused(has_traces, names_an_export(&root, metrics_field), metrics_field);
         let runtime = root.object("runtime", &mut errors);
         let profiling = runtime.string("profiling", &mut errors);
         if !matches!(profiling.as_str(), "" | "enabled" | "disabled") {
@@ -182,7 +218,36 @@ impl Config {
         errors.append(&mut env.errors);
         notices.append(&mut env.notices);
         let profiling = profiling == "enabled";
-        (Config { metrics, tracing, sampler, profiling, request_log, resource, notices }, errors)
+        let mut config = Config { metrics, tracing, sampler, profiling, request_log, resource, notices };
+        if rules != Rules::Knative && errors.is_empty() {
+            config.warn_of_idle_keys(&root, metrics_field, has_traces);
+            config.notices.extend(root.unread(text));
+        }
+        (config, errors)
+    }
+
+    /// Warns of the keys that belong to something that is off.
+    fn warn_of_idle_keys(&mut self, root: &Fields, metrics_field: &str, has_traces: bool) {
+        let tracing = root.object("tracing", &mut Vec::new());
+        let metrics = root.object(metrics_field, &mut Vec::new());
+        let exports_traces = self.tracing != Tracing::Stdout && has_traces;
+        let exports_metrics = names_an_export(root, metrics_field);
+        let logs = self.request_log.is_some();
+        for (object, key, applies, missing) in [
+            (&tracing, "endpoint", exports_traces, "a collector's protocol"),
+            (&tracing, "samplingRate", exports_traces, "a collector's protocol"),
+            (&metrics, "endpoint", exports_metrics || self.metrics != Metrics::Off, "a protocol"),
+            (&metrics, "exportInterval", exports_metrics, "a collector's protocol"),
+            (root, "requestLogTemplate", logs, "enableRequestLog"),
+            (root, "enableProbeRequestLog", logs, "enableRequestLog"),
+            // One value may configure both proxies, and then has the other proxy's key too.
+            (root, "metrics", root.has(metrics_field), metrics_field),
+            (root, "requestMetrics", root.has(metrics_field), metrics_field),
+        ] {
+            if object.has(key) && !applies {
+                self.notices.push(object.error(key, &format!("has no effect; this program needs {missing}")));
+            }
+        }
     }
 }
 
@@ -196,6 +261,11 @@ fn read_metrics(component: Component, root: &Fields, env: &mut Variables, errors
     let given = root.object(component.metrics_field(), errors);
     let every = match u64::try_from(given.integer("exportInterval", errors)) {
         Ok(0) => EXPORT_EVERY,
+        Ok(nanos) if Duration::from_nanos(nanos) < EXPORT_EVERY_MIN => {
+            let text = format!("{nanos} nanoseconds is less than 10 ms; using 60 s. Write 10000000000 for 10 s");
+            env.notices.push(given.error("exportInterval", &text));
+            EXPORT_EVERY
+        }
         Ok(nanos) => Duration::from_nanos(nanos),
         Err(_) => {
             errors.push(given.error("exportInterval", "must not be negative"));
@@ -225,9 +295,17 @@ fn read_metrics(component: Component, root: &Fields, env: &mut Variables, errors
 }
 
 fn read_tracing(given: &Fields, env: &mut Variables, errors: &mut Vec<String>) -> (Tracing, Sampler) {
-    let sampler = Sampler::rate(given.number("samplingRate", errors));
+    let sampler = match given.number("samplingRate", errors) {
+        Some(rate) => Sampler::rate(rate),
+        None if env.rules == Rules::Knative => Sampler::Never,
+        None => Sampler::FollowAlways,
+    };
     let endpoint = given.string("endpoint", errors);
-    match given.string("protocol", errors).as_str() {
+    let mut name = given.string("protocol", errors);
+    if name.is_empty() && env.rules == Rules::Own {
+        env.tracing_protocol().clone_into(&mut name);
+    }
+    match name.as_str() {
         "" | "none" => (Tracing::Off, Sampler::Never),
         "stdout" => (Tracing::Stdout, env.sampler().unwrap_or(Sampler::Always)),
         name @ ("http/protobuf" | "grpc") => {

@@ -170,3 +170,58 @@ fn a_variable_for_an_export_that_is_off_gets_a_notice_with_the_missing_field() {
 fn a_timeout_of_zero_is_no_limit() {
     assert_eq!(export(tracing("grpc", "", &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")])).timeout, Duration::MAX);
 }
+
+fn under(rules: Rules, text: &str, variables: &[(&str, &str)]) -> Config {
+    let mut env = Env::new(variables.iter().map(|(name, value)| (name.into(), value.into())));
+    Config::read(Component::Sidecar, text, &mut env, Compat::Better, rules)
+}
+
+#[test]
+fn the_standard_variables_turn_traces_on_or_draw_a_hint_that_does() {
+    const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+    for (variables, protocol) in [
+        (&[(ENDPOINT, "http://c:4318")][..], Protocol::Http),
+        (&[(ENDPOINT, "http://c:4317")], Protocol::Grpc),
+        (&[(ENDPOINT, "http://c:1"), ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")], Protocol::Grpc),
+    ] {
+        let own = under(Rules::Own, "", variables);
+        assert_eq!((own.sampler, own.notices.len()), (Sampler::FollowAlways, 0));
+        assert_eq!(export(own).protocol, protocol);
+        for off in [("OTEL_SDK_DISABLED", "true"), ("OTEL_TRACES_EXPORTER", "none")] {
+            assert_eq!(under(Rules::Own, "", &[variables, &[off]].concat()).tracing, Tracing::Off);
+        }
+        for rules in [Rules::Knative, Rules::BesideApps] {
+            let off = under(rules, "", variables);
+            assert_eq!(off.tracing, Tracing::Off);
+            let (_, hint) = off.notices.last().unwrap().split_once(", as in ").unwrap();
+            let on = under(rules, hint, variables);
+            assert_ne!(on.sampler, Sampler::Never);
+            assert_eq!(export(on).protocol, protocol);
+        }
+    }
+    assert_eq!(tracing("grpc", "", &[]).sampler, Sampler::Never, "Knative omits a rate of 0");
+}
+
+#[test]
+fn a_key_acts_or_draws_a_notice_outside_knative() {
+    for (text, notice) in [
+        (r#"{"requestMetric":{"protocol":"prometheus"}}"#, "did you mean requestMetrics?"),
+        (r#"{"metrics":{"protocol":"prometheus"}}"#, "needs requestMetrics"),
+        (r#"{"tracing":{"protocol":"grpc","samplingrat":1}}"#, "did you mean tracing.samplingRate?"),
+        (r#"{"tracing":{"endpoint":"http://c"}}"#, "tracing.endpoint: has no effect"),
+        (r#"{"requestLogTemplate":"x"}"#, "needs enableRequestLog"),
+    ] {
+        let notices = under(Rules::Own, text, &[]).notices;
+        assert!(notices.len() == 1 && notices[0].contains(notice), "{text}: {notices:?}");
+        assert_eq!(under(Rules::Knative, text, &[]).notices, [""; 0]);
+    }
+    let for_both = r#"{"metrics":{"protocol":"grpc"},"requestMetrics":{"Protocol":"prometheus"}}"#;
+    assert_eq!(under(Rules::Own, for_both, &[]).notices, [""; 0]);
+}
+
+#[test]
+fn an_interval_in_the_wrong_unit_does_not_flood_the_collector() {
+    let config = good(r#"{"requestMetrics":{"protocol":"grpc","exportInterval":10000}}"#, &[]);
+    assert!(matches!(config.metrics, Metrics::Otlp { every: EXPORT_EVERY, .. }));
+    assert!(config.notices[0].contains("exportInterval"));
+}

@@ -1,7 +1,7 @@
 //! The variables that take precedence over `OBSERVABILITY_CONFIG`.
 
 use super::endpoint::Endpoint;
-use super::{Export, Listener, ListenerTls, Protocol};
+use super::{Export, Listener, ListenerTls, Protocol, Rules};
 use crate::identity::Resource;
 use crate::trace::Sampler;
 use std::time::Duration;
@@ -25,18 +25,17 @@ const IGNORED: &[&str] = &[
     "OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION",
     "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL",
     "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE",
-    "OTEL_EXPORTER_OTLP_PROTOCOL",
     "OTEL_EXPORTER_OTLP_TRACES_COMPRESSION",
-    "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
     "OTEL_METRICS_EXEMPLAR_FILTER",
     "OTEL_METRICS_EXPORTER",
     "OTEL_METRIC_EXPORT_TIMEOUT",
     "OTEL_PROPAGATORS",
-    "OTEL_SDK_DISABLED",
     "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT",
     "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
-    "OTEL_TRACES_EXPORTER",
 ];
+/// The standard variables that have an effect only if they choose the protocol for traces.
+const FOR_PROTOCOL: [&str; 4] =
+    ["OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_SDK_DISABLED", "OTEL_TRACES_EXPORTER"];
 
 /// The standard variables that ask for traces, and for metrics at a collector.
 const FOR_TRACES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_TRACES_SAMPLER"];
@@ -57,40 +56,81 @@ pub(crate) fn exporter_variable(
 /// Reads variables, and collects errors and warnings.
 pub(super) struct Variables<'a> {
     get: &'a dyn Fn(&str) -> Option<String>,
+    pub(super) rules: Rules,
+    /// Whether [`Variables::tracing_protocol`] was asked.
+    chooses_protocol: bool,
     pub(super) errors: Vec<String>,
     pub(super) notices: Vec<String>,
 }
 
 impl<'a> Variables<'a> {
-    pub(super) fn new(get: &'a dyn Fn(&str) -> Option<String>) -> Variables<'a> {
-        let mut all = Variables { get, errors: Vec::new(), notices: Vec::new() };
-        for name in IGNORED {
-            if let Some(value) = all.get(name) {
-                all.notices.push(format!("{name}={value} has no effect here"));
+    pub(super) fn new(get: &'a dyn Fn(&str) -> Option<String>, rules: Rules) -> Variables<'a> {
+        Variables { get, rules, chooses_protocol: false, errors: Vec::new(), notices: Vec::new() }
+    }
+
+    /// Returns the `tracing.protocol` that the standard variables ask for.
+    pub(super) fn tracing_protocol(&mut self) -> &'static str {
+        self.chooses_protocol = true;
+        if self.get("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return "none";
+        }
+        match self.get("OTEL_TRACES_EXPORTER").map(|name| name.to_ascii_lowercase()).as_deref() {
+            None if self.of_signal("TRACES", "ENDPOINT").is_none() => "none",
+            None | Some("otlp") => self.otlp_protocol("TRACES"),
+            Some("console") => "stdout",
+            Some("none") => "none",
+            Some(other) => {
+                self.notices
+                    .push(format!("OTEL_TRACES_EXPORTER: {other:?} is not otlp, console or none; traces are off"));
+                "none"
             }
         }
-        all
     }
 
-    /// Warns of each variable that needs a protocol which `OBSERVABILITY_CONFIG` does not name. The variables cannot
-    /// turn an export on by themselves, because they may be meant for an app with the same environment.
+    /// Returns the protocol that the collector of a signal speaks. Without a variable for it, the port tells.
+    fn otlp_protocol(&mut self, signal: &str) -> &'static str {
+        let Some((name, protocol)) = self.of_signal(signal, "PROTOCOL") else {
+            let (_, url) = self.of_signal(signal, "ENDPOINT").unwrap_or_default();
+            return if url.trim_end_matches('/').ends_with(":4317") { "grpc" } else { "http/protobuf" };
+        };
+        if protocol == "grpc" {
+            return "grpc";
+        }
+        if protocol != "http/protobuf" {
+            self.notices.push(format!("{name}: {protocol:?} is not supported; http/protobuf takes its place"));
+        }
+        "http/protobuf"
+    }
+
+    /// Warns of each variable that is not supported, or that belongs to an export that is off.
     pub(super) fn warn_of_unused(&mut self, has_traces: bool, exports_metrics: bool, metrics_field: &str) {
+        if self.rules != Rules::BesideApps {
+            let overruled = if self.chooses_protocol { &[][..] } else { &FOR_PROTOCOL };
+            for name in IGNORED.iter().chain(overruled) {
+                if let Some(value) = self.get(name) {
+                    self.notices.push(format!("{name}={value} has no effect here"));
+                }
+            }
+        }
         if !has_traces {
-            self.warn_until_named(&FOR_TRACES, "tracing");
+            self.warn_until_named(&FOR_TRACES, "TRACES", "tracing");
         }
         if !exports_metrics {
-            self.warn_until_named(&FOR_METRICS, metrics_field);
+            self.warn_until_named(&FOR_METRICS, "METRICS", metrics_field);
         }
         if !has_traces && !exports_metrics {
-            self.warn_until_named(&FOR_BOTH, "tracing");
+            self.warn_until_named(&FOR_BOTH, "TRACES", "tracing");
         }
     }
 
-    fn warn_until_named(&mut self, names: &[&str], field: &str) {
+    fn warn_until_named(&mut self, names: &[&str], signal: &str, field: &str) {
+        let effect = if self.rules == Rules::BesideApps { "reaches only the apps" } else { "has no effect" };
+        let rate = if self.rules == Rules::Knative && signal == "TRACES" { r#","samplingRate":1"# } else { "" };
         for name in names {
             if self.get(name).is_some() {
+                let protocol = self.otlp_protocol(signal);
                 self.notices.push(format!(
-                    r#"{name} has no effect until OBSERVABILITY_CONFIG names a protocol, as in {{"{field}":{{"protocol":"http/protobuf"}}}}"#
+                    r#"{name} {effect} until OBSERVABILITY_CONFIG names a protocol, as in {{"{field}":{{"protocol":"{protocol}"{rate}}}}}"#
                 ));
             }
         }

@@ -311,6 +311,11 @@ impl<'a> Run<'a> {
             (Object::Root, "Request") => Value::Object(Object::Request),
             (Object::Root, "Response") => Value::Object(Object::Response),
             (Object::Root, "Revision") => Value::Object(Object::Revision),
+            (Object::Root, "Time") => {
+                let mut time = String::new();
+                crate::go_time::iso8601(&mut time, runtime::clock::to_wall(runtime::clock::now()));
+                Value::Text(time.into())
+            }
             (Object::Root, "TraceID") => match request.trace_id() {
                 id if self.accepts_trace_id(&id) => Value::Text(id),
                 _ => text(""),

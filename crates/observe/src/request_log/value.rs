@@ -126,7 +126,7 @@ pub(super) fn member(object: Object, name: &str) -> Member {
         (Object::Root, "Request") => Member::Field(Type::Object(Object::Request)),
         (Object::Root, "Response") => Member::Field(Type::Object(Object::Response)),
         (Object::Root, "Revision") => Member::Field(Type::Object(Object::Revision)),
-        (Object::Root, "TraceID") => text,
+        (Object::Root, "TraceID" | "Time") => text,
         (Object::Request, "Method" | "RequestURI" | "Host" | "Proto" | "RemoteAddr") => text,
         (Object::Request, "UserAgent" | "Referer") => Member::Method(Type::Text, 0),
         (Object::Request, "ContentLength" | "ProtoMajor" | "ProtoMinor") => whole,

@@ -5,6 +5,7 @@
 //! but an empty number or boolean is an error.
 
 use crate::config::errors::ConfigErrors;
+use crate::config::unused::{self, Record};
 use crate::net::listen;
 use model::compat::Compat;
 use model::duration;
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Environment variables, and the errors found in them.
@@ -19,16 +21,33 @@ use std::time::Duration;
 pub struct Env {
     /// Read once at startup, where a hash map would cost more to set up than it saves.
     values: BTreeMap<String, String>,
+    /// The variables that are not from the environment.
+    origins: BTreeMap<String, Origin>,
+    record: Mutex<Record>,
     errors: ConfigErrors,
+    warnings: Vec<String>,
+}
+
+#[derive(Debug)]
+enum Origin {
+    Flag(String),
+    /// The value is a default, or is derived from another setting.
+    Program,
 }
 
 /// The spellings that Go's `strconv.ParseBool` accepts.
 const TRUE: [&str; 6] = ["1", "t", "T", "TRUE", "true", "True"];
 const FALSE: [&str; 6] = ["0", "f", "F", "FALSE", "false", "False"];
 
-/// The text to print if `arguments` ask for `--help` or `--version`, for a program without a parser of arguments.
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
+    (TRUE.contains(&text) || FALSE.contains(&text)).then(|| TRUE.contains(&text))
+}
+
+/// The text to print if `arguments` ask for `--help` or `--version`, for a program without a parser of arguments. `-h`
+/// gets the help up to its first two empty lines.
 pub fn help_or_version(mut arguments: impl Iterator<Item = OsString>, program: &str, help: &str) -> Option<String> {
     arguments.find_map(|argument| match argument.to_str()? {
+        "-h" if let Some((short, _)) = help.split_once("\n\n\n") => Some(format!("{short}\n")),
         "--help" | "-h" => Some(help.to_owned()),
         "--version" | "-V" => Some(format!("{program} {}\n", env!("CARGO_PKG_VERSION"))),
         _ => None,
@@ -40,17 +59,67 @@ impl Env {
     pub fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Env {
         let text = |bytes: OsString| bytes.into_string().unwrap_or_else(|bytes| bytes.to_string_lossy().into_owned());
         let values = variables.into_iter().map(|(name, value)| (text(name), text(value))).collect();
-        Env { values, errors: ConfigErrors::new() }
+        Env { values, ..Env::default() }
     }
 
     pub fn fault(&mut self, line: impl Into<String>) {
         self.errors.add(line);
     }
 
-    /// Gives a variable the value of its flag.
+    /// Gives a variable a value that the user has not written.
     #[doc(hidden)]
     pub fn set(&mut self, name: &str, value: String) {
         self.values.insert(name.to_owned(), value);
+        self.origins.insert(name.to_owned(), Origin::Program);
+    }
+
+    #[doc(hidden)]
+    pub fn set_by_flag(&mut self, flag: &str, name: &str, value: String) {
+        self.values.insert(name.to_owned(), value);
+        self.origins.insert(name.to_owned(), Origin::Flag(flag.to_owned()));
+    }
+
+    #[doc(hidden)]
+    pub fn is_from_flag(&self, name: &str) -> bool {
+        matches!(self.origins.get(name), Some(Origin::Flag(_)))
+    }
+
+    #[doc(hidden)]
+    pub fn warn(&mut self, line: impl Into<String>) {
+        self.warnings.push(line.into());
+    }
+
+    /// Records that these variables do not apply, even if they are read to be validated. `reason` continues the words
+    /// "has no effect".
+    #[doc(hidden)]
+    pub fn has_no_effect(&mut self, names: &[&str], reason: &str) {
+        for &name in names.iter().filter(|&&name| self.values.contains_key(name)) {
+            self.record().idle.insert(name.to_owned(), reason.to_owned());
+        }
+    }
+
+    /// Returns the warnings, among them one for each setting without effect. Call it once all settings are read. `help`
+    /// names the program's flags and variables.
+    #[doc(hidden)]
+    pub fn warnings(&self, help: &str) -> Vec<String> {
+        let record = self.record();
+        let documented = unused::names_in(help);
+        let mut warnings = self.warnings.clone();
+        for (name, value) in &self.values {
+            let written = match self.origins.get(name) {
+                Some(Origin::Program) => continue,
+                Some(Origin::Flag(flag)) => flag,
+                None => name,
+            };
+            if let Some(complaint) = record.complaint(name, value, &documented) {
+                warnings.push(format!("{written} {complaint}"));
+            }
+        }
+        warnings.iter().map(|line| line.replace(char::is_control, " ")).collect()
+    }
+
+    fn record(&self) -> MutexGuard<'_, Record> {
+        self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether somebody has started the program by hand: every controller sets the variable `pod_ip`. Strict mode
@@ -60,14 +129,20 @@ impl Env {
         self.raw(pod_ip).is_none() && self.text("ZEROSCALE_COMPAT").parse() != Ok(Compat::Strict)
     }
 
-    /// Gives each variable that is unset or empty its default.
+    /// Records that somebody has started the program by hand, and gives each variable that is unset or empty its default.
     #[doc(hidden)]
-    pub fn set_defaults(&mut self, defaults: &[(&str, &str)]) {
-        for (name, value) in defaults {
-            if self.raw(name).is_none_or(str::is_empty) {
-                self.set(name, (*value).to_owned());
+    pub fn start_by_hand(&mut self, defaults: &[(&str, &str)]) {
+        self.record().is_by_hand = true;
+        for &(name, value) in defaults {
+            if self.values.get(name).is_none_or(String::is_empty) {
+                self.set(name, value.to_owned());
             }
         }
+    }
+
+    #[doc(hidden)]
+    pub fn is_by_hand(&self) -> bool {
+        self.record().is_by_hand
     }
 
     /// True once an invalid setting has been found.
@@ -82,6 +157,7 @@ impl Env {
 
     /// The raw value; `None` if unset.
     pub fn raw(&self, name: &str) -> Option<&str> {
+        self.record().read.insert(name.to_owned());
         self.values.get(name).map(String::as_str)
     }
 
@@ -92,8 +168,8 @@ impl Env {
 
     /// A variable that must be set, but may be empty.
     pub fn required(&mut self, name: &str) -> String {
-        match self.values.get(name) {
-            Some(value) => value.clone(),
+        match self.raw(name) {
+            Some(value) => value.to_owned(),
             None => {
                 self.missing(name);
                 String::new()
@@ -116,12 +192,7 @@ impl Env {
 
     /// A boolean; false when the variable is unset.
     pub fn flag(&mut self, name: &str) -> bool {
-        let form = |text: &str| match text {
-            text if TRUE.contains(&text) => Some(true),
-            text if FALSE.contains(&text) => Some(false),
-            _ => None,
-        };
-        self.typed(name, "bool", form).unwrap_or_default()
+        self.typed(name, "bool", parse_bool).unwrap_or_default()
     }
 
     /// A duration such as `10s`. As for all settings that Knative lacks, empty means unset.
@@ -141,7 +212,7 @@ impl Env {
 
     /// A setting of ours, read by `read`; empty means unset.
     pub fn own<T>(&mut self, name: &str, read: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
-        let text = self.values.get(name).filter(|text| !text.is_empty())?;
+        let text = self.raw(name).filter(|text| !text.is_empty())?;
         match read(text) {
             Ok(value) => Some(value),
             Err(fault) => {
@@ -156,8 +227,8 @@ impl Env {
     }
 
     fn typed<T>(&mut self, name: &str, what: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
-        let text = self.values.get(name)?;
-        let value = read(text);
+        let text = self.raw(name)?.to_owned();
+        let value = read(&text);
         if value.is_none() {
             self.errors.add(format!(
                 "envconfig.Process: assigning {name}: converting '{text}' to type {what}: invalid syntax or out of range"

@@ -2,4 +2,6 @@
 
 pub mod env;
 pub mod errors;
+pub mod flags;
 pub mod token;
+pub mod unused;

@@ -37,6 +37,16 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
+/// Warns if other machines can reach a port that does not authenticate its callers. `risk` says what a caller can do.
+pub fn warn_if_public(address: SocketAddr, risk: &str) {
+    if !address.ip().to_canonical().is_loopback() {
+        tracing::warn!(
+            "{address} is open to the network without authentication, so anybody can {risk}; bind it to 127.0.0.1, or \
+             restrict it with a firewall. See docs/reference/file-platform.md#open-ports"
+        );
+    }
+}
+
 fn listen_exactly(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     if address.is_ipv6() {

@@ -94,7 +94,7 @@ pub(super) struct Ingress {
     /// The revisions' own hosts.
     hosts: Routes,
     /// What was logged last time, so that each problem is logged once.
-    problems: BTreeSet<String>,
+    pub(super) problems: BTreeSet<String>,
     config: RouteConfig,
 }
 

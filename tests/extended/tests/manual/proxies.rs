@@ -37,5 +37,6 @@ fn each_step_under_wrk_and_oha_shows_what_the_page_says() {
     for check in CHECKS {
         assert!(page.code.iter().any(|code| code == check), "the page has no check for {check:?}");
     }
-    shell::assert_prints(page.script.split_once(END_OF_BUILD).unwrap().1, &CHECKS);
+    let (_, steps) = page.script.split_once(END_OF_BUILD).unwrap();
+    shell::assert_prints(&format!("{steps}\ncat *.log >&2"), &CHECKS);
 }

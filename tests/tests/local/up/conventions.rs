@@ -44,7 +44,6 @@ async fn a_flag_of_a_neighbouring_command_is_refused_with_the_alternative() {
         ("sleep --kube web", "wake --kube --for 0s"),
         ("restart -n shop --kube web", "kubectl rollout restart"),
         ("logs web --kube", "kubectl logs"),
-        ("run --access-log -- true", "up --access-log"),
         ("run --window soon -- app --access-log", "--window"),
     ] {
         let ended = run_to_end(&Vec::from_iter(line.split(' '))).await.unwrap();
@@ -61,8 +60,16 @@ fn both_names_of_the_default_mode_and_a_needless_kube_are_no_usage_errors() {
     }
 }
 
-#[test]
-fn the_short_help_of_run_fits_a_screen() {
-    let help = String::from_utf8(zeroscale(["run", "-h"]).unwrap().output().unwrap().stdout).unwrap();
-    assert!(help.lines().count() <= 24 && help.contains("--listen"), "{help}");
+#[tokio::test]
+async fn an_unknown_key_closes_a_running_site_only_if_it_may_be_an_access_check() {
+    let harmless = ["access-log", "accessLog", "author", "ALLOWED_HOSTS", "DB_PASSWORD"].map(|key| (key, true));
+    let checks = ["auth", "password", "gaurds", "authorization", "BASIC_AUTH"].map(|key| (key, false));
+    for (key, is_served) in harmless.into_iter().chain(checks) {
+        let (app, file, instance) = up_with_flags("").await;
+        let edited = json!({"apps": {"web": entry(&app.command, json!({key: "x"}))}});
+        std::fs::write(&file.path, edited.to_string()).unwrap();
+        let outcome = if is_served { "services are unchanged" } else { "only takes access away" };
+        wait_for(key, async || instance.output().contains(outcome)).await.unwrap();
+        wait_for(key, async || post(instance.address, "web", "/").await.is_good() == is_served).await.unwrap();
+    }
 }

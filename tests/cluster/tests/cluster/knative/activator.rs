@@ -179,6 +179,7 @@ impl Scene {
     fn until_logged(&self, part: &str) {
         let logs = || self.knative.system.kubectl("logs -l app=activator,pod-template-hash --tail 100");
         until(&format!("`{part}` in the log"), || logs().contains(part));
+        assert!(!logs().contains("has no effect"), "{}", logs());
     }
 }
 

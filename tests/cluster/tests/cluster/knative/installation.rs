@@ -121,6 +121,9 @@ impl Installation {
     pub(super) fn until_logged(&self, part: &str) {
         let log = |pod: &Value| request("GET", &path(&self.system.0, &format!("pods/{}/log", name(pod))), "").unwrap();
         until(&format!("`{part}` in the log"), || self.autoscalers().iter().any(|pod| log(pod).contains(part)));
+        for log in self.autoscalers().iter().map(log) {
+            assert!(!log.contains("has no effect"), "{log}");
+        }
     }
 
     pub(super) fn metric(&self, pod: &Value, series: &str) -> Option<f64> {

@@ -82,6 +82,7 @@ fn odd_pods_and_an_unavailable_api_harm_no_other_service() {
         assert!(metric(&replica, r#"zeroscale_kubernetes_undecodable_objects_total{kind="Pod"}"#) >= 1.0);
         let log = sh(&format!("kubectl -n {SYSTEM} logs {}", name(&replica)));
         assert_contains(&log, &format!("{}/undecodable", ns.0));
+        assert!(!log.contains("has no effect"), "the chart sets what the program does not read: {log}");
         assert!(!log.contains("hunter2") && !log.contains(LATE), "{log}");
     }
     if is_full() {

@@ -19,7 +19,8 @@ const PAGE: &str = "/cgi-bin/page";
 /// `ann:marker7-password`.
 const PASSWORD: &str = "authorization: Basic YW5uOm1hcmtlcjctcGFzc3dvcmQ=";
 /// What the log says of a file and of a container.
-const REFUSED: [&str; 2] = ["the running services are unchanged", "keeps its earlier settings"];
+const REFUSED: [&str; 3] =
+    ["the running services are unchanged", "the edit only takes access away", "keeps its earlier settings"];
 /// Passes a socket on all addresses, as systemd does, and runs its arguments.
 const ACTIVATE: &str = "import os, socket, sys
 os.dup2((server := socket.create_server(('0.0.0.0', 8080))).fileno(), 3); os.set_inheritable(3, True)

@@ -1,7 +1,8 @@
-//! `zeroscale check` for Kubernetes Ingresses.
+//! `zeroscale check` for Kubernetes objects, without a cluster.
 
 use kube_ingress::check::is_ingress;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -14,14 +15,14 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
         return None;
     }
     // A cluster's objects have far wider bounds than the files of `up`, which would then be refused slowly.
-    if !is_piped && !files.iter().any(|file| mentions_ingress(file)) {
+    if !is_piped && !files.iter().any(|file| mentions_judged_kind(file)) {
         return None;
     }
     let mut objects = Vec::new();
     for file in files {
         match crate::inject::read(file) {
             Ok(own) => objects.extend(own),
-            Err(error) if is_piped || objects.iter().any(is_ingress) => {
+            Err(error) if is_piped || objects.iter().any(is_judged) => {
                 report!("{}: {}", file.display(), input::printable(&error.to_string()));
                 return Some(ExitCode::FAILURE);
             }
@@ -34,23 +35,45 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
             it.starts_with("serving.knative.dev/")
         })
     };
-    if !is_piped && (objects.iter().any(is_for_up) || !objects.iter().any(is_ingress)) {
+    if !is_piped && (objects.iter().any(is_for_up) || !objects.iter().any(is_judged)) {
         return None;
     }
-    if !objects.iter().any(is_ingress) {
-        report!("there is no Ingress; the files of `up` cannot be piped");
+    if !objects.iter().any(is_judged) {
+        report!("there is no Ingress and no ScaledService; the files of `up` cannot be piped");
         return Some(ExitCode::FAILURE);
     }
-    let report = kube_ingress::check::check(&objects);
+    let mut report = kube_state::dry_run::offline::check(&objects);
+    report.text += &skipped(&objects);
+    if objects.iter().any(is_ingress) {
+        let of_ingresses = kube_ingress::check::check(&objects);
+        report.text += &of_ingresses.text;
+        report.is_any_refused |= of_ingresses.is_any_refused;
+    }
     // A closed pipe does not change the verdict.
     let _ = std::io::stdout().write_all(report.text.as_bytes());
     Some(if report.is_any_refused { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn mentions_ingress(file: &Path) -> bool {
+fn is_judged(object: &Value) -> bool {
+    is_ingress(object) || object["kind"] == "ScaledService"
+}
+
+/// Returns a line for each kind that is not judged, with the names of its objects.
+fn skipped(objects: &[Value]) -> String {
+    let mut names = BTreeMap::<&str, Vec<&str>>::new();
+    for object in objects.iter().filter(|object| !is_judged(object)) {
+        let kind = object["kind"].as_str().unwrap_or("without a kind");
+        names.entry(kind).or_default().push(object["metadata"]["name"].as_str().unwrap_or("without a name"));
+    }
+    let lines = names.iter().map(|(kind, names)| format!("Skipped: {kind} {}", names.join(", ")));
+    lines.map(|line| input::printable(&line) + "\n").collect()
+}
+
+fn mentions_judged_kind(file: &Path) -> bool {
     let Ok(bytes) = input::file::read(file, crate::inject::FILE_MIB_MAX) else { return false };
     // The API group shows an Ingress whose kind is mistyped.
-    let mentions = |text: &str| text.contains("Ingress") || text.contains("networking.k8s.io/");
+    let mentions =
+        |text: &str| ["Ingress", "networking.k8s.io/", "ScaledService"].iter().any(|word| text.contains(word));
     match input::file::unicode(&bytes) {
         Ok(text) => mentions(&text),
         Err(_) => mentions(&String::from_utf8_lossy(&bytes)),

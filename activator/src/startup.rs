@@ -1,0 +1,131 @@
+//! Reads the program's flags and variables, and chooses its platform. A flag overrides its variable.
+
+use crate::{HELP, on_files};
+#[cfg(feature = "kube")]
+use crate::{on_knative, on_kubernetes};
+use activator::IngressSettings;
+use activator::env::{self, ProgramSettings};
+use http_proxy::message::trust::Ranges;
+use http_proxy::server::client_timeouts::ClientTimeouts;
+use runtime::cgroup;
+use runtime::config::env::Env;
+use runtime::config::errors::ConfigErrors;
+use runtime::config::flags::{self, Flag};
+
+const PLATFORM: &str = "ZEROSCALE_PLATFORM";
+
+const FLAGS: [Flag; 10] = [
+    flags::SNAPSHOTS,
+    flags::LISTEN,
+    flags::BIND,
+    on_files::INGRESS_BIND,
+    flags::AUTOSCALER,
+    Flag { name: "--pod", variable: "POD_NAME", parse: flags::any_text },
+    flags::METRICS_LISTEN,
+    flags::ACCESS_LOG,
+    flags::LOG_LEVEL,
+    flags::LOG_FORMAT,
+];
+
+/// The defaults of an activator that was started by hand. It serves only its own machine, and avoids the usual ports,
+/// which an autoscaler and a sidecar on that machine use. No Service routes to it, so a drain need not wait for the
+/// traffic to move.
+const STANDALONE_DEFAULTS: [(&str, &str); 9] = [
+    ("POD_NAME", "activator"),
+    ("POD_IP", "127.0.0.1"),
+    ("SYSTEM_NAMESPACE", "default"),
+    ("ZEROSCALE_BIND", "127.0.0.1"),
+    ("ZEROSCALE_HTTP_PORT", "8010"),
+    ("ZEROSCALE_HTTP2_PORT", "8011"),
+    ("PROFILING_PORT", "0"),
+    ("ZEROSCALE_AUTOSCALER", "grpc://127.0.0.1:8081"),
+    ("ZEROSCALE_DRAIN_SETTLE", "0s"),
+];
+
+/// Everything that the program needs to start.
+pub(crate) struct Startup {
+    pub(crate) settings: ProgramSettings,
+    /// The limit on the memory that clients can make the process hold, in bytes.
+    pub(crate) memory_limit: usize,
+    pub(crate) mode: Mode,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The platform, with the settings that only it has.
+pub(crate) enum Mode {
+    Files(on_files::Options),
+    #[cfg(feature = "kube")]
+    Kubernetes(on_kubernetes::Options),
+    #[cfg(feature = "kube")]
+    Knative(on_knative::Options),
+}
+
+/// Reads the environment, and returns all of its errors together.
+pub(crate) fn read() -> Result<Startup, ConfigErrors> {
+    let mut env = environment();
+    let is_kubernetes = cfg!(feature = "kube") && env.raw(PLATFORM) == Some("kubernetes");
+    #[cfg(feature = "kube")]
+    let is_knative = kube_watch::knative::detected() && !env.text(PLATFORM).starts_with("file:");
+    #[cfg(not(feature = "kube"))]
+    let is_knative = false;
+    let is_in_cluster = is_kubernetes || is_knative;
+
+    // Two activators on one machine then differ by one flag.
+    let has_one_port = flags::LISTEN.read(&mut env).is_some() && env.text("ZEROSCALE_HTTP2_PORT").is_empty();
+    if is_in_cluster {
+        // The public `Platform` knows only files, and a new variant would break its users' matches. So the library
+        // reads a placeholder, and `Mode` holds the real platform.
+        env.set(PLATFORM, "file:unused".to_owned());
+    } else if env.is_standalone("POD_IP") {
+        env.start_by_hand(&STANDALONE_DEFAULTS);
+    }
+    if has_one_port && !is_in_cluster {
+        env.set("ZEROSCALE_HTTP2_PORT", 0.to_string());
+    }
+    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+    let mut settings = env::read_settings(&mut env, &resolv_conf);
+
+    #[cfg(feature = "kube")]
+    let mode = if is_kubernetes {
+        Mode::Kubernetes(on_kubernetes::Options::read(&mut env))
+    } else if is_knative {
+        Mode::Knative(on_knative::Options::read(&mut env, settings.config.compat))
+    } else {
+        Mode::Files(on_files::Options::read(&mut env, &settings, has_one_port))
+    };
+    #[cfg(not(feature = "kube"))]
+    let mode = Mode::Files(on_files::Options::read(&mut env, &settings, has_one_port));
+    if is_kubernetes {
+        // Callers are the users' own clients, never an ingress that sets internal headers.
+        settings.config.trust.peers = Ranges::nobody();
+    }
+    let memory_limit = env
+        .own("ZEROSCALE_MEMORY_MIB_MAX", activator::memory_limit::parse)
+        .unwrap_or_else(|| activator::memory_limit::default(&settings.config, cgroup::memory_limit()));
+    settings.config.ingress = IngressSettings::read(&mut env);
+    settings.config.client_timeouts = ClientTimeouts::read(&mut env);
+    let warnings = env.warnings(HELP);
+    if env.has_faults() {
+        // A misspelled name may be why a setting is missing, and the log never starts.
+        warnings.iter().for_each(|warning| env.fault(warning));
+    }
+    env.finish(Startup { settings, memory_limit, mode, warnings })
+}
+
+/// Returns the variables with the flags' values. Released versions ignore all arguments, so a mistake is only a warning.
+fn environment() -> Env {
+    let mut env = Env::new(std::env::vars_os());
+    let mistakes = flags::apply(&FLAGS, flags::arguments(), &mut env, HELP);
+    for mistake in mistakes.unknown.into_iter().chain(mistakes.invalid) {
+        env.warn(format!("ignoring {mistake}"));
+    }
+    flags::pass_on_listen(&mut env, "ZEROSCALE_HTTP_PORT");
+    if let Some(path) = flags::SNAPSHOTS.read(&mut env) {
+        // The autoscaler may share this environment, and it names the platform without the path.
+        if env.raw(PLATFORM) == Some("file") {
+            env.set(PLATFORM, String::new());
+        }
+        flags::SNAPSHOTS.pass_on(&mut env, PLATFORM, format!("file:{path}"));
+    }
+    env
+}
