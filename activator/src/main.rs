@@ -90,7 +90,7 @@ fn block_on(program: impl Future<Output = ExitCode>) -> ExitCode {
     match runtime::executor::for_main() {
         Ok(runtime) => {
             let code = runtime.block_on(program);
-            // A pending DNS lookup would otherwise delay the exit.
+            // A blocked file read would otherwise delay the exit.
             runtime.shutdown_background();
             code
         }

@@ -171,6 +171,7 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     for (service, shares) in &traffic {
         for share in shares {
             let Some(template) = ledger.template(service, &share.revision) else { continue };
+            warn_of_short_wait(service, template, &defaults);
             let tag = share.tag.as_ref().map(|tag| format!(", tag {tag}")).unwrap_or_default();
             let role = if template.worker { "worker".to_owned() } else { format!("{}% to", share.percent) };
             text += &format!("{service}: {role} {}{tag}: {}\n", share.revision, printable(&template.summary()));
@@ -183,6 +184,17 @@ pub(crate) fn check(flags: &UpFlags) -> ExitCode {
     // A closed pipe does not make the files invalid.
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS
+}
+
+fn warn_of_short_wait(service: &str, template: &template::Template, defaults: &Defaults) {
+    let spec = revision::resolve(service, "", template, false, defaults).spec;
+    let start_timeout = spec.bounds.progress_deadline;
+    if let Some(wait_limit) = spec.wait_limit.filter(|limit| *limit < start_timeout && !template.worker) {
+        let [start, wait] = [start_timeout, wait_limit].map(model::duration::text);
+        report!(
+            "{service}: start-timeout ({start}) exceeds wait-limit ({wait}), so the requests of a slow start fail; raise wait-limit"
+        );
+    }
 }
 
 fn containers(projects: Option<&Projects>) -> tokio::sync::watch::Receiver<Described> {

@@ -55,7 +55,7 @@ fn main() -> ExitCode {
     match runtime::executor::for_main() {
         Ok(runtime) => {
             let code = runtime.block_on(serve(startup));
-            // Dropping the runtime would wait for any DNS lookup that is blocked.
+            // Dropping the runtime would wait for any file read that is blocked.
             runtime.shutdown_background();
             code
         }

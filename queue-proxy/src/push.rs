@@ -39,7 +39,7 @@ const REPLICAS_MAX: usize = 64;
 /// Returns the addresses behind a headless Service. Only the IP family of the first address is kept, so that each
 /// replica appears once.
 pub(crate) async fn resolve(name: &Target) -> std::io::Result<BTreeSet<SocketAddr>> {
-    let addresses: Vec<SocketAddr> = tokio::net::lookup_host((name.host.as_str(), name.port)).await?.collect();
+    let addresses = runtime::net::dns::lookup(&name.host, name.port).await?;
     let Some(first) = addresses.first() else { return Ok(BTreeSet::new()) };
     let same_family = addresses.iter().filter(|address| address.is_ipv4() == first.is_ipv4());
     Ok(same_family.take(REPLICAS_MAX).copied().collect())

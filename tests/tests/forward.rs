@@ -159,6 +159,22 @@ async fn replicas_that_disagree_do_not_pass_stats_in_circles() {
 
 /// Counted in the whole process: what other tests send at the same time is
 /// little beside a circle.
+#[tokio::test]
+async fn a_count_of_responses_reaches_the_owner_with_its_stat() {
+    let [first, mut owner] = ["127.0.0.1:0"; 2].map(Replica::start);
+    first.told(&[at(owner.address)]);
+    let counts = [Some(1), None, Some(2), Some(3)]
+        .map(|count| count.map(|arrived| policy::scaling::capacity::Responses { arrived, ..Default::default() }));
+    for responses in counts {
+        let mut batch = batch();
+        batch.stats.truncate(1);
+        first.into.send_report(stats::Report { batch, responses });
+    }
+    for responses in counts {
+        assert_eq!(owner.decided.next_report().await.unwrap().responses, responses);
+    }
+}
+
 fn forwarded(page: &str) -> u64 {
     let line = page.lines().find_map(|line| line.strip_prefix("zeroscale_autoscaler_forwarded_stats_total "));
     line.and_then(|count| count.parse().ok()).unwrap_or(0)

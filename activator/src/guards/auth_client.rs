@@ -9,9 +9,10 @@ use http_proxy::message::login;
 use hyper::body::Incoming;
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::client::legacy::{Client, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use runtime::net::dns;
 use runtime::tls::client::InMemory;
 use std::error::Error;
 use std::io;
@@ -19,8 +20,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
-use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
+use tower::{ServiceExt, service_fn};
 
 /// Few idle connections are kept, because their buffers do not count towards any request's memory.
 const IDLE_CONNECTIONS_MAX: usize = 64;
@@ -74,8 +75,9 @@ impl AuthClient {
 impl Pool {
     /// Creates a pool whose resolver refuses a name unless all of its addresses are allowed.
     async fn new(is_tls: bool, allowed: AuthServers, namespace: Arc<str>) -> Result<Box<Pool>, String> {
-        let resolver = GaiResolver::new().map_result(move |resolved| {
-            let addresses: Vec<_> = resolved?.collect();
+        let lookup = service_fn(|name: Name| async move { dns::lookup(name.as_str(), 0).await });
+        let resolver = lookup.map_result(move |resolved| {
+            let addresses: Vec<SocketAddr> = resolved?;
             match addresses.iter().find_map(|address| allowed.refusal(&namespace, address.ip())) {
                 Some(cause) => Err(io::Error::other(cause)),
                 None => Ok(addresses.into_iter()),

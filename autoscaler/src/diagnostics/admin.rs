@@ -87,7 +87,8 @@ async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
 
 /// Renders on the blocking pool, so that a slow page does not delay decisions and stats.
 pub async fn in_background(render: impl FnOnce() -> Page + Send + 'static) -> Page {
-    let rendered = tokio::task::spawn_blocking(render).await;
+    static THREADS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(8);
+    let rendered = runtime::executor::on_share(&THREADS, render).await;
     rendered.unwrap_or_else(|error| plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 

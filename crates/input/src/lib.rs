@@ -5,6 +5,8 @@ pub mod dialect;
 #[doc(hidden)]
 pub mod error;
 #[doc(hidden)]
+pub mod expand;
+#[doc(hidden)]
 pub mod field;
 pub mod file;
 #[doc(hidden)]

@@ -3,13 +3,13 @@
 
 use crate::client::decode::Raw;
 use crate::client::errors::message;
-use crate::client::transport::{self, CALL_DEADLINE};
+use crate::client::kubeconfig;
 use crate::names;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, ListParams, PartialObjectMeta};
-use kube::{Api, Client, Config, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 use policy::sharding::own;
 use std::collections::BTreeSet;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -64,10 +64,7 @@ pub async fn connect_to(
 
 /// A client for the current context of the user's kubeconfig.
 pub async fn client() -> Result<Client, String> {
-    let config = Config::infer().await.map_err(kube::Error::InferConfig);
-    config
-        .and_then(|config| transport::client(config, CALL_DEADLINE))
-        .map_err(|error| format!("cannot load a kubeconfig: {error}"))
+    kubeconfig::client().await.map_err(|error| format!("cannot load a kubeconfig: {error}"))
 }
 
 /// The autoscaler Leases of one namespace.

@@ -43,6 +43,8 @@ pub const SIDECAR_ANNOTATION: &str = "zeroscale.dev/sidecar";
 pub(crate) const GRACE_ANNOTATION: &str = "zeroscale.dev/grace-period";
 /// Annotation of a pod that the webhook has seen: `true`, or why it got no sidecar.
 pub const INJECTED_ANNOTATION: &str = "zeroscale.dev/injected";
+/// Annotation of a pod whose readiness probe has a field that the sidecar does not know.
+pub const KUBELET_PROBES_ANNOTATION: &str = "zeroscale.dev/kubelet-probes";
 /// The name of the sidecar's port for requests.
 pub const SIDECAR_PORT_NAME: &str = "zeroscale";
 /// Annotation of a ScaledService, and of a Knative Metric's status: the learned request duration and start time.

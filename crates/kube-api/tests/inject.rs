@@ -125,9 +125,12 @@ fn other_spellings_and_a_second_pass_give_the_same_result() {
 #[test]
 fn readiness_is_announced_only_if_the_sidecar_can_check_it() {
     assert!(variable(&pod(SAMPLE), "ZEROSCALE_ANNOUNCE_ADDR").is_string());
-    for (from, to) in
-        [("readinessProbe", "startupProbe"), ("httpGet", "exec"), ("periodSeconds", "initialDelaySeconds")]
-    {
+    for (from, to) in [
+        ("readinessProbe", "startupProbe"),
+        ("httpGet", "exec"),
+        ("periodSeconds", "initialDelaySeconds"),
+        ("path:", "mode:"),
+    ] {
         assert_eq!(variable(&pod(&SAMPLE.replace(from, to)), "ZEROSCALE_ANNOUNCE_ADDR"), Value::Null, "{to}");
     }
 }

@@ -70,6 +70,9 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
         (Reason::OtherService, format!("Service {} {problem}", other.name.name))
     }));
     warnings.extend(misplaced_guards(inputs));
+    for key in &inputs.scaled.ignored_annotations {
+        warnings.push((Reason::AnnotationIgnored, format!("the annotation {key} has no effect")));
+    }
     warnings.extend(of_workload(inputs, next));
     warnings.dedup();
     // The first warning names the condition's reason, and lost claims matter most.
@@ -157,6 +160,16 @@ fn of_policies(inputs: &Inputs<'_>) -> impl Iterator<Item = Warning> {
     warnings.into_iter().filter_map(|(reason, text)| Some((reason, text?)))
 }
 
+/// Returns the field or the annotation by which a Service prefers nearby endpoints.
+fn topology_setting(service: &ServiceInfo) -> Option<&'static str> {
+    if service.spec.traffic_distribution.is_some() {
+        return Some("trafficDistribution");
+    }
+    let keys = ["service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"];
+    keys.into_iter()
+        .find(|&key| service.annotations.get(key).is_some_and(|mode| !mode.eq_ignore_ascii_case("disabled")))
+}
+
 fn of_service(scaled: &Scaled, service: &ServiceInfo) -> Vec<Warning> {
     let name = &service.name.name;
     let spec = &service.spec;
@@ -168,6 +181,10 @@ fn of_service(scaled: &Scaled, service: &ServiceInfo) -> Vec<Warning> {
     for (field, _) in policies.iter().filter(|(_, policy)| policy.as_deref() == Some("Local")) {
         let problem = "so only nodes with an activator respond while the activators are in the path";
         warnings.push((Reason::LocalTrafficPolicy, format!("Service {name} has {field}: Local, {problem}")));
+    }
+    if let Some(setting) = topology_setting(service) {
+        let problem = "which has no effect, so requests may cross zones";
+        warnings.push((Reason::TopologyIgnored, format!("Service {name} has {setting}, {problem}")));
     }
     if service.has_client_affinity() && scaled.spec.affinity.is_some() {
         let problem = "but spec.affinity takes its place";

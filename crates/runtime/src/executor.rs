@@ -5,6 +5,8 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
+use tokio::task::JoinError;
 
 /// They never exit, so they are few. Further blocking work waits for one of them.
 const BLOCKING_THREADS_MAX: usize = 32;
@@ -42,6 +44,20 @@ pub fn for_main() -> io::Result<Runtime> {
         }
     });
     Ok(runtime)
+}
+
+/// Runs work of which there can be any amount on a `share` of the blocking pool, so that edits, passwords and saves
+/// find a free thread. Work whose caller gives up while it waits for its turn never runs.
+pub async fn on_share<T: Send + 'static>(
+    share: &'static Semaphore,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let permit = share.acquire().await;
+    tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    })
+    .await
 }
 
 /// By itself, glibc returns only the free memory at the top of a heap. One allocation that outlasts a burst keeps the rest.

@@ -3,8 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
-/// No result grows much beyond this, which is more than the reaper accepts. Variables that each
-/// repeat the previous one would otherwise grow exponentially.
+/// No result grows much beyond this, which is more than the reaper accepts.
 const BYTES_MAX: usize = crate::reaper::MESSAGE_LIMIT;
 
 /// What is replaced in a command.
@@ -43,25 +42,13 @@ fn with_port(part: &OsStr, port: u16) -> OsString {
     OsString::from_vec(whole)
 }
 
-/// Looks in `environment`, last entry first, and then in our own. A reference to an unknown
-/// variable stays as it is, and `$$` is a literal `$`.
+/// Looks in `environment`, last entry first, and then in our own.
 pub(super) fn expand(text: &OsStr, environment: &[(OsString, OsString)]) -> OsString {
     let value = |name: &[u8]| {
         let own = environment.iter().rfind(|(known, _)| known.as_bytes() == name).map(|(_, value)| value.clone());
-        own.or_else(|| std::env::var_os(OsStr::from_bytes(name)))
+        own.or_else(|| std::env::var_os(OsStr::from_bytes(name))).map(OsString::into_vec)
     };
-    let mut rest = text.as_bytes();
-    let mut whole = Vec::new();
-    while !rest.is_empty() && whole.len() <= BYTES_MAX {
-        let closing = rest.starts_with(b"$(").then(|| rest.iter().position(|byte| *byte == b')')).flatten();
-        let (taken, tail) = rest.split_at(closing.map_or(1 + usize::from(rest.starts_with(b"$$")), |at| at + 1));
-        match closing {
-            Some(at) => whole.extend(value(&taken[2..at]).map_or_else(|| taken.to_vec(), OsString::into_vec)),
-            None => whole.push(taken[0]),
-        }
-        rest = tail;
-    }
-    OsString::from_vec(whole)
+    OsString::from_vec(input::expand::bytes(text.as_bytes(), BYTES_MAX, value))
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 use crate::failure::Failure;
 use crate::fields::{Fields, invalid};
 use crate::trigger::Invalid;
+use runtime::executor::on_share;
+use runtime::net::dns;
 use runtime::tls::client::{InMemory, Stream};
 use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
@@ -10,8 +12,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::Semaphore;
 use tokio_rustls::TlsConnector;
+
+/// The share of the blocking pool that all triggers have together.
+pub(crate) static THREADS: Semaphore = Semaphore::const_new(8);
 
 /// Tells why the platform forbids connections to an address, if it does.
 pub type Forbidden = Arc<dyn Fn(IpAddr) -> Option<&'static str> + Send + Sync>;
@@ -28,7 +33,7 @@ impl Network {
     pub(crate) async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         let mut allowed = Vec::new();
         let mut obstacle = "the name has no address";
-        for address in lookup_host((unbracketed(host), port)).await? {
+        for address in dns::lookup(host, port).await? {
             match self.obstacle(address.ip()) {
                 Some(cause) => obstacle = cause,
                 None => allowed.push(address),
@@ -50,7 +55,7 @@ impl Network {
         port: u16,
         tls: Option<Arc<ClientConfig>>,
     ) -> io::Result<Box<dyn Stream>> {
-        let stream = TcpStream::connect(self.resolve(host, port).await?.as_slice()).await?;
+        let stream = dns::connect_to_any(self.resolve(host, port).await?).await?;
         stream.set_nodelay(true)?;
         let Some(config) = tls else { return Ok(Box::new(stream)) };
         let name = ServerName::try_from(unbracketed(host).to_owned()).map_err(io::Error::other)?;
@@ -106,7 +111,7 @@ pub(crate) fn has_certificates(settings: &InMemory) -> bool {
 
 /// Builds a client configuration off the runtime's thread, because that reads the system's roots.
 pub(crate) async fn tls_config(settings: InMemory) -> Result<ClientConfig, Failure> {
-    let built = tokio::task::spawn_blocking(|| settings.config()).await.unwrap_or_else(|error| Err(error.to_string()));
+    let built = on_share(&THREADS, || settings.config()).await.unwrap_or_else(|error| Err(error.to_string()));
     built.map_err(|error| Failure::quoting("cannot set up TLS", &error))
 }
 

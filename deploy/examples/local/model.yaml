@@ -13,7 +13,7 @@ spec:
       annotations:
         # Only one copy fits in memory.
         autoscaling.knative.dev/max-scale: "1"
-        # For a start of over 5 minutes, also raise --wait-limit.
+        # Run it with --wait-limit 10m, so that requests wait as long.
         serving.knative.dev/progress-deadline: 10m
     spec:
       # The server queues generations itself. A containerConcurrency would make GET /v1/models wait for them too.

@@ -44,8 +44,8 @@ pub(crate) struct Bounds {
 /// The file's Secrets, and the environment of `zeroscale`, which the pods inherit.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct LocalCredentials {
-    /// The container's own variables, which come first.
-    pub(crate) variables: BTreeMap<String, String>,
+    /// The container's own variables, as they are written and in their order.
+    pub(crate) variables: Vec<(String, String)>,
     secrets: BTreeMap<String, BTreeMap<String, String>>,
     authentications: BTreeMap<String, Authentication>,
 }
@@ -224,11 +224,17 @@ impl Credentials for LocalCredentials {
     }
 
     fn variable<'a>(&'a self, name: &'a str) -> Lookup<'a, String> {
-        let own = self.variables.get(name);
-        let value = match own.map_or(Some(name), |own| own.strip_prefix("$(")?.strip_suffix(')')) {
-            Some(inherited) => std::env::var_os(inherited).map(|value| value.into_string()),
-            None => own.cloned().map(Ok),
-        };
+        let mut own = BTreeMap::<&str, String>::new();
+        for (name, text) in &self.variables {
+            let value =
+                input::expand::variable(text, |name| own.get(name).cloned().or_else(|| std::env::var(name).ok()));
+            // A variable that only passes on an unset one is reported as unset, and is not sent as a password.
+            let is_unset = value == *text && text.starts_with("$(") && text.ends_with(')');
+            if !is_unset {
+                own.insert(name, value);
+            }
+        }
+        let value = own.remove(name).map(Ok).or_else(|| std::env::var_os(name).map(|value| value.into_string()));
         Box::pin(async move { value.transpose().map_err(|_| "the variable is not UTF-8 text".to_owned()) })
     }
 
@@ -242,6 +248,17 @@ mod tests {
     use super::*;
 
     const TRIGGER: &str = "{type: redis, metadata: {address: r, listName: 1.10, password: 0x1F, enableTLS: no}}";
+
+    #[tokio::test]
+    async fn a_variable_has_the_value_that_the_app_gets() {
+        let variables =
+            [("HOST", "redis"), ("ADDRESS", "$(HOST):6379"), ("PASSWORD", "a$$b"), ("KEY", "$(NO_SUCH_KEY)")];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+        let credentials = LocalCredentials { variables, ..LocalCredentials::default() };
+        for (name, value) in [("ADDRESS", Some("redis:6379")), ("PASSWORD", Some("a$b")), ("KEY", None)] {
+            assert_eq!(credentials.variable(name).await.unwrap().as_deref(), value);
+        }
+    }
 
     #[test]
     fn every_form_gives_the_metadata_as_written() {

@@ -59,8 +59,7 @@ pub(crate) async fn connect(target: &Target) -> Result<TcpStream, String> {
     let authority = target.authority();
     let stream = match ip_without_lookup(&target.host) {
         Some(ip) => http_proxy::client::dial(SocketAddr::new(ip, target.port)).await,
-        // Name resolution costs a blocking thread, so IP addresses skip it.
-        None => TcpStream::connect(authority.as_str()).await,
+        None => runtime::net::dns::connect(&authority).await,
     };
     let stream = stream.map_err(|error| format!("dial tcp {authority}: connect: {}", describe(&error)))?;
     let _ = stream.set_nodelay(true);

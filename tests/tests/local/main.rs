@@ -7,6 +7,7 @@ mod forwarding;
 mod hosts;
 mod input;
 mod kills;
+mod kubeconfig;
 mod package;
 mod processes;
 mod readme;

@@ -200,6 +200,7 @@ fn check_judges_snapshot_files_and_scaled_services_and_names_what_it_skips() {
         (&*scaled(""), 0, "Skipped: Job once"),
         (&scaled("scaling: {window: banana}"), 1, "window"),
         (&scaled("minScael: 1"), 1, "spec.minScael: unknown field"),
+        ("apps: {web: {command: sleep $PORT, start-timeout: 10m}}", 0, "exceeds wait-limit"),
         ("revisions: [{name: default/a}]\n...", 0, "a valid snapshot file"),
         ("revisions: [{name: default/a}]", 1, "its last line"),
         ("revisions: [{name: default/a, pdos: []}]\n...", 1, "pdos"),

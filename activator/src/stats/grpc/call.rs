@@ -87,7 +87,7 @@ async fn connect(address: String) -> Result<Channel, tonic::transport::Error> {
             runtime::net::keepalive::on_upstream(&stream);
             TokioIo::new(stream)
         })
-        .service_fn(move |_| TcpStream::connect(address.clone()));
+        .service_fn(move |_| runtime::net::dns::connect(address.clone()));
     endpoint.connect_with_connector(connector).await
 }
 

@@ -90,7 +90,7 @@ fn deliver_local_stats(report: Report, owners: &Owners, local: &StatSink) -> BTr
         if let Some(bucket) = owners.bucket_of(&revision)
             && !owners.is_owned_here(bucket)
         {
-            remote_stats.entry(bucket.clone()).or_default().push(TimedStat { revision, stat, at: batch.at });
+            remote_stats.entry(bucket.clone()).or_default().push(TimedStat { revision, stat, at: batch.at, responses });
         } else {
             batch.stats.push((revision, stat));
         }

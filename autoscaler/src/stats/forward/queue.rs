@@ -9,11 +9,12 @@ use metrics::counter;
 use model::moment::Moment;
 use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
+use policy::scaling::capacity::Responses;
 use policy::sharding::forward::{GivenUp, Outbox, Parcel};
 use proto::stats::{WireStatMessage, WireStatMessages};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
-use runtime::telemetry::stats::StatSink;
+use runtime::telemetry::stats::{Report, StatSink};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Duration, sleep};
@@ -34,6 +35,7 @@ pub(super) struct TimedStat {
     pub(super) revision: RevisionId,
     pub(super) stat: Stat,
     pub(super) at: Moment,
+    pub(super) responses: Option<Responses>,
 }
 
 /// The task that forwards the stats of one bucket.
@@ -117,17 +119,20 @@ impl BucketQueue {
             Some(link) => link,
             None => link.insert(Link::open(addresses).await?),
         };
-        let messages = parcels.iter().map(|parcel| wire_message(&parcel.load)).collect();
-        link.send(proto::encode(&WireStatMessages { messages })).await?;
+        // A message has room for one count of responses, so a stat with a count travels alone.
+        for group in parcels.chunk_by(|one, next| one.load.responses.is_none() && next.load.responses.is_none()) {
+            let messages = group.iter().map(|parcel| wire_message(&parcel.load)).collect();
+            link.send(proto::responses::encode_with(&WireStatMessages { messages }, group[0].load.responses)).await?;
+        }
         counter!(FORWARDED).increment(parcels.len() as u64);
         Ok(())
     }
 
     fn deliver_locally(&self, parcels: &[Parcel<TimedStat>]) {
         for parcel in parcels {
-            let TimedStat { revision, stat, at } = &parcel.load;
+            let TimedStat { revision, stat, at, responses } = &parcel.load;
             let stats = vec![(revision.clone(), stat.clone())];
-            self.local.send(StatBatch { at: *at, stats, poke: false });
+            self.local.send_report(Report { batch: StatBatch { at: *at, stats, poke: false }, responses: *responses });
         }
     }
 }

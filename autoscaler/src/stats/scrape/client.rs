@@ -17,16 +17,11 @@ use runtime::net::fds::Room;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::lookup_host;
-use tokio::sync::Semaphore;
 
 /// Knative's timeout for a request, including the time to connect.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const HEAD_BYTES_MAX: usize = 8 << 10;
-/// Maximum concurrent DNS lookups.
-const LOOKUPS_MAX: usize = 32;
 const PATH: &str = "/metrics";
 
 /// The header that makes a mesh route the request to the addressed pod.
@@ -52,17 +47,16 @@ pub(super) enum Destination {
     Service(String),
 }
 
-/// The HTTP client for scrapes. Clones share the connection pool and the lookup limit.
+/// The HTTP client for scrapes. Clones share the connection pool.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) worker: Worker,
     compat: Compat,
-    lookups: Arc<Semaphore>,
 }
 
 impl Client {
     pub(super) fn new(worker: Worker, compat: Compat) -> Client {
-        Client { worker, compat, lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)) }
+        Client { worker, compat }
     }
 
     /// Scrapes `destination` once, within [`REQUEST_TIMEOUT`].
@@ -100,17 +94,8 @@ impl Client {
 
     /// Resolves `HOST:PORT` to its first address.
     async fn resolve(&self, host: String) -> Result<SocketAddr, Fault> {
-        let permit = self.lookups.clone().try_acquire_owned().map_err(|_| Fault::Connect)?;
-        // A lookup occupies a thread and cannot be cancelled, so a task of its own holds the permit until it ends.
-        let lookup = tokio::spawn(async move {
-            let _permit = permit;
-            let mut addresses = lookup_host(host).await.ok()?;
-            addresses.next()
-        });
-        match lookup.await {
-            Ok(Some(address)) => Ok(address),
-            Ok(None) | Err(_) => Err(Fault::Connect),
-        }
+        let addresses = runtime::net::dns::lookup_authority(&host).await.unwrap_or_default();
+        addresses.first().copied().ok_or(Fault::Connect)
     }
 }
 

@@ -14,6 +14,7 @@ use model::revision::RevisionId;
 use model::stat::{Stat, StatBatch};
 use proto::stats::WireStatMessages;
 use runtime::clock;
+use runtime::telemetry::stats::Report;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -175,11 +176,12 @@ impl Connection<'_> {
         shared.accepted_messages.increment(1);
         let Sinks { direct, forwarded } = &shared.sinks;
         let sink = if self.is_from_replica { forwarded } else { direct };
+        let responses = if decoded.messages.len() == 1 { proto::responses::find(payload) } else { None };
         for (at, stats) in group_by_time(decoded, clock::now(), shared.settings.compat) {
             while !sink.has_room() {
                 self.pause(BACKPRESSURE_PAUSE).await?;
             }
-            sink.send(StatBatch { at, stats, poke: false });
+            sink.send_report(Report { batch: StatBatch { at, stats, poke: false }, responses });
         }
         Ok(())
     }

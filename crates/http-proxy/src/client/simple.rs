@@ -11,7 +11,6 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 /// The limits on the head of a probe's response.
 const PROBE_HEAD_BYTES_MAX: usize = 64 << 10;
@@ -25,7 +24,7 @@ pub struct SimpleClient {
 
 impl SimpleClient {
     pub async fn connect(address: &str) -> io::Result<SimpleClient> {
-        let stream = TcpStream::connect(address).await?;
+        let stream = runtime::net::dns::connect(address).await?;
         stream.set_nodelay(true)?;
         SimpleClient::over(stream, address).await
     }

@@ -6,7 +6,11 @@ pub fn message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
         kube::Error::SerdeError(error) => format!("the response does not decode: {}", without_values(error)),
-        kube::Error::Service(error) => error.to_string(),
+        // hyper's own message says only that it could not connect.
+        kube::Error::Service(error) => match std::iter::successors(error.source(), |cause| cause.source()).last() {
+            Some(cause) if !error.to_string().contains(&cause.to_string()) => format!("{error}: {cause}"),
+            _ => error.to_string(),
+        },
         other => other.to_string(),
     }
 }

@@ -4,7 +4,9 @@ pub mod appliers;
 pub mod calls;
 pub mod decode;
 pub mod errors;
+pub(crate) mod kubeconfig;
 mod pages;
+mod proxy;
 pub mod transport;
 
 use crate::client::decode::UNDECODABLE;

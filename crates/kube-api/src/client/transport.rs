@@ -24,10 +24,14 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 pub fn client(mut config: Config, deadline: Duration) -> kube::Result<Client> {
     // kube would repeat a call for minutes after 429, 503 and 504. Each caller has its own retry.
     config.default_retry = false;
-    let namespace = config.default_namespace.clone();
-    let inner = Client::try_from(config)?;
+    Ok(around(Client::try_from(config)?, deadline))
+}
+
+/// [`client`] around one that has no retries.
+pub(super) fn around(inner: Client, deadline: Duration) -> Client {
+    let namespace = inner.default_namespace().to_owned();
     let service = tower::service_fn(move |request| within(deadline, call(inner.clone(), request)));
-    Ok(Client::new(service, namespace))
+    Client::new(service, namespace)
 }
 
 /// Fails like an API call if `work` takes longer than `deadline`.

@@ -140,6 +140,8 @@ impl Injector {
         let app_port = app_port(&spec, port)?;
         let targets = injection.targets.iter().filter_map(|port| port.to_string().parse().ok());
         let all = containers.iter().chain(pod["spec"]["initContainers"].as_array().into_iter().flatten());
+        let has_unknown_probe = all.clone().any(probes::has_unknown_field);
+        let app_probes = if has_unknown_probe { None } else { probes::app_probes(&spec) };
         let ports = Ports::avoiding(all, &targets.chain([app_port]).collect::<Vec<_>>())?;
         // The kubelet sends TERM once the hook returns, which is after the last request or at the deadline.
         let call = json!({"path": DRAIN_PATH, "port": ports.drain, "httpHeaders": injection.secrets.hook_headers()});
@@ -151,7 +153,8 @@ impl Injector {
         let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
         let grace = Grace::new(pod, injection);
         // Containers start in order: the sidecar must be up when the app listens.
-        containers.insert(0, self.container(self.env(&spec, app_port, ports, &grace, injection), ports, injection));
+        containers
+            .insert(0, self.container(self.env(app_probes, app_port, ports, &grace, injection), ports, injection));
         // Any other user is left to the image or the pod, since OpenShift assigns each namespace a range.
         if pod["spec"]["securityContext"]["runAsUser"] == 0 {
             containers[0]["securityContext"]["runAsUser"] = USER.into();
@@ -162,6 +165,7 @@ impl Injector {
             "metadata": {"annotations": {
                 names::SIDECAR_ANNOTATION: summary(service, settings, port),
                 DEFAULT_CONTAINER: default_container,
+                names::KUBELET_PROBES_ANNOTATION: has_unknown_probe.then_some("true"),
             }},
             "spec": {"containers": containers, "volumes": volumes},
         });
@@ -171,12 +175,19 @@ impl Injector {
         Ok(pod)
     }
 
-    fn env(&self, spec: &PodSpec, app_port: i64, ports: Ports, grace: &Grace, injection: &Injection<'_>) -> Vec<Value> {
+    /// `app_probes` is `None` if only the kubelet can tell whether the app is ready.
+    fn env(
+        &self,
+        app_probes: Option<Vec<Value>>,
+        app_port: i64,
+        ports: Ports,
+        grace: &Grace,
+        injection: &Injection<'_>,
+    ) -> Vec<Value> {
         let Injection { service, settings, port, .. } = *injection;
         // The final dot spares the resolver its search list.
         let address = |name, port| format!("{name}.{}.svc.{}.:{port}", self.namespace, self.cluster_domain);
         let trusted = [&self.trusted_ranges[..], &["$(HOST_IP)".to_owned()]].concat().join(",");
-        let app_probes = probes::app_probes(spec);
         let announce = self.announce && app_probes.is_some();
         let probes = match settings.app_address {
             // The sidecar checks the port while it looks for the app's address.

@@ -39,6 +39,19 @@ pub fn app_probes(spec: &PodSpec) -> Option<Vec<Value>> {
     Some(probes)
 }
 
+/// Whether a container's readiness probe has a field from a newer Kubernetes, without which it would test something else.
+pub(super) fn has_unknown_field(container: &Value) -> bool {
+    let written = &container["readinessProbe"];
+    serde_json::from_value::<Probe>(written.clone()).is_ok_and(|known| has_more_keys(written, &json!(known)))
+}
+
+fn has_more_keys(written: &Value, known: &Value) -> bool {
+    match written.as_object() {
+        Some(fields) => fields.iter().any(|(key, value)| has_more_keys(value, &known[key])),
+        None => known.is_null() && !written.is_null(),
+    }
+}
+
 /// Fills in the API's defaults, so that the result is the same before and after admission.
 fn translate(container: &Container, probe: &Probe) -> Option<Value> {
     if probe.initial_delay_seconds > Some(0) || probe.success_threshold > Some(1) {

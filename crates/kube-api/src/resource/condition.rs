@@ -279,6 +279,15 @@ pub enum Reason {
     ///
     /// Remedy: Use the policy `Cluster`.
     LocalTrafficPolicy,
+    /// The Service prefers nearby endpoints, by `trafficDistribution` or a topology annotation. Zeroscale's endpoints
+    /// have no hints, so requests cross zones, which clouds may bill.
+    ///
+    /// Remedy: Remove the preference, or leave this Service to Kubernetes.
+    TopologyIgnored,
+    /// The ScaledService has an annotation of KEDA other than `paused` and `paused-replicas`.
+    ///
+    /// Remedy: Remove it, and bound the replicas with `minScale` and `maxScale`.
+    AnnotationIgnored,
     /// The Service has `sessionAffinity: ClientIP`, but the spec's `affinity` overrides it.
     SessionAffinity,
     /// Zeroscale cannot replace the pods that ran before the adoption, so they stay.

@@ -16,6 +16,13 @@ pub enum Pause {
 }
 
 impl Spec {
+    /// Returns the keys of KEDA's annotations that ask for something else than [`Spec::pause`] carries out.
+    pub fn ignored_annotations(annotations: &Labels) -> Vec<String> {
+        let in_force = annotations.iter().filter(|(_, value)| !value.eq_ignore_ascii_case("false"));
+        let of_keda = in_force.map(|(key, _)| key).filter(|key| key.starts_with("autoscaling.keda.sh/"));
+        of_keda.filter(|key| ![KEDA_PAUSED, KEDA_PAUSED_REPLICAS].contains(&key.as_str())).cloned().collect()
+    }
+
     /// The fields, or else KEDA's annotations.
     pub fn pause(&self, annotations: &Labels) -> Result<Option<Pause>, Invalid> {
         let invalid =

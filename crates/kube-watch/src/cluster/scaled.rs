@@ -39,6 +39,7 @@ pub struct Scaled {
     pub profile: Profile,
     /// It has the annotation for guards, which only routes can have.
     pub has_guards: bool,
+    pub ignored_annotations: Vec<String>,
     /// Finds the pods of the bound workload.
     pub(super) pods: Option<PodFilter>,
 }
@@ -50,6 +51,7 @@ impl Entry for Scaled {
         let deleting = object.metadata.deletion_timestamp.is_some();
         let profile = object.annotations().get(PROFILE_ANNOTATION).map(|text| Profile::parse(text));
         let has_guards = object.annotations().contains_key(GUARDS_ANNOTATION);
+        let ignored_annotations = Spec::ignored_annotations(object.annotations());
         let pause = object.spec.pause(object.annotations());
         let awake_until = awake_until(object.annotations());
         let mut status = object.status.unwrap_or_default().for_object(object.metadata.uid.clone());
@@ -74,6 +76,7 @@ impl Entry for Scaled {
         let mut scaled = Scaled {
             profile: profile.unwrap_or_default(),
             has_guards,
+            ignored_annotations,
             keeps_a_pod: wants_pods && !settings.revision.doze.is_zero(),
             name,
             uid: object.metadata.uid.unwrap_or_default().into(),

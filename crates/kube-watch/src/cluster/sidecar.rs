@@ -64,7 +64,7 @@ impl SidecarInfo {
             secret: variable(names::PEER_SECRET).map(Arc::from),
             summary: annotation(names::SIDECAR_ANNOTATION)?.clone(),
             port: port.and_then(|port| port.container_port.try_into().ok()).unwrap_or(names::SIDECAR_PORT),
-            knows_readiness: app_probes(spec).is_some(),
+            knows_readiness: app_probes(spec).is_some() && annotation(names::KUBELET_PROBES_ANNOTATION).is_none(),
             is_optional: annotation(names::INJECTED_ANNOTATION).is_some_and(|value| value == "true"),
             failure: own.and_then(own_failure),
             starting: own.is_none_or(|own| own.started != Some(true)).then(starting),

@@ -6,14 +6,11 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// The system's resolver does not tell a record's lifetime.
 pub(super) const REFRESH: Duration = Duration::from_secs(10);
 /// Includes the wait for a turn, so it also bounds how long DNS delays readiness.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Each lookup blocks a thread, also after its timeout.
-static THREADS: Semaphore = Semaphore::const_new(16);
 
 /// A name and its addresses, or `None` if the lookup failed.
 type Outcome = (Arc<str>, Option<Vec<IpAddr>>);
@@ -46,12 +43,8 @@ impl Lookups {
 }
 
 async fn resolve(host: Arc<str>) -> std::io::Result<Vec<IpAddr>> {
-    let permit = THREADS.acquire().await;
-    let lookup = move || {
-        let _permit = permit;
-        std::net::ToSocketAddrs::to_socket_addrs(&(&*host, 0))
-    };
-    Ok(tokio::task::spawn_blocking(lookup).await??.map(|address| address.ip()).filter(is_allowed).collect())
+    let addresses = runtime::net::dns::lookup(&host, 0).await?;
+    Ok(addresses.iter().map(|address| address.ip()).filter(is_allowed).collect())
 }
 
 /// The API server's rule for endpoints. It keeps a route from exposing the pod's loopback or a link-local service.

@@ -1,5 +1,6 @@
 //! Triggers' credentials. All come from the ScaledService's own namespace.
 
+use input::expand;
 use k8s_openapi::api::core::v1::{ConfigMap, EnvVar, Secret};
 use kube::Client;
 use kube::api::GetParams;
@@ -11,9 +12,12 @@ use kube_api::pod::{Container, PodSpec};
 use kube_api::resource::status::Binding;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use triggers::{Authentication, Credentials, Lookup};
+
+/// The most variables that one value may depend on, each of which can cost a call of the API server.
+const REFERENCES_MAX: usize = 32;
 
 type Values = BTreeMap<String, String>;
 
@@ -78,11 +82,33 @@ impl InNamespace {
         Ok(self.get::<ConfigMap>("v1", "configmaps", name).await?.and_then(|map| map.data))
     }
 
-    /// As the kubelet resolves it: `env` overrides `envFrom`, and a later entry an earlier one.
+    /// As the kubelet resolves it: `env` overrides `envFrom`, a later entry an earlier one, and `$(NAME)` refers
+    /// to what precedes its entry.
     async fn variable_of(&self, container: &Container, name: &str) -> Result<Option<String>, String> {
-        if let Some(variable) = container.env.iter().flatten().rfind(|variable| variable.name == name) {
-            return self.value_of(variable).await;
+        let mut missing = BTreeSet::from([name.to_owned()]);
+        let mut entries = Vec::new();
+        for entry in container.env.iter().flatten().rev() {
+            if missing.remove(&entry.name) {
+                missing.extend(expand::references(entry.value.as_deref().unwrap_or_default()));
+                entries.push(entry);
+            }
         }
+        if missing.len() + entries.len() > REFERENCES_MAX {
+            return Err(format!("variable {name} depends on more than {REFERENCES_MAX} others"));
+        }
+        let mut values = Values::new();
+        for name in missing {
+            values.extend(self.imported(container, &name).await?.map(|value| (name, value)));
+        }
+        for entry in entries.into_iter().rev() {
+            let value = self.value_of(entry, &values).await?;
+            values.extend(value.map(|value| (entry.name.clone(), value)));
+        }
+        Ok(values.remove(name))
+    }
+
+    /// Returns a variable of `envFrom`.
+    async fn imported(&self, container: &Container, name: &str) -> Result<Option<String>, String> {
         for source in container.env_from.iter().flatten().rev() {
             let Some(key) = name.strip_prefix(source.prefix.as_deref().unwrap_or_default()) else { continue };
             let values = match (&source.secret_ref, &source.config_map_ref) {
@@ -97,8 +123,14 @@ impl InNamespace {
         Ok(None)
     }
 
-    async fn value_of(&self, variable: &EnvVar) -> Result<Option<String>, String> {
-        let Some(source) = &variable.value_from else { return Ok(variable.value.clone()) };
+    async fn value_of(&self, variable: &EnvVar, earlier: &Values) -> Result<Option<String>, String> {
+        let Some(source) = &variable.value_from else {
+            let text = variable.value.as_deref().unwrap_or_default();
+            return Ok(Some(expand::variable(text, |name| earlier.get(name).cloned())));
+        };
+        if source.field_ref.as_ref().is_some_and(|field| field.field_path == "metadata.namespace") {
+            return Ok(Some(self.namespace.to_string()));
+        }
         let (values, key) = match (&source.secret_key_ref, &source.config_map_key_ref) {
             (Some(secret), _) => (self.secret_values(&secret.name).await?, &secret.key),
             (None, Some(map)) => (self.config_map_values(&map.name).await?, &map.key),
@@ -137,5 +169,31 @@ impl Credentials for InNamespace {
                 Err(error) => Err(error.into()),
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[tokio::test]
+    async fn a_variable_refers_to_those_before_it() {
+        let client = Client::try_from(kube::Config::new("http://127.0.0.1:9".parse().unwrap())).unwrap();
+        let binding = from_value(
+            json!({"target": {"name": "web"}, "resource": "deployments", "selector": "", "originalReplicas": 1}),
+        )
+        .unwrap();
+        let credentials = InNamespace { client, namespace: "shop".into(), binding };
+        let container = json!({"name": "app", "env": [
+            {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
+            {"name": "UNUSED", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+            {"name": "HOST", "value": "redis"},
+            {"name": "HOST", "value": "$(HOST).$(NAMESPACE)"},
+            {"name": "ADDRESS", "value": "$(HOST):$(PORT) $$(HOST)"},
+            {"name": "PORT", "value": "6379"},
+        ]});
+        let value = credentials.variable_of(&from_value(container).unwrap(), "ADDRESS").await;
+        assert_eq!(value.unwrap().unwrap(), "redis.shop:$(PORT) $(HOST)");
     }
 }

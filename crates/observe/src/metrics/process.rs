@@ -6,8 +6,6 @@ use std::fs;
 /// `USER_HZ`, the unit of times in `/proc`, which is 100 on Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-const PAGE_BYTES: u64 = 4096;
-
 /// Writes the metrics that `/proc` provides, and skips the others.
 pub(super) fn render(out: &mut String) {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
@@ -22,7 +20,9 @@ pub(super) fn render(out: &mut String) {
         // One descriptor is this directory listing's own.
         write_one(out, "process_open_fds", "gauge", whole(open.count().saturating_sub(1) as u64));
     }
-    write_one(out, "process_resident_memory_bytes", "gauge", whole(number(21) * page_bytes()));
+    if let Some(kib) = resident_kib() {
+        write_one(out, "process_resident_memory_bytes", "gauge", whole(kib * 1024));
+    }
     if let Some(started) = started {
         write_one(out, "process_start_time_seconds", "gauge", started);
     }
@@ -44,12 +44,11 @@ fn whole(number: u64) -> f64 {
     number as f64
 }
 
-fn page_bytes() -> u64 {
-    // Falls back to 4 KiB if the kernel does not report the page size.
-    let smaps = fs::read_to_string("/proc/self/smaps_rollup").unwrap_or_default();
-    let kernel = smaps.lines().find_map(|line| line.strip_prefix("KernelPageSize:"));
-    let kib = kernel.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
-    kib.map_or(PAGE_BYTES, |kib| kib * 1024)
+/// `stat` counts in pages, whose size differs between kernels.
+fn resident_kib() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    line.split_whitespace().next()?.parse().ok()
 }
 
 fn boot_time() -> Option<f64> {

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use http_proxy::protocol::grpc::Link;
 use runtime::tls::client::{Connector, Stream, Verify};
 use std::path::PathBuf;
-use tokio::net::TcpStream;
 
 /// Longest response body that is read from a collector.
 pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 10;
@@ -20,7 +19,7 @@ pub(super) enum Connection {
 impl Connection {
     pub(super) async fn open(export: &Export, signal: Signal) -> Result<Connection, SendError> {
         let endpoint = &export.endpoint;
-        let stream = TcpStream::connect((endpoint.host.as_str(), endpoint.port)).await.map_err(SendError::transport)?;
+        let stream = runtime::net::dns::connect(endpoint.authority()).await.map_err(SendError::transport)?;
         let _ = stream.set_nodelay(true);
         runtime::net::keepalive::on_upstream(&stream);
         let stream: Box<dyn Stream> = match endpoint.tls {

@@ -1,6 +1,7 @@
 //! Listeners, socket options and file descriptors.
 
 pub mod accept;
+pub mod dns;
 pub mod fds;
 pub mod keepalive;
 pub mod listen;

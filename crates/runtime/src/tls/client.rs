@@ -6,6 +6,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme, WantsVerifier,
 };
@@ -69,7 +70,9 @@ impl Connector {
         let mut config = match &self.identity {
             Some((chain, file)) => {
                 let key = PrivateKeyDer::from_pem_file(file).map_err(|error| in_file(file, error))?;
-                builder.with_client_auth_cert(certificates(chain)?, key).map_err(|error| in_file(chain, error))?
+                builder.with_client_cert_resolver(
+                    identity(certificates(chain)?, key).map_err(|error| in_file(chain, error))?,
+                )
             }
             None => builder.with_no_client_auth(),
         };
@@ -103,9 +106,27 @@ impl InMemory {
         };
         let builder = builder()?.dangerous().with_custom_certificate_verifier(verifier);
         match self.identity {
-            Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string()),
+            Some((chain, key)) => Ok(builder.with_client_cert_resolver(identity(chain, key)?)),
             None => Ok(builder.with_no_client_auth()),
         }
+    }
+}
+
+/// Returns what presents a client certificate. Unlike rustls's own builder, it accepts X.509 version 1, which
+/// `openssl x509 -req` makes. A wrong key for such a certificate shows only in the handshake.
+///
+/// # Errors
+/// When the key is invalid, or is known not to match.
+#[doc(hidden)]
+pub fn identity(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<Arc<SingleCertAndKey>, String> {
+    let key = ring::sign::any_supported_type(&key).map_err(|error| error.to_string())?;
+    let pair = CertifiedKey::new(chain, key);
+    match pair.keys_match() {
+        Ok(()) | Err(rustls::Error::InvalidCertificate(_)) => Ok(Arc::new(pair.into())),
+        Err(error) => Err(error.to_string()),
     }
 }
 

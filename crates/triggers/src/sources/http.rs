@@ -38,6 +38,7 @@ pub(crate) struct Request {
     pub(super) url: Url,
     headers: HeaderMap,
     tls: InMemory,
+    timeout: std::time::Duration,
     /// Every form in which a credential is sent.
     pub(crate) secrets: Vec<String>,
 }
@@ -56,7 +57,8 @@ impl Request {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| invalid(key, "must be a URL that starts with http:// or https://"))?;
         let tls = network::tls_settings(fields, ["ca", "cert", "key"])?;
-        let mut request = Request { url, headers: HeaderMap::new(), tls, secrets: Vec::new() };
+        let mut request =
+            Request { url, headers: HeaderMap::new(), tls, timeout: fields.timeout()?, secrets: Vec::new() };
         request.take_userinfo(key)?;
         for (name, value) in fields.pairs("customHeaders")? {
             request.header("customHeaders", name, value)?;
@@ -147,6 +149,8 @@ impl Request {
         let client = Client::builder()
             .tls_backend_preconfigured(network::tls_config(self.tls).await?)
             .dns_resolver(network.clone())
+            // The client divides this among a name's addresses, so that one that drops packets does not take it all.
+            .connect_timeout(self.timeout)
             .no_proxy()
             .redirect(redirects)
             .referer(false)

@@ -6,12 +6,15 @@ use crate::fields::{Fields, invalid};
 use crate::trigger::Invalid;
 use redis::aio::MultiplexedConnection;
 use redis::streams::{StreamInfoGroupsReply, StreamPendingReply};
-use redis::{Value, cmd};
+use redis::{RedisResult, Value, cmd};
+use std::time::Duration;
 
 /// KEDA's default for `listLength`, `streamLength` and `pendingEntriesCount`.
 const TARGET: Option<f64> = Some(5.0);
-/// Entries that are fetched to count a lag that Redis does not report.
-const COUNTED_MAX: usize = 1000;
+/// The pages in which unread entries are counted. They start small, because entries can be large.
+const PAGES: [u64; 8] = [1, 4, 15, 60, 120, 200, 300, 300];
+/// How long the count may take if Redis's own figure can stand in for it.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What to count.
 #[derive(Clone)]
@@ -84,12 +87,55 @@ async fn lag(stream: &str, group: &str, redis: &mut MultiplexedConnection) -> Re
         // The first worker creates the group, so until then every entry is waiting.
         return Ok(cmd("XLEN").arg(stream).query_async(redis).await?);
     };
-    if let Some(lag) = group.lag {
-        return Ok(lag as u64);
+    let mut unread = Unread { least: 0, most: u64::MAX };
+    let counting = unread.narrow(stream, &group.last_delivered_id, redis);
+    match group.lag {
+        Some(0) => Ok(0),
+        // Redis 7.0 also counts the unread entries that were trimmed away, and does so for ever.
+        Some(lag) => {
+            let _ = tokio::time::timeout(COUNT_TIMEOUT, counting).await;
+            Ok((lag as u64).min(unread.most).max(unread.least))
+        }
+        // Redis reports no lag before version 7, or after unread entries were deleted.
+        None => match counting.await {
+            Ok(()) => Ok(unread.least),
+            Err(refusal) if refusal.code().is_some() && unread.least == 0 => Err(refusal.into()),
+            // The replies have outgrown their limit, so something is unread.
+            Err(_) => Ok(unread.least.max(1)),
+        },
     }
-    // Redis reports no lag before version 7, or after unread entries were deleted.
-    let after = format!("({}", group.last_delivered_id);
-    let unread: Vec<Value> =
-        cmd("XRANGE").arg(stream).arg(after).arg("+").arg("COUNT").arg(COUNTED_MAX).query_async(redis).await?;
-    Ok(unread.len() as u64)
+}
+
+/// What is known about the number of unread entries.
+struct Unread {
+    least: u64,
+    most: u64,
+}
+
+/// A stream's entries, each with its id and its fields.
+type Entries = Vec<(String, Value)>;
+
+impl Unread {
+    /// Counts the entries after `last_read`. The bounds hold also if this fails or is cancelled.
+    async fn narrow(&mut self, stream: &str, last_read: &str, redis: &mut MultiplexedConnection) -> RedisResult<()> {
+        let mut after = format!("({last_read}");
+        for size in PAGES {
+            let page: Entries = cmd("XRANGE").arg((stream, &after, "+", "COUNT", size)).query_async(redis).await?;
+            self.least += page.len() as u64;
+            let Some((last, _)) = page.get(size as usize - 1) else {
+                self.most = self.least;
+                return Ok(());
+            };
+            after = format!("({last}");
+            if size == PAGES[0] {
+                self.most = cmd("XLEN").arg(stream).query_async(redis).await?;
+                let read: Entries = cmd("XRANGE").arg((stream, "-", last_read, "COUNT", 1)).query_async(redis).await?;
+                if read.is_empty() {
+                    self.least = self.most;
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
 }

@@ -169,6 +169,23 @@ async fn collections_and_streams_are_counted_over_mutual_tls() {
     assert_eq!([lag().await, pending().await], ["3", "1"]);
     execute(&server, "XDEL s 4");
     assert_eq!(lag().await, "2");
+
+    let add = |count, command: &str| execute(&server, &vec![command; count].join("; "));
+    let read = |count: u32| execute(&server, &format!("XREADGROUP GROUP g me COUNT {count} STREAMS s >"));
+    execute(&server, "DEL s; XGROUP CREATE s g 0 MKSTREAM; XADD s * a b");
+    read(1);
+    add(60, "XADD s MAXLEN 30 * a b");
+    for (batch, unread) in [(5, "30"), (25, "25"), (1, "0")] {
+        assert_eq!(lag().await, unread, "of a trimmed stream");
+        read(batch);
+    }
+
+    execute(&server, "DEL s; XGROUP CREATE s g 0 MKSTREAM");
+    (1..=100).for_each(|id| execute(&server, &format!("XADD s {id} a {}", "x".repeat(50_000))));
+    execute(&server, "XDEL s 50");
+    assert_eq!(lag().await, "99");
+    read(1);
+    assert_eq!(lag().await, "80", "as many as fit into the replies' limit");
 }
 
 #[tokio::test]

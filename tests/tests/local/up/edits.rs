@@ -176,6 +176,6 @@ async fn a_mistake_takes_no_address_away_that_the_file_still_names() {
     ] {
         assert_eq!(refuse(&valid.replace(right, wrong)).await, (true, true), "{wrong}");
     }
-    refuse(&valid.replace("hosts: shop.example", "sleep-after: soon # shop.example")).await;
+    file.save(valid.replace("hosts: shop.example", "sleep-after: soon # shop.example"));
     wait_for("the host is withdrawn", async || !is_served("shop.example", instance.address).await).await.unwrap();
 }

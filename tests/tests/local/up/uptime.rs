@@ -204,22 +204,30 @@ async fn the_metrics_name_only_the_revisions_that_exist() {
 }
 
 #[tokio::test]
-async fn the_manuals_certbot_hook_serves_the_challenge_and_restarts_nothing() {
+async fn the_manuals_certbot_hook_serves_the_challenges_of_all_names_and_restarts_nothing() {
     let page = std::fs::read_to_string(repository().join("docs/machine/server.md")).unwrap();
     let line = |part: &str| page.lines().find(|line| line.contains(part)).unwrap();
     let command = &entry(&app_command(), json!({}))["command"];
     let file = File::with(format!("apps:\n  web:\n    command: {command}\n{}\n", line("static-responses: []")));
     let instance = file.up("").await;
     let before = pid(&instance, "web").await;
-    for token in ["-first_Token", "0123"] {
-        let hook = line("sed -i").replace("/etc/zeroscale/services.yaml", file.path.to_str().unwrap());
-        let validation = format!("{token}.key_Print-1");
-        let variables = [("CERTBOT_TOKEN", token), ("CERTBOT_VALIDATION", &validation)];
-        assert!(Command::new("sh").args(["-c", &hook]).envs(variables).status().unwrap().success());
+    let original = std::fs::read_to_string(&file.path).unwrap();
+    let run = |hook: &str, variables: &[(&str, &str)]| {
+        let hook = hook.replace("/etc/zeroscale/services.yaml", file.path.to_str().unwrap());
+        assert!(Command::new("sh").args(["-c", &hook]).envs(variables.iter().copied()).status().unwrap().success());
+    };
+    let challenges = ["-first_Token", "0123"].map(|token| (token, format!("{token}.key_Print-1")));
+    // Certbot runs the hook for all names before any is validated.
+    for (token, validation) in &challenges {
+        run(line("sed -i"), &[("CERTBOT_TOKEN", token), ("CERTBOT_VALIDATION", validation)]);
+    }
+    for (token, validation) in challenges {
         let request = Request::get("").path(format!("/.well-known/acme-challenge/{token}"));
         let fetch = async || request.send_to("web.localhost", instance.address).await.unwrap().text;
         poll(TIMEOUT, fetch, |text| text.ends_with(&format!("\r\n\r\n{validation}"))).await.unwrap();
     }
+    run(line("--manual-cleanup-hook").split('\'').nth(1).unwrap(), &[]);
+    assert_eq!(std::fs::read_to_string(&file.path).unwrap(), original);
     assert_eq!(pid(&instance, "web").await, before);
 }
 

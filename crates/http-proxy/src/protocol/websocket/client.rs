@@ -45,7 +45,7 @@ pub struct Client {
 impl Client {
     /// Connects to `host:port`. The caller applies the timeout.
     pub async fn connect(address: &str, path: &str) -> Result<Client, String> {
-        let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
+        let stream = runtime::net::dns::connect(address).await.map_err(|error| error.to_string())?;
         let _ = stream.set_nodelay(true);
         runtime::net::keepalive::on_upstream(&stream);
         let config = WebSocketConfig::default()

@@ -243,11 +243,24 @@ fn a_bound_service_gets_one_warning_for_each_cause_and_keeps_running() {
         (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP", "appProtocol": "redis"}]}}), "InvalidPort"),
         (annotated("argo-rollouts.argoproj.io/managed-by-rollouts", "web"), "ManagedService"),
         (json!({"spec": {"internalTrafficPolicy": "Local"}}), "LocalTrafficPolicy"),
+        (json!({"spec": {"trafficDistribution": "PreferClose"}}), "TopologyIgnored"),
+        (annotated("service.kubernetes.io/topology-mode", "Auto"), "TopologyIgnored"),
         (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}, {"name": "b", "port": 81}]}}), "OtherPort"),
     ] {
         let model = Model::at(1, Activator).with(|model| json_patch::merge(&mut model.service, &change)).run(9);
         assert_eq!((model.condition("Compatible").0, model.condition("Ready").0), (reason, "Managed"));
         assert_eq!(model.events, [reason]);
+    }
+}
+
+#[test]
+fn an_annotation_of_keda_that_is_not_carried_out_gets_a_warning() {
+    for (name, value, warns) in
+        [("paused-scale-out", "true", true), ("force-activation", "false", false), ("paused", "0", false)]
+    {
+        let annotations = json!({format!("autoscaling.keda.sh/{name}"): value});
+        let model = Model::at(1, Activator).with(|model| model.object["metadata"]["annotations"] = annotations).run(9);
+        assert_eq!(model.condition("Compatible").0 == "AnnotationIgnored", warns, "{name}");
     }
 }
 

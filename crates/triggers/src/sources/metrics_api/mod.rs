@@ -6,10 +6,12 @@ mod path;
 use super::http::{self, Endpoint};
 use crate::failure::Failure;
 use crate::fields::{Fields, invalid};
+use crate::network::THREADS;
 use crate::quantity;
 use crate::trigger::Invalid;
 use exposition::Selector;
 use path::Path;
+use runtime::executor::on_share;
 use serde_json::Value;
 
 const SETTINGS: &[&str] =
@@ -46,14 +48,16 @@ impl Location {
         }
         // Parsing megabytes would delay the other triggers and the scaling decisions on this thread.
         let location = self.clone();
-        let parsed = tokio::task::spawn_blocking(move || location.extract(&String::from_utf8_lossy(&body))).await;
+        let parsed = on_share(&THREADS, move || location.extract(&String::from_utf8_lossy(&body))).await;
         parsed.unwrap_or(Err("the response cannot be parsed")).map_err(Failure::new)
     }
 
     fn extract(&self, body: &str) -> Result<f64, &'static str> {
         let body = body.trim_start_matches('\u{feff}');
         let (path, document) = match self {
-            Location::Json(path) => (path, serde_json::from_str(body).map_err(|_| "the response is not JSON")?),
+            Location::Json(path) => {
+                (path, serde_json::from_str(&with_nulls(body)).map_err(|_| "the response is not JSON")?)
+            }
             Location::Yaml(path) => (path, serde_saphyr::from_str(body).map_err(|_| "the response is not YAML")?),
             Location::Prometheus(selector) => return selector.find(body),
         };
@@ -65,9 +69,39 @@ impl Location {
     }
 }
 
+/// Replaces the numbers that JSON lacks, but that Python writes, with `null`.
+fn with_nulls(json: &str) -> String {
+    let mut valid = String::with_capacity(json.len());
+    let mut rest = json.chars();
+    let mut is_in_string = false;
+    loop {
+        if !is_in_string
+            && let Some(after) =
+                ["NaN", "Infinity", "-Infinity"].iter().find_map(|word| rest.as_str().strip_prefix(word))
+        {
+            valid += "null";
+            rest = after.chars();
+        }
+        let Some(character) = rest.next() else { return valid };
+        valid.push(character);
+        match character {
+            '"' => is_in_string = !is_in_string,
+            '\\' => valid.extend(rest.next()),
+            _ => {}
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_nan_fails_only_the_location_that_names_it() {
+        let body = r#"{"quote": "\"", "mean": NaN, "range": [-Infinity, Infinity], "NaN": 3}"#;
+        let extract = |path| Location::Json(Path::parse(path).unwrap()).extract(body).ok();
+        assert_eq!(["NaN", "mean", "range.0"].map(extract), [Some(3.0), None, None]);
+    }
 
     #[test]
     fn numbers_are_found_in_json_and_yaml() {
