@@ -92,6 +92,7 @@ fn length(head: &[u8]) -> usize {
 fn is_ignored_trailer(name: &str) -> bool {
     const GUARDED: [&str; 5] = ["k-", "knative-serving-", "x-zeroscale-", "proxy-", "keep-alive"];
     TOO_LATE.contains(&name)
+        || name == "forwarded"
         || http_proxy::message::spelling::describes_client(name.as_bytes())
         || GUARDED.iter().any(|prefix| name.starts_with(prefix))
 }
