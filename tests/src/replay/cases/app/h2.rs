@@ -28,8 +28,21 @@ pub(super) async fn serve(stream: TcpStream, app: Arc<App>, log: Arc<Log>) {
         let Some(Ok((request, respond))) = next else {
             return;
         };
-        tokio::spawn(exchange(request, respond, app.clone(), log.clone(), closed.clone()));
+        // Logged here, in the order of arrival: tasks start in any order.
+        let place = log.begin(Seen {
+            proto: Some("HTTP/2.0".to_owned()),
+            method: request.method().to_string(),
+            target: target(&request).to_owned(),
+            authority: request.uri().authority().map(ToString::to_string),
+            headers: fields(request.headers()),
+            ..Seen::default()
+        });
+        tokio::spawn(exchange(request, respond, app.clone(), log.clone(), place, closed.clone()));
     }
+}
+
+fn target(request: &Request<RecvStream>) -> &str {
+    request.uri().path_and_query().map_or("", |target| target.as_str())
 }
 
 async fn exchange(
@@ -37,19 +50,11 @@ async fn exchange(
     mut respond: SendResponse<Bytes>,
     app: Arc<App>,
     log: Arc<Log>,
+    place: usize,
     closed: Arc<Notify>,
 ) {
-    let (head, body) = request.into_parts();
-    let target = head.uri.path_and_query().map_or("", |target| target.as_str()).to_owned();
-    let acts = app.routes.of(&target).map_or_else(default_acts, <[Act]>::to_vec);
-    let place = log.begin(Seen {
-        proto: Some("HTTP/2.0".to_owned()),
-        method: head.method.to_string(),
-        target,
-        authority: head.uri.authority().map(ToString::to_string),
-        headers: fields(&head.headers),
-        ..Seen::default()
-    });
+    let acts = app.routes.of(target(&request)).map_or_else(default_acts, <[Act]>::to_vec);
+    let body = request.into_body();
     let mut answer = Answer { stream: None, closed };
     read_body(body, &log, place).await;
     for act in &acts {
