@@ -4,14 +4,13 @@ use crate::annotations::own;
 use crate::id::{Id, Kind};
 use crate::objects::{EndpointsInfo, PortInfo, ServiceInfo};
 use crate::sources::Lookup;
-use crate::{Problem, Reason, Translation};
+use crate::{Problem, Reason};
 use kube_api::name::Name;
 use kube_api::resource;
 use kube_api::resource::spec::PortRef;
 use model::world::Protocol;
-use routes::rule::{Route, Rule};
-use routes::{Backend, Filters, Target, Upstream};
-use std::net::{IpAddr, SocketAddr};
+use routes::{Target, Upstream};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The ScaledService that has taken over a Service.
@@ -58,7 +57,7 @@ impl BackendRef {
         })
     }
 
-    /// An ExternalName Service need not list its ports.
+    /// Returns the DNS name and the port of an ExternalName Service, which need not list its ports.
     fn external<'a>(&self, service: &'a ServiceInfo) -> Option<(&'a Arc<str>, u16)> {
         let number = match &self.port {
             PortRef::Number(number) => *number,
@@ -80,22 +79,28 @@ impl BackendRef {
             ));
         }
         if let Some((host, _)) = self.external(&service) {
+            // This makes the route wait for the first lookup of the name.
             lookup.addresses(host);
             return Ok(Target::Upstream(self.id.clone()));
         }
         let port = port.ok_or_else(|| problem(Reason::BackendNotFound, &format!("has no TCP port {}", self.port)))?;
-        let cover = lookup.local.and_then(|local| local.covers.get(&self.service));
-        // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
-        let mut has_restored_endpoints =
-            || lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
-        Ok(match cover.filter(|cover| cover.covers(port) && !(cover.releasing && has_restored_endpoints())) {
-            Some(cover) => Target::Revision(cover.revision.clone()),
+        Ok(match self.revision(port, lookup) {
+            Some(revision) => Target::Revision(revision),
             None => Target::Upstream(self.id.clone()),
         })
     }
 
+    /// Returns the revision that serves the port, if we scale it.
+    fn revision(&self, port: &PortInfo, lookup: &mut Lookup<'_>) -> Option<Name> {
+        let cover = lookup.local?.covers.get(&self.service).filter(|cover| cover.covers(port))?;
+        // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
+        let is_handed_back = cover.releasing
+            && lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
+        (!is_handed_back).then(|| cover.revision.clone())
+    }
+
     /// The warning for guards on the Service, where `up` reads them and Kubernetes does not.
-    fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
+    pub(super) fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
         if from.name.namespace != self.service.namespace {
             return None;
         }
@@ -104,7 +109,7 @@ impl BackendRef {
         Some(own::ignored_on(Kind::Service.id(&self.service), key))
     }
 
-    /// Kept apart from the routes, so that a change of pods recompiles none of them.
+    /// Returns the endpoints and their protocol. They are no part of a route, so a change of pods recompiles none.
     pub fn upstream(&self, lookup: &mut Lookup<'_>) -> Upstream {
         let Some(service) = lookup.service(&self.service) else {
             return Upstream { endpoints: Vec::new(), protocol: Protocol::Http1 };
@@ -125,83 +130,18 @@ impl BackendRef {
     }
 }
 
-/// Our own slices come second, because during a release they name ports that
-/// are about to close. Draining pods are the last resort, as in kube-proxy.
+/// Returns the addresses behind a Service's port. Our own slices come second, because during a release they name ports
+/// that are about to close. Draining pods are the last resort, as in kube-proxy.
 fn endpoints(slices: &[Arc<EndpointsInfo>], port: &str) -> Vec<SocketAddr> {
-    let choices: [fn(&EndpointsInfo) -> &[IpAddr]; 3] =
-        [|slice| if slice.is_ours { &[] } else { &slice.ready }, |slice| &slice.ready, |slice| &slice.draining];
-    let mut found = Vec::new();
-    for addresses in choices {
-        for slice in slices {
-            for (_, number) in slice.ports.iter().filter(|(name, _)| name == port) {
-                found.extend(addresses(slice).iter().map(|ip| SocketAddr::new(*ip, *number)));
-            }
-        }
-        if !found.is_empty() {
-            break;
+    let mut of_kubernetes = Vec::new();
+    let mut ours = Vec::new();
+    let mut draining = Vec::new();
+    for slice in slices {
+        let ready = if slice.is_ours { &mut ours } else { &mut of_kubernetes };
+        for (_, number) in slice.ports.iter().filter(|(name, _)| name == port) {
+            ready.extend(slice.ready.iter().map(|ip| SocketAddr::new(*ip, *number)));
+            draining.extend(slice.draining.iter().map(|ip| SocketAddr::new(*ip, *number)));
         }
     }
-    found
-}
-
-/// A parsed route whose backends are assumed to be plain upstreams. Where that
-/// holds, the cache and the activator share one copy of it.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Template {
-    route: Arc<Route>,
-    /// For each backend of each rule in turn: its field and its reference.
-    references: Vec<(String, Parsed)>,
-}
-
-impl Template {
-    pub(super) fn new(id: &Id) -> Template {
-        Template { route: Arc::new(Route { name: id.to_string().into(), ..Route::default() }), references: Vec::new() }
-    }
-
-    /// Adds a rule with its backends, given as field, reference, weight and filters, if it is valid.
-    pub(super) fn push(&mut self, mut rule: Rule, backends: Vec<(String, Parsed, u32, Filters)>) -> Result<(), String> {
-        // Most lists have one entry, and a growing Vec would reserve four.
-        let mut references = Vec::new();
-        rule.matches.shrink_to_fit();
-        rule.backends.reserve_exact(backends.len());
-        for (field, parsed, weight, filters) in backends {
-            let target = parsed.as_ref().map_or(Target::Unresolved, |backend| Target::Upstream(backend.id.clone()));
-            rule.backends.push(Backend { target, weight, filters });
-            references.push((field, parsed));
-        }
-        rule.validate()?;
-        self.references.reserve_exact(references.len());
-        self.references.append(&mut references);
-        let rules = &mut Arc::make_mut(&mut self.route).rules;
-        rules.reserve_exact(1);
-        rules.push(rule);
-        Ok(())
-    }
-
-    pub(super) fn rules(&self) -> &[Rule] {
-        &self.route.rules
-    }
-
-    pub(super) fn controls_access(&self) -> bool {
-        self.rules().iter().any(Rule::controls_access)
-    }
-
-    /// Returns the route to serve, and adds its upstreams and problems to `into`.
-    pub(super) fn resolve(&self, from: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Arc<Route> {
-        let mut route = self.route.clone();
-        let rules = self.route.rules.iter().enumerate();
-        let places = rules.flat_map(|(index, rule)| (0..rule.backends.len()).map(move |backend| (index, backend)));
-        for ((rule, backend), (field, parsed)) in places.zip(&self.references) {
-            let target = parsed.clone().and_then(|parsed| parsed.target(from, lookup)).unwrap_or_else(|problem| {
-                into.unresolved.push(problem.at(field));
-                Target::Unresolved
-            });
-            into.warnings.extend(parsed.iter().filter_map(|parsed| parsed.misplaced_guards(from, lookup)));
-            match target {
-                Target::Upstream(_) => into.served.upstreams.extend(parsed.clone()),
-                other => Arc::make_mut(&mut route).rules[rule].backends[backend].target = other,
-            }
-        }
-        route
-    }
+    [of_kubernetes, ours, draining].into_iter().find(|addresses| !addresses.is_empty()).unwrap_or_default()
 }

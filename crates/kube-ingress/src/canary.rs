@@ -6,14 +6,23 @@ use http::header::COOKIE;
 use kube_api::name::Name;
 use routes::Backend;
 use routes::pattern::{Pattern, Subject};
-use routes::rule::{Match, Rule};
+use routes::rule::Rule;
 
 #[derive(PartialEq)]
 pub(super) struct Canary {
-    /// A header's pattern, and whether it selects the canary or the main backend. The first that matches decides.
-    conditions: Vec<(HeaderName, Pattern, bool)>,
+    /// The first condition that a request meets decides. Without one, the weight does.
+    conditions: Vec<Condition>,
+    /// The canary gets `weight` out of `total` requests.
     weight: u32,
     total: u32,
+}
+
+#[derive(PartialEq)]
+struct Condition {
+    header: HeaderName,
+    pattern: Pattern,
+    /// Whether a request that meets it goes to the canary, or to the main backend.
+    selects_canary: bool,
 }
 
 impl Canary {
@@ -30,7 +39,7 @@ impl Canary {
     }
 
     pub(super) fn by_header_pattern(&mut self, name: HeaderName, text: &str) -> Result<(), String> {
-        self.conditions.push((name, Pattern::anywhere(text)?, true));
+        self.conditions.push(Condition { header: name, pattern: Pattern::anywhere(text)?, selects_canary: true });
         Ok(())
     }
 
@@ -38,36 +47,58 @@ impl Canary {
         self.by_choice(&COOKIE, |value| format!("(^|;) *{}={value} *(;|$)", Pattern::escape(name)))
     }
 
+    /// Lets the client choose with the words `always` and `never`. `pattern` returns what finds a word in the header.
     fn by_choice(&mut self, name: &HeaderName, pattern: impl Fn(&str) -> String) -> Result<(), String> {
-        for (value, is_canary) in [("always", true), ("never", false)] {
-            self.conditions.push((name.clone(), Pattern::anywhere(&pattern(value))?, is_canary));
+        for (value, selects_canary) in [("always", true), ("never", false)] {
+            self.conditions.push(Condition {
+                header: name.clone(),
+                pattern: Pattern::anywhere(&pattern(value))?,
+                selects_canary,
+            });
         }
         Ok(())
     }
 
     /// The rules that replace `main`. They keep its guards and rewrite.
     pub(super) fn split(&self, main: &Rule, canary: &Backend) -> Vec<Rule> {
-        let with = |share: u32| {
-            let stable = main.backends.iter().map(|backend| Backend { weight: self.total - share, ..backend.clone() });
-            let all = stable.chain([Backend { weight: share, ..canary.clone() }]);
-            Rule { backends: all.filter(|backend| backend.weight > 0).collect(), ..main.clone() }
-        };
-        let chosen = self.conditions.iter().map(|(name, pattern, is_canary)| {
-            let narrow = |all: &Match| {
-                let patterns = all.patterns.iter().cloned().chain([(Subject::Header(name.clone()), pattern.clone())]);
-                Match { patterns: patterns.collect(), ..all.clone() }
-            };
-            Rule { matches: main.matches.iter().map(narrow).collect(), ..with(if *is_canary { self.total } else { 0 }) }
-        });
-        chosen.chain([with(self.weight)]).collect()
+        let mut rules = Vec::new();
+        for Condition { header, pattern, selects_canary } in &self.conditions {
+            let mut rule = self.weighted(main, canary, if *selects_canary { self.total } else { 0 });
+            for conditions in &mut rule.matches {
+                let mut patterns = conditions.patterns.to_vec();
+                patterns.push((Subject::Header(header.clone()), pattern.clone()));
+                conditions.patterns = patterns.into();
+            }
+            rules.push(rule);
+        }
+        rules.push(self.weighted(main, canary, self.weight));
+        rules
+    }
+
+    /// Returns `main` with `weight` out of the total moved to the canary.
+    fn weighted(&self, main: &Rule, canary: &Backend, weight: u32) -> Rule {
+        let mut rule = main.clone();
+        for backend in &mut rule.backends {
+            backend.weight = self.total - weight;
+        }
+        rule.backends.push(Backend { weight, ..canary.clone() });
+        rule.backends.retain(|backend| backend.weight > 0);
+        rule
     }
 }
 
 /// An Ingress's part in canaries, from which the table finds those that get no requests.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Usage {
+    /// For a canary, the number of its paths on all hosts.
+    pub(super) offered_paths: usize,
+    /// For a main Ingress, an entry for each path that has a canary.
+    pub(super) pairings: Vec<Pairing>,
+}
+
 #[derive(Debug, PartialEq)]
-pub(super) enum Usage {
-    /// It is a canary with this many paths.
-    Offers(usize),
-    /// For each path that has a canary: its name, and what is wrong with it.
-    Takes(Vec<(Name, Option<Problem>)>),
+pub(super) struct Pairing {
+    pub(super) canary: Name,
+    /// What to report on the canary.
+    pub(super) problem: Option<Problem>,
 }

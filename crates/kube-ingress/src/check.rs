@@ -39,7 +39,10 @@ pub fn check(objects: &[Value]) -> Report {
     for (id, route) in table.routes() {
         let own = route.invalid.iter().chain(&route.unresolved).chain(&route.warnings).cloned();
         let all = own.chain(conflicts.remove(id).unwrap_or_default()).chain(takes_any_host(route));
-        problems.entry(id.name.clone()).or_default().extend(all.filter(|it| !NEEDS_CLUSTER.contains(&it.reason)));
+        problems
+            .entry(id.name.clone())
+            .or_default()
+            .extend(all.filter(|problem| !NEEDS_CLUSTER.contains(&problem.reason)));
     }
     classes.remove(names::INGRESS_CLASS);
     report(problems, &classes, objects.iter().filter_map(misplaced_guards).collect())
@@ -194,7 +197,8 @@ fn report(problems: BTreeMap<Name, Vec<Problem>>, classes: &BTreeSet<String>, of
     let mut counts = [0; 3];
     for (name, mut problems) in problems {
         problems.dedup();
-        let level = problems.iter().map(|it| 1 + usize::from(REFUSING.contains(&it.reason))).max().unwrap_or(0);
+        let level =
+            problems.iter().map(|problem| 1 + usize::from(REFUSING.contains(&problem.reason))).max().unwrap_or(0);
         counts[level] += 1;
         lines.push(format!("Ingress {name}: {}", ["served as written", "served with warnings", "refused"][level]));
         lines.extend(problems.iter().map(|problem| format!("  {}: {}", problem.reason, problem.message)));

@@ -1,6 +1,7 @@
 //! The problems that show only between objects.
 
-use crate::canary::Usage;
+use crate::Placement;
+use crate::canary::Pairing;
 use crate::defaults::Defaults;
 use crate::hosts::Hosts;
 use crate::id::{Id, Kind};
@@ -9,11 +10,12 @@ use kube_api::cache::Key;
 use routes::PathMatch;
 use routes::overlap::{Overlap, Placed, overlaps, unserved_auth_paths};
 use routes::rule::Match;
+use routes::rule::Rule;
 use std::collections::HashMap;
 
 type Found = HashMap<Id, Vec<Problem>>;
 
-/// `routes` are by precedence.
+/// Returns each object's problems. `routes` are sorted by precedence.
 pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
     let hosts = Hosts::new(routes, options);
     let defaults = hosts.defaults();
@@ -22,7 +24,9 @@ pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
     idle_canaries(routes, &mut found);
     for (id, route) in routes {
         let problems = hosts.problems(id, route).into_iter().chain(defaults.problems(id, route));
-        problems.chain(hosts.missing_certificate(route)).for_each(|problem| add(&mut found, id, problem));
+        for problem in problems.chain(hosts.missing_certificate(route)) {
+            add(&mut found, id, problem);
+        }
     }
     incomplete_checks(routes, &hosts, &mut found);
     found
@@ -30,41 +34,27 @@ pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
 
 fn add(found: &mut Found, id: &Id, problem: Problem) {
     let all = found.entry(id.clone()).or_default();
-    all.extend(Some(problem).filter(|problem| !all.contains(problem)));
+    if !all.contains(&problem) {
+        all.push(problem);
+    }
 }
 
-/// Each object's first match that never wins, because an equal one takes precedence.
+/// Reports each object's first match that never wins, because an equal one takes precedence.
 fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
     let everything = [Match::default()];
+    // For each match, the first object that has it, and the number of its rule.
     let mut winners = HashMap::new();
     for &(id, route) in routes {
-        let places = route.served.placements.iter().filter(|at| hosts.reserved_by(id, &at.host).is_none());
-        let places = places.filter(|at| !defaults.is_overruled(id, at));
-        let rules = places.flat_map(|at| at.route.rules.iter().map(move |rule| (at, rule)));
-        // Nobody wrote the other defaults.
-        let rules = rules.filter(|(at, rule)| !rule.is_default || at.listener == ListenerId::DefaultBackend);
-        for (number, (at, rule)) in rules.enumerate() {
-            for condition in if rule.matches.is_empty() { &everything[..] } else { &rule.matches } {
-                let Match { path, method, headers, query, patterns } = condition;
-                let text = if let PathMatch::Prefix(text) = path { text.trim_end_matches('/') } else { path.text() };
-                let key = Key::new((
-                    &at.listener,
-                    &at.host,
-                    std::mem::discriminant(path),
-                    text,
-                    method,
-                    headers,
-                    query,
-                    patterns,
-                ));
-                let winner = *winners.entry(key).or_insert((id, number));
+        let places = hosts.served_placements(id, route).filter(|place| !defaults.is_overruled(id, place));
+        for (number, (place, rule)) in places.flat_map(written_rules).enumerate() {
+            let matches = if rule.matches.is_empty() { &everything[..] } else { &rule.matches };
+            for condition in matches {
+                let (winner, winning_rule) = *winners.entry(match_key(place, condition)).or_insert((id, number));
                 // Knative may repeat a host within one KIngress.
-                if winner != (id, number)
-                    && !(winner.0 == id && id.kind == Kind::KnativeIngress)
-                    && !found.contains_key(id)
-                {
+                let wins = winner == id && (winning_rule == number || id.kind == Kind::KnativeIngress);
+                if !wins && !found.contains_key(id) {
                     let path = condition.path_text();
-                    let message = format!("an equal match for {}{path} in {} takes precedence", at.host, winner.0);
+                    let message = format!("an equal match for {}{path} in {winner} takes precedence", place.host);
                     add(found, id, Problem::new(Reason::RouteConflict, message));
                 }
             }
@@ -72,15 +62,28 @@ fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaul
     }
 }
 
+/// Returns the rules without the defaults that we have added ourselves.
+fn written_rules(place: &Placement) -> impl Iterator<Item = (&Placement, &Rule)> {
+    let rules =
+        place.route.rules.iter().filter(|rule| !rule.is_default || place.listener == ListenerId::DefaultBackend);
+    rules.map(move |rule| (place, rule))
+}
+
+/// Returns a key that is equal for matches that take the same requests.
+fn match_key(place: &Placement, condition: &Match) -> Key {
+    let Match { path, method, headers, query, patterns } = condition;
+    let text = if let PathMatch::Prefix(text) = path { text.trim_end_matches('/') } else { path.text() };
+    Key::new((&place.listener, &place.host, std::mem::discriminant(path), text, method, headers, query, patterns))
+}
+
 /// The access checks that another route leads around, or whose auth request nothing serves.
 fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found) {
     let mut all = Vec::new();
     for &(id, route) in routes {
-        let places = route.served.placements.iter().filter(|at| hosts.reserved_by(id, &at.host).is_none());
-        all.extend(places.map(|at| {
-            let port = if id.kind == Kind::Ingress { &ListenerId::Ingress } else { &at.listener };
-            Placed { port, host: &at.host, route: &at.route, source: id }
-        }));
+        for place in hosts.served_placements(id, route) {
+            let port = if id.kind == Kind::Ingress { &ListenerId::Ingress } else { &place.listener };
+            all.push(Placed { port, host: &place.host, route: &place.route, source: id });
+        }
     }
     for Overlap { guarded, open, path } in overlaps(&all) {
         let message =
@@ -93,15 +96,20 @@ fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &
     }
 }
 
+/// Reports the canaries with a path that no main Ingress has taken, and the problems that their main Ingresses found.
 fn idle_canaries(routes: &[(&Id, &Translation)], found: &mut Found) {
-    let usages = || routes.iter().filter_map(|(id, route)| Some((*id, route.canaries.as_deref()?)));
-    let mut taken = HashMap::<_, usize>::new();
-    for (name, problem) in usages().flat_map(|(_, usage)| if let Usage::Takes(all) = usage { &all[..] } else { &[] }) {
-        *taken.entry(name).or_default() += 1;
-        problem.iter().for_each(|problem| add(found, &Kind::Ingress.id(name), problem.clone()));
+    let mut paired_paths = HashMap::<_, usize>::new();
+    for usage in routes.iter().filter_map(|(_, route)| route.canaries.as_ref()) {
+        for Pairing { canary, problem } in &usage.pairings {
+            *paired_paths.entry(canary).or_default() += 1;
+            if let Some(problem) = problem {
+                add(found, &Kind::Ingress.id(canary), problem.clone());
+            }
+        }
     }
-    for (id, usage) in usages() {
-        if matches!(usage, Usage::Offers(paths) if *paths > taken.get(&id.name).copied().unwrap_or(0)) {
+    for (id, route) in routes {
+        let Some(usage) = &route.canaries else { continue };
+        if usage.offered_paths > paired_paths.get(&id.name).copied().unwrap_or(0) {
             let text = "a path has no main Ingress with the same host and path in this namespace, or an older canary";
             add(found, id, Problem::new(Reason::CanaryNotServed, text));
         }

@@ -11,84 +11,125 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock};
 
 /// A placement that is served, with its Ingress.
-pub(super) type Served<'a> = (&'a Id, &'a Translation, &'a Placement);
+#[derive(Clone, Copy)]
+pub(super) struct Served<'a> {
+    pub(super) id: &'a Id,
+    pub(super) place: &'a Placement,
+    /// Whether the Ingress has only a default backend.
+    pub(super) is_catch_all: bool,
+}
+
+/// A route of the ports that all Ingresses share.
+pub(super) struct SharedRoute<'a> {
+    pub(super) id: &'a Id,
+    pub(super) host: &'a Host,
+    pub(super) route: Arc<Route>,
+}
+
+impl<'a> Served<'a> {
+    fn shared_route(&self) -> SharedRoute<'a> {
+        SharedRoute { id: self.id, host: &self.place.host, route: self.place.route.clone() }
+    }
+}
 
 pub(super) struct Defaults<'a> {
     /// Oldest first.
     served: Vec<Served<'a>>,
     /// The oldest Ingress with a rule for the host.
     oldest: HashMap<&'a Host, &'a Id>,
-    /// The defaults that beat older ones, because their requests must not go elsewhere.
+    /// The defaults that beat any default backend of their host, because they guard or redirect its unmatched requests.
     prevailing: BTreeMap<&'a Host, Served<'a>>,
 }
 
 impl<'a> Defaults<'a> {
     pub(super) fn new(served: Vec<Served<'a>>) -> Defaults<'a> {
         let mut oldest = HashMap::new();
-        for (id, _, place) in served.iter().filter(|(_, _, place)| place.listener == ListenerId::Ingress) {
-            oldest.entry(&place.host).or_insert(*id);
+        for entry in on(&served, ListenerId::Ingress) {
+            oldest.entry(&entry.place.host).or_insert(entry.id);
         }
-        let of_hosts = served.iter().filter(|(id, _, place)| {
-            place.listener == ListenerId::Unmatched && oldest.get(&place.host) == Some(id) && has_effect(&place.route)
-        });
-        let catch_all = served.iter().find(|(_, ingress, _)| ingress.served.is_catch_all);
-        let catch_all = catch_all.filter(|(_, _, place)| place.route.rules.iter().any(Rule::controls_access));
-        let prevailing = of_hosts.chain(catch_all).map(|entry| (&entry.2.host, *entry)).collect();
+        let mut prevailing = BTreeMap::new();
+        for entry in on(&served, ListenerId::Unmatched) {
+            if oldest.get(&entry.place.host) == Some(&entry.id) && has_effect(&entry.place.route) {
+                prevailing.insert(&entry.place.host, entry);
+            }
+        }
+        if let Some(&catch_all) = served.iter().find(|entry| entry.is_catch_all)
+            && catch_all.place.route.rules.iter().any(Rule::controls_access)
+        {
+            prevailing.insert(&catch_all.place.host, catch_all);
+        }
         Defaults { served, oldest, prevailing }
     }
 
-    /// All routes of the shared ports. Between equal matches the first wins.
-    pub(super) fn routes(&self) -> Vec<(&'a Id, &'a Host, Arc<Route>)> {
+    /// Returns all routes of the shared ports. Between equal matches the first wins, so the order is: the prevailing
+    /// defaults, the paths, the default backends, and a 404 for each host that keeps its unmatched requests.
+    pub(super) fn routes(&self) -> Vec<SharedRoute<'a>> {
         static NOT_FOUND: LazyLock<Arc<Route>> = LazyLock::new(|| {
             Arc::new(Route { rules: vec![Rule { is_default: true, ..Rule::default() }], ..Route::default() })
         });
-        let on = |listener: ListenerId| self.served.iter().filter(move |(_, _, place)| place.listener == listener);
-        let entry = |(id, _, place): &Served<'a>| (*id, &place.host, place.route.clone());
-        let mut routes = Vec::new();
-        for (id, _, place) in self.prevailing.values() {
-            let mut route = place.route.clone();
-            if place.host == Host::Any {
-                // ingress-nginx also prefers it to a rule for `/` without a host.
-                Arc::make_mut(&mut route).rules.iter_mut().for_each(|rule| rule.is_default = false);
+        let mut routes = Vec::from_iter(self.prevailing.values().map(Served::shared_route));
+        // ingress-nginx also prefers a catch-all to a rule for `/` without a host.
+        if let Some(catch_all) = routes.iter_mut().find(|shared| *shared.host == Host::Any) {
+            for rule in &mut Arc::make_mut(&mut catch_all.route).rules {
+                rule.is_default = false;
             }
-            routes.push((*id, &place.host, route));
         }
-        routes.extend(on(ListenerId::Ingress).map(entry));
-        let is_open = |(_, _, place): &&Served<'a>| !self.prevailing.contains_key(&place.host);
-        routes.extend(on(ListenerId::DefaultBackend).filter(is_open).map(entry));
-        let kept: BTreeMap<_, _> = on(ListenerId::Unmatched).filter(is_open).map(|it| (&it.2.host, it.0)).collect();
-        routes.extend(kept.into_iter().map(|(host, id)| (id, host, NOT_FOUND.clone())));
+        routes.extend(on(&self.served, ListenerId::Ingress).map(|entry| entry.shared_route()));
+        routes.extend(self.where_none_prevails(ListenerId::DefaultBackend).map(|entry| entry.shared_route()));
+        let keepers = self.where_none_prevails(ListenerId::Unmatched).map(|entry| (&entry.place.host, entry.id));
+        for (host, id) in BTreeMap::from_iter(keepers) {
+            routes.push(SharedRoute { id, host, route: NOT_FOUND.clone() });
+        }
         routes
+    }
+
+    fn where_none_prevails(&self, listener: ListenerId) -> impl Iterator<Item = Served<'a>> {
+        on(&self.served, listener).filter(|entry| !self.prevailing.contains_key(&entry.place.host))
     }
 
     /// True for a default backend that another Ingress's annotations keep from its host.
     pub(super) fn is_overruled(&self, id: &Id, place: &Placement) -> bool {
-        place.listener == ListenerId::DefaultBackend && self.prevailing.get(&place.host).is_some_and(|it| it.0 != id)
+        place.listener == ListenerId::DefaultBackend
+            && self.prevailing.get(&place.host).is_some_and(|winner| winner.id != id)
     }
 
-    /// What an Ingress has lost of the unmatched requests.
+    /// Returns a problem for each host whose unmatched requests the Ingress has lost to another.
     pub(super) fn problems(&self, id: &Id, ingress: &Translation) -> Vec<Problem> {
         let mut messages = Vec::new();
-        for place @ Placement { listener, host, route } in &ingress.served.placements {
-            let is_root = |rule: &Rule| rule.matches[0].path_text() == "/" && rule.matches[0].covers("/any");
-            let loses_root = *host == Host::Any && *listener == ListenerId::Ingress && route.rules.iter().any(is_root);
-            if let Some((other, ..)) = self.prevailing.get(host)
-                && (loses_root || self.is_overruled(id, place))
+        for place in &ingress.served.placements {
+            let host = &place.host;
+            if let Some(winner) = self.prevailing.get(host)
+                && (is_root_without_host(place) || self.is_overruled(id, place))
             {
-                messages.push(format!("the requests for {host} that match no longer path go to {other}"));
+                messages.push(format!("the requests for {host} that match no longer path go to {}", winner.id));
             }
-            let mut own = ingress.served.placements.iter().filter(|other| other.host == *host);
-            let is_idle = *listener == ListenerId::Unmatched
-                && has_effect(route)
-                && !own.any(|other| other.listener == ListenerId::Ingress && !other.route.rules.is_empty());
-            match self.oldest.get(host) {
-                Some(oldest) if is_idle && *oldest != id => messages
-                    .push(format!("it has no path on {host}, whose unmatched requests belong to the older {oldest}")),
-                _ => {}
+            let wants_only_unmatched =
+                place.listener == ListenerId::Unmatched && has_effect(&place.route) && !has_path_on(ingress, host);
+            if wants_only_unmatched
+                && let Some(oldest) = self.oldest.get(host)
+                && *oldest != id
+            {
+                messages
+                    .push(format!("it has no path on {host}, whose unmatched requests belong to the older {oldest}"));
             }
         }
         messages.into_iter().map(|message| Problem::new(Reason::RouteConflict, message)).collect()
     }
+}
+
+fn on<'a>(served: &[Served<'a>], listener: ListenerId) -> impl Iterator<Item = Served<'a>> {
+    served.iter().copied().filter(move |entry| entry.place.listener == listener)
+}
+
+/// Whether the placement has the prefix `/` for any host.
+fn is_root_without_host(place: &Placement) -> bool {
+    let is_root_prefix = |rule: &Rule| rule.matches[0].path_text() == "/" && rule.matches[0].covers("/any");
+    place.host == Host::Any && place.listener == ListenerId::Ingress && place.route.rules.iter().any(is_root_prefix)
+}
+
+fn has_path_on(ingress: &Translation, host: &Host) -> bool {
+    let mut places = ingress.served.placements.iter();
+    places.any(|place| place.host == *host && place.listener == ListenerId::Ingress && !place.route.rules.is_empty())
 }
 
 /// True if a route without backends does more than respond with 404.

@@ -1,32 +1,48 @@
 //! Decides between namespaces whose Ingresses name the same host.
 //!
-//! A host is owned by the namespace of the oldest Ingress with a rule that covers it.
+//! A host's *owner* is the oldest Ingress with a rule that covers it. With `reserveHosts`, only the owner's namespace is
+//! served on that host. The host's *provider* is the namespace whose certificate it gets.
 
-use crate::defaults::Defaults;
+use crate::defaults::{Defaults, Served, SharedRoute};
 use crate::id::{Id, Kind};
 use crate::{ListenerId, Options, Placement, Problem, Reason, Translation};
 use routes::config::Listener;
 use routes::host::covers as covers_host;
-use routes::rule::Route;
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// An Ingress, and its position by age.
-type Claim<'a> = (usize, &'a Id);
+/// An Ingress that names a host. The older of two claims is the lesser.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Claim<'a> {
+    rank: usize,
+    id: &'a Id,
+}
+
+/// A certificate that an Ingress lists for a host.
+struct Listed<'a> {
+    claim: Claim<'a>,
+    certificate: &'a Arc<Certificate>,
+}
 
 pub(super) struct Hosts<'a> {
     ingresses: Vec<(&'a Id, &'a Translation)>,
     options: Options,
-    /// The oldest Ingress with a rule for just this pattern.
+    /// The oldest Ingress with a rule for exactly this host or wildcard.
     rules: BTreeMap<&'a Host, Claim<'a>>,
-    certificates: HashMap<&'a Host, Vec<(Claim<'a>, &'a Arc<Certificate>)>>,
+    certificates: HashMap<&'a Host, Vec<Listed<'a>>>,
 }
 
-/// The host, and the wildcard that covers it.
-fn covering(host: &Host) -> impl Iterator<Item = Host> {
-    let parent = if let Host::Exact(name) = host { name.split_once('.') } else { None };
-    [Some(host.clone()), parent.map(|(_, domain)| Host::OneLabel(domain.into()))].into_iter().flatten()
+/// Returns `*.example.com` for `www.example.com`.
+pub(super) fn wildcard_of(host: &Host) -> Option<Host> {
+    let Host::Exact(name) = host else { return None };
+    let (_, domain) = name.split_once('.')?;
+    Some(Host::OneLabel(domain.into()))
+}
+
+/// Returns the host, and then the wildcard that covers it.
+pub(super) fn covering(host: &Host) -> impl Iterator<Item = Host> {
+    std::iter::once(host.clone()).chain(wildcard_of(host))
 }
 
 fn namespace(id: &Id) -> &str {
@@ -34,129 +50,164 @@ fn namespace(id: &Id) -> &str {
 }
 
 impl<'a> Hosts<'a> {
-    /// `routes` are by precedence.
+    /// `routes` are sorted by precedence.
     pub(super) fn new(routes: &[(&'a Id, &'a Translation)], options: Options) -> Hosts<'a> {
         let ingresses: Vec<_> = routes.iter().copied().filter(|(id, _)| id.kind == Kind::Ingress).collect();
         let mut rules = BTreeMap::new();
         let mut certificates = HashMap::<_, Vec<_>>::new();
-        for (age, (id, Translation { served, .. })) in ingresses.iter().copied().enumerate() {
-            for place in
-                served.placements.iter().filter(|it| it.listener == ListenerId::Ingress && it.host != Host::Any)
-            {
-                rules.entry(&place.host).or_insert((age, id));
+        for (rank, &(id, ingress)) in ingresses.iter().enumerate() {
+            let claim = Claim { rank, id };
+            for place in &ingress.served.placements {
+                if place.listener == ListenerId::Ingress && place.host != Host::Any {
+                    rules.entry(&place.host).or_insert(claim);
+                }
             }
-            served
-                .certificates
-                .iter()
-                .for_each(|(host, pair)| certificates.entry(host).or_default().push(((age, id), pair)));
+            for (host, certificate) in &ingress.served.certificates {
+                certificates.entry(host).or_default().push(Listed { claim, certificate });
+            }
         }
         Hosts { ingresses, options, rules, certificates }
     }
 
     fn owner(&self, host: &Host) -> Option<&'a Id> {
-        covering(host).filter_map(|host| self.rules.get(&host)).min().map(|(_, id)| *id)
+        covering(host).filter_map(|host| self.rules.get(&host)).min().map(|claim| claim.id)
     }
 
-    /// The certificates that are listed for the host, the most specific first.
-    fn listed(&self, host: &Host) -> impl Iterator<Item = &(Claim<'a>, &'a Arc<Certificate>)> {
+    /// Returns the certificates that are listed for the host or for its wildcard.
+    fn listed(&self, host: &Host) -> impl Iterator<Item = &Listed<'a>> {
         covering(host).filter_map(|host| self.certificates.get(&host)).flatten()
     }
 
-    /// Whose certificate the host gets: its owner's, or if that has none, the oldest.
-    fn provider(&self, host: &Host) -> Option<&'a str> {
-        let has_one = |owner: &&str| self.listed(host).any(|((_, id), _)| namespace(id) == *owner);
-        let oldest = || self.listed(host).map(|(claim, _)| claim).min().map(|(_, id)| namespace(id));
-        self.owner(host).map(namespace).filter(has_one).or_else(oldest)
+    /// Returns the certificates that one namespace lists for exactly this host or wildcard.
+    fn listed_by(&self, provider: &str, host: &Host) -> Vec<Arc<Certificate>> {
+        let all = self.certificates.get(host).into_iter().flatten();
+        all.filter(|listed| namespace(listed.claim.id) == provider).map(|listed| listed.certificate.clone()).collect()
     }
 
-    /// For the shared HTTPS port. Only its provider's are left for each host.
+    /// Returns the owner's namespace if that has a certificate for the host, or else that of the oldest Ingress with one.
+    fn provider(&self, host: &Host) -> Option<&'a str> {
+        if let Some(owner) = self.owner(host)
+            && self.listed(host).any(|listed| namespace(listed.claim.id) == namespace(owner))
+        {
+            return Some(namespace(owner));
+        }
+        let oldest = self.listed(host).map(|listed| listed.claim).min()?;
+        Some(namespace(oldest.id))
+    }
+
+    /// Returns the certificates of the shared HTTPS port. Each host gets only those of its provider.
     pub(super) fn certificates(&self) -> Vec<(Host, Arc<Certificate>)> {
         let mut all = Vec::new();
-        for (id, route) in &self.ingresses {
-            let is_provider = |(host, _): &&(Host, _)| self.provider(host) == Some(namespace(id));
-            all.extend(route.served.certificates.iter().filter(is_provider).cloned());
+        for (id, ingress) in &self.ingresses {
+            let listed = ingress.served.certificates.iter();
+            all.extend(listed.filter(|(host, _)| self.provider(host) == Some(namespace(id))).cloned());
         }
-        // Several namespaces may list one wildcard, each for its own hosts.
-        for (host, wildcard) in self.rules.keys().filter_map(|host| Some((*host, covering(host).nth(1)?))) {
-            let provider = self.provider(host);
-            let of_provider = |host: &Host| {
-                self.certificates
-                    .get(host)
-                    .into_iter()
-                    .flatten()
-                    .filter(move |((_, id), _)| Some(namespace(id)) == provider)
-            };
-            if of_provider(host).next().is_none() && self.provider(&wildcard) != provider {
-                all.extend(of_provider(&wildcard).map(|(_, pair)| (host.clone(), Arc::clone(pair))));
+        // Several namespaces may list one wildcard. One that has lost it still uses it for its own hosts.
+        for &host in self.rules.keys() {
+            let (Some(wildcard), Some(provider)) = (wildcard_of(host), self.provider(host)) else { continue };
+            if self.listed_by(provider, host).is_empty() && self.provider(&wildcard) != Some(provider) {
+                all.extend(
+                    self.listed_by(provider, &wildcard).into_iter().map(|certificate| (host.clone(), certificate)),
+                );
             }
         }
         all
     }
 
-    /// The owner that keeps this Ingress's rules off the host.
-    pub(super) fn reserved_by(&self, id: &Id, host: &Host) -> Option<&'a Id> {
-        let owner = (self.options.reserves_hosts && id.kind == Kind::Ingress).then(|| self.owner(host))?;
-        owner.filter(|owner| namespace(owner) != namespace(id))
+    /// Returns the owner that keeps this object's rules off the host.
+    fn reserved_by(&self, id: &Id, host: &Host) -> Option<&'a Id> {
+        if !self.options.reserves_hosts || id.kind != Kind::Ingress {
+            return None;
+        }
+        self.owner(host).filter(|owner| namespace(owner) != namespace(id))
+    }
+
+    /// Returns the object's placements, without those on hosts that another namespace has reserved.
+    pub(super) fn served_placements<'t>(&self, id: &Id, route: &'t Translation) -> impl Iterator<Item = &'t Placement> {
+        route.served.placements.iter().filter(|place| self.reserved_by(id, &place.host).is_none())
     }
 
     pub(super) fn defaults(&self) -> Defaults<'a> {
-        let all = self.ingresses.iter().flat_map(|(id, it)| it.served.placements.iter().map(|place| (*id, *it, place)));
-        Defaults::new(all.filter(|(id, _, place)| self.reserved_by(id, &place.host).is_none()).collect())
+        let mut served = Vec::new();
+        for &(id, ingress) in &self.ingresses {
+            let is_catch_all = ingress.served.is_catch_all;
+            served.extend(self.served_placements(id, ingress).map(|place| Served { id, place, is_catch_all }));
+        }
+        Defaults::new(served)
     }
 
-    /// The warning for a host under `tls` that no Ingress names a Secret for.
+    /// Returns the warning for a host under `tls` that no Ingress names a Secret for.
     pub(super) fn missing_certificate(&self, route: &Translation) -> Option<Problem> {
-        let has_secret = |host: &Host| {
-            let mut listed = self.ingresses.iter().flat_map(|(_, other)| &other.served.tls_hosts);
-            listed.any(|(other, has_secret)| *has_secret && covers_host(other, host))
-        };
-        let (host, _) = route.served.tls_hosts.iter().find(|(host, is_named)| !is_named && !has_secret(host))?;
+        let host =
+            &route.served.tls_hosts.iter().find(|tls| !tls.has_secret && !self.any_names_secret(&tls.host))?.host;
         let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
         Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
     }
 
-    /// For the shared ports. A reserved host has a listener of its own, so that not even another
-    /// namespace's wildcard gets the requests which its rules leave.
-    pub(super) fn listeners(&self) -> Vec<Listener> {
-        let all = self.defaults().routes();
-        let entry = |(_, host, route): &(&Id, &Host, Arc<Route>)| (Host::clone(host), route.clone());
-        if !self.options.reserves_hosts {
-            return vec![Listener { host: Host::Any, routes: all.iter().map(entry).collect() }];
-        }
-        let mut own = HashMap::<_, Vec<(Host, Arc<Route>)>>::new();
-        all.iter().for_each(|route| own.entry((namespace(route.0), route.1.clone())).or_default().push(entry(route)));
-        let reserved = self.rules.keys().filter_map(|host| {
-            let owner = namespace(self.owner(host)?);
-            let routes = covering(host).chain([Host::Any]).filter_map(|host| own.get(&(owner, host))).flatten();
-            Some(Listener { host: Host::clone(host), routes: routes.cloned().collect() })
-        });
-        let routes = all.iter().filter(|(_, host, _)| self.owner(host).is_none()).map(entry);
-        reserved.chain([Listener { host: Host::Any, routes: routes.collect() }]).collect()
+    fn any_names_secret(&self, host: &Host) -> bool {
+        let mut all = self.ingresses.iter().flat_map(|(_, ingress)| &ingress.served.tls_hosts);
+        all.any(|tls| tls.has_secret && covers_host(&tls.host, host))
     }
 
-    /// What an Ingress has lost to another namespace.
-    pub(super) fn problems(&self, id: &Id, route: &Translation) -> Vec<Problem> {
-        let mut messages = Vec::new();
-        for Placement { host, .. } in &route.served.placements {
-            let message =
-                |owner| format!("{host} is reserved for the namespace of {owner}; its rules here are not served");
-            messages.extend(self.reserved_by(id, host).map(message));
+    /// Returns the listeners of the shared ports. A reserved host has one of its own, so that not even another
+    /// namespace's wildcard gets the requests which its rules leave.
+    pub(super) fn listeners(&self) -> Vec<Listener> {
+        let mut routes = self.defaults().routes();
+        let mut listeners = Vec::new();
+        if self.options.reserves_hosts {
+            listeners = self.reserved_listeners(&routes);
+            routes.retain(|shared| self.owner(shared.host).is_none());
         }
-        let certificates = if id.kind == Kind::Ingress { &route.served.certificates[..] } else { &[] };
-        for (host, pair) in certificates {
+        let routes = routes.into_iter().map(|shared| (shared.host.clone(), shared.route)).collect();
+        listeners.push(Listener { host: Host::Any, routes });
+        listeners
+    }
+
+    fn reserved_listeners(&self, routes: &[SharedRoute<'a>]) -> Vec<Listener> {
+        let mut by_namespace_and_host = HashMap::<_, Vec<_>>::new();
+        for &SharedRoute { id, host, ref route } in routes {
+            by_namespace_and_host.entry((namespace(id), host.clone())).or_default().push((host.clone(), route.clone()));
+        }
+        let mut listeners = Vec::new();
+        for &host in self.rules.keys() {
+            let Some(owner) = self.owner(host) else { continue };
+            let patterns = covering(host).chain([Host::Any]);
+            let of_owner = patterns.filter_map(|pattern| by_namespace_and_host.get(&(namespace(owner), pattern)));
+            listeners.push(Listener { host: host.clone(), routes: of_owner.flatten().cloned().collect() });
+        }
+        listeners
+    }
+
+    /// Returns what an Ingress has lost to another namespace.
+    pub(super) fn problems(&self, id: &Id, ingress: &Translation) -> Vec<Problem> {
+        if id.kind != Kind::Ingress {
+            return Vec::new();
+        }
+        let mut messages = Vec::new();
+        for Placement { host, .. } in &ingress.served.placements {
+            if let Some(owner) = self.reserved_by(id, host) {
+                messages
+                    .push(format!("{host} is reserved for the namespace of {owner}; its rules here are not served"));
+            }
+        }
+        for (host, certificate) in &ingress.served.certificates {
             let Some(provider) = self.provider(host).filter(|provider| *provider != namespace(id)) else { continue };
-            let is_copy =
-                self.listed(host).any(|((_, id), other)| namespace(id) == provider && other.chain == pair.chain);
-            let is_used =
-                |own: &Host| covering(own).nth(1).as_ref() == Some(host) && self.provider(own) == Some(namespace(id));
-            if !is_copy && !route.served.placements.iter().any(|place| is_used(&place.host)) {
+            let mut of_provider = self.listed(host).filter(|listed| namespace(listed.claim.id) == provider);
+            let is_copy = of_provider.any(|listed| listed.certificate.chain == certificate.chain);
+            if !is_copy && !self.provides_below(id, ingress, host) {
+                let secret = &certificate.name;
                 messages.push(format!(
-                    "{host} has the certificate of namespace {provider}; Secret {} is not used for it",
-                    pair.name
+                    "{host} has the certificate of namespace {provider}; Secret {secret} is not used for it"
                 ));
             }
         }
         messages.dedup();
         messages.into_iter().map(|message| Problem::new(Reason::HostConflict, message)).collect()
+    }
+
+    /// Whether the Ingress has a host below `wildcard` whose provider is its own namespace.
+    fn provides_below(&self, id: &Id, ingress: &Translation, wildcard: &Host) -> bool {
+        let mut hosts = ingress.served.placements.iter().map(|place| &place.host);
+        hosts.any(|host| wildcard_of(host).as_ref() == Some(wildcard) && self.provider(host) == Some(namespace(id)))
     }
 }

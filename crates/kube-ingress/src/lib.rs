@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | watch objects and parse each once | `sources`, `id`, `objects`, `users` |
 //! | read an Ingress's annotations | `annotations` |
-//! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `backend` |
+//! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `template`, `backend` |
 //! | redo only what a change affects | `table` |
 //! | decide between objects | `hosts`, `defaults`, `conflicts` |
 //! | judge Ingresses without a cluster | `check` |
@@ -34,6 +34,7 @@ pub mod options;
 mod problem;
 pub mod sources;
 pub mod table;
+mod template;
 mod users;
 
 use backend::BackendRef;
@@ -106,17 +107,36 @@ pub struct Translation {
     influence: Box<[Key]>,
 }
 
+impl Translation {
+    /// Gives the hosts of the `tls` entry at `field` the certificate in `secret`.
+    fn add_certificate(&mut self, field: &str, hosts: &[Host], secret: &Name, lookup: &mut sources::Lookup<'_>) {
+        let (certificate, problem) = lookup.certificate(secret);
+        if let Some(problem) = problem {
+            self.unresolved.push(problem.at(&format!("{field}.secretName")));
+        }
+        if let Some(certificate) = certificate {
+            self.served.certificates.extend(hosts.iter().map(|host| (host.clone(), certificate.clone())));
+        }
+    }
+}
+
 /// What a route object adds to the activator's configuration.
 #[derive(Debug, Default, PartialEq)]
 pub struct Served {
     placements: Vec<Placement>,
     /// For the shared HTTPS port.
     certificates: Vec<(Host, Arc<Certificate>)>,
-    /// The hosts under an Ingress's `tls`, and whether their entry names a Secret.
-    tls_hosts: Vec<(Host, bool)>,
+    /// The hosts under an Ingress's `tls`.
+    tls_hosts: Vec<TlsHost>,
     pub upstreams: Vec<Arc<BackendRef>>,
     /// It is an Ingress with only a default backend.
     is_catch_all: bool,
+}
+
+#[derive(Debug, PartialEq)]
+struct TlsHost {
+    host: Host,
+    has_secret: bool,
 }
 
 /// A route on one listener, for one host.

@@ -58,12 +58,28 @@ pub struct Entrance {
     is_gateway: bool,
 }
 
+impl Entrance {
+    fn new(service: Service, is_gateway: bool) -> Entrance {
+        let spec = service.spec.unwrap_or_default();
+        let addresses = if spec.type_.as_deref() == Some("LoadBalancer") {
+            let balancers = service.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
+            balancers.into_iter().filter_map(|balancer| balancer.ip.or(balancer.hostname)).collect()
+        } else {
+            spec.cluster_ips.clone().unwrap_or_default()
+        };
+        let deleting = service.metadata.deletion_timestamp.is_some();
+        Entrance { uid: service.metadata.uid.unwrap_or_default(), spec, addresses, deleting, is_gateway }
+    }
+}
+
 impl Entry for ServiceInfo {
     type Object = Service;
 
     fn new(name: Name, service: Service, _: Option<&ServiceInfo>) -> ServiceInfo {
         let is_gateway = service.annotations().contains_key(names::GATEWAY_ANNOTATION);
         let misplaced_guards = own::misplaced(service.annotations()).map(Box::from);
+        let is_entrance = is_gateway || *name.name == *names::INGRESS;
+        let entrance = is_entrance.then(|| Box::new(Entrance::new(service.clone(), is_gateway)));
         let spec = service.spec.unwrap_or_default();
         let ports = spec.ports.iter().flatten().filter(|port| matches!(port.protocol.as_deref(), None | Some("TCP")));
         let ports = ports.map(|port| PortInfo {
@@ -72,21 +88,11 @@ impl Entry for ServiceInfo {
             target: port.target_port.as_ref().map(PortRef::from),
             app_protocol: port.app_protocol.clone(),
         });
-        let is_type = |wanted| spec.type_.as_deref() == Some(wanted);
-        let entrance = (is_gateway || *name.name == *names::INGRESS).then(|| {
-            let balancers = service.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
-            let addresses = match is_type("LoadBalancer") {
-                true => balancers.into_iter().filter_map(|balancer| balancer.ip.or(balancer.hostname)).collect(),
-                false => spec.cluster_ips.clone().unwrap_or_default(),
-            };
-            let deleting = service.metadata.deletion_timestamp.is_some();
-            let uid = service.metadata.uid.unwrap_or_default();
-            Box::new(Entrance { uid, spec: spec.clone(), addresses, deleting, is_gateway })
-        });
+        let is_external = spec.type_.as_deref() == Some("ExternalName");
         ServiceInfo {
             name,
             ports: ports.collect(),
-            external_name: if is_type("ExternalName") { spec.external_name.as_deref().map(Arc::from) } else { None },
+            external_name: if is_external { spec.external_name.as_deref().map(Arc::from) } else { None },
             prefers_ipv6: spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6"),
             misplaced_guards,
             entrance,
@@ -94,9 +100,12 @@ impl Entry for ServiceInfo {
     }
 
     fn keys(&self) -> Vec<Key> {
-        let gateway = self.entrance.iter().filter(|entrance| entrance.is_gateway);
-        let gateway = gateway.map(|_| ServiceInfo::gateways_key(&self.name.namespace));
-        gateway.chain(self.external_name.iter().map(Key::new)).collect()
+        let mut keys = Vec::new();
+        if self.entrance.as_ref().is_some_and(|entrance| entrance.is_gateway) {
+            keys.push(ServiceInfo::gateways_key(&self.name.namespace));
+        }
+        keys.extend(self.external_name.as_ref().map(Key::new));
+        keys
     }
 }
 

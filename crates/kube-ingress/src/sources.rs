@@ -110,14 +110,17 @@ impl<T> Tracked<T> {
     }
 }
 
-pub(super) fn host_key(host: &Host) -> Key {
+/// Returns the key of [`Lookup::influential_ingresses`].
+pub(super) fn influential_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host))
 }
 
+/// Returns the key of [`Lookup::ingresses`].
 pub(super) fn ingresses_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host, "all"))
 }
 
+/// Returns a key that belongs to no object. Among a result's keys, it marks that a Secret was not read yet.
 fn pending_key() -> Key {
     Key::new(Kind::Secret)
 }
@@ -143,15 +146,16 @@ impl<'a> Lookup<'a> {
         Tracked { value, read: self.read.into(), secrets: self.secrets.into() }
     }
 
+    /// Records that the result must be computed again when this object changes, and returns where to read it.
     pub(super) fn depend_on(&mut self, kind: Kind, name: &Name) -> &'a Sources {
         self.read.push(kind.key(name));
         self.sources
     }
 
     /// The Ingresses that change how others' rules for the host are served.
-    pub(super) fn influences(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
-        self.read.push(host_key(host));
-        self.sources.ingresses.find(host_key(host))
+    pub(super) fn influential_ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(influential_key(host));
+        self.sources.ingresses.find(influential_key(host))
     }
 
     /// All Ingresses with a rule or a default backend for just this host.
@@ -165,9 +169,11 @@ impl<'a> Lookup<'a> {
         let sources = self.depend_on(Kind::Secret, name);
         let secret = sources.users.watch(name, &sources.changes)?;
         self.secrets.push(secret.clone());
-        let known = Some(secret).filter(|secret| secret.is_known());
-        self.read.extend(known.is_none().then(pending_key));
-        Ok(known)
+        if !secret.is_known() {
+            self.read.push(pending_key());
+            return Ok(None);
+        }
+        Ok(Some(secret))
     }
 
     pub(super) fn service(&mut self, name: &Name) -> Option<Arc<ServiceInfo>> {
@@ -187,7 +193,9 @@ impl<'a> Lookup<'a> {
     pub(super) fn addresses(&mut self, host: &Arc<str>) -> &'a [IpAddr] {
         let Some(local) = self.local else { return &[] };
         let found = local.addresses.get(host);
-        self.awaited.extend(found.is_none().then(|| host.clone()));
+        if found.is_none() {
+            self.awaited.push(host.clone());
+        }
         found.map_or(&[], Vec::as_slice)
     }
 
@@ -198,10 +206,10 @@ impl<'a> Lookup<'a> {
         }
         let namespace = Name::new("", to.name.namespace.clone());
         let grants = self.depend_on(Kind::ReferenceGrant, &namespace).grants.find(Key::new(&namespace));
-        match grants.iter().any(|grant| grant.allows(from, to)) {
-            true => Ok(()),
-            false => Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}"))),
+        if !grants.iter().any(|grant| grant.allows(from, to)) {
+            return Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}")));
         }
+        Ok(())
     }
 
     /// A bad pair is returned with its problem, so that the activator keeps the last good one.

@@ -26,6 +26,7 @@ pub struct Update {
     pub touched: HashSet<Id>,
     /// Whether the ports may differ now.
     pub rerouted: bool,
+    /// The keys of what has changed. A result that has read one of them is stale.
     pub keys: BTreeSet<Key>,
     /// DNS names that routes are waiting for.
     pub awaited: Vec<Arc<str>>,
@@ -38,15 +39,19 @@ impl Table {
         // Routes depend on a Gateway's listeners, and not on its status, which changes with every new route.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
         let mut update = Update { keys, ..Update::default() };
+        // An Ingress affects its neighbours on the hosts that it had, and on those that it has now.
         for id in touched.iter().filter(|id| id.kind == Kind::Ingress) {
             update.keys.extend(self.route(id).iter().flat_map(|old| &old.influence));
             update.keys.extend(sources.ingresses.get(&id.name).iter().flat_map(|new| new.keys()));
         }
+
         let stale = self.gateways.iter().filter(|(_, gateway)| gateway.is_stale(&update.keys));
         touched.extend(stale.map(|(name, _)| Kind::Gateway.id(name)));
         for id in touched.iter().filter(|id| id.kind == Kind::Gateway) {
             self.update_gateway(&id.name, Lookup::new(sources, local), &mut update);
         }
+
+        // Routes come last, because a changed Gateway makes its routes stale.
         touched.extend(self.routes.iter().filter(|(_, route)| route.is_stale(&update.keys)).map(|(id, _)| id.clone()));
         for id in &touched {
             self.update_route(id, Lookup::new(sources, local), &mut update);
@@ -92,7 +97,7 @@ impl Table {
         } else if (&new.served, new.origin.created) == (&old.served, old.origin.created) {
             // The activator recompiles what is behind a new `Arc`.
             new.served = old.served;
-            // What a canary is warned of is found with the conflicts.
+            // A canary's warnings are among the conflicts, which are searched only after a reroute.
             update.rerouted |= new.canaries != old.canaries;
         } else {
             new.served.placements.shrink_to_fit();
@@ -124,14 +129,15 @@ impl Table {
         routes
     }
 
+    /// Returns the two ports that the Ingresses share, and those of each Gateway.
     pub fn ports(&self, options: Options) -> BTreeMap<u16, Port> {
         let routes = self.by_precedence();
         let mut placed = HashMap::<ListenerId, Vec<_>>::new();
-        for place in routes.iter().filter(|(id, _)| id.kind != Kind::Ingress).flat_map(|(_, it)| &it.served.placements)
-        {
-            placed.entry(place.listener.clone()).or_default().push((place.host.clone(), place.route.clone()));
+        for (_, route) in routes.iter().filter(|(id, _)| id.kind != Kind::Ingress) {
+            for place in &route.served.placements {
+                placed.entry(place.listener.clone()).or_default().push((place.host.clone(), place.route.clone()));
+            }
         }
-        let mut take = |listener| placed.remove(&listener).unwrap_or_default();
         let hosts = Hosts::new(&routes, options);
         let http = Port { public_port: 80, listeners: hosts.listeners(), ..Port::default() };
         let certificates = hosts.certificates();
@@ -147,7 +153,8 @@ impl Table {
                 port.public_port = listener.port;
                 port.tls = listener.tls;
                 port.certificates.extend(listener.certificates.iter().map(|pair| (host.clone(), pair.clone())));
-                port.listeners.push(Listener { host, routes: take(ListenerId::Gateway(name.clone(), index)) });
+                let routes = placed.remove(&ListenerId::Gateway(name.clone(), index)).unwrap_or_default();
+                port.listeners.push(Listener { host, routes });
             }
             ports.extend(own);
         }

@@ -39,7 +39,9 @@ pub(super) struct UserSecret {
 /// A Secret read in both of ingress-nginx's layouts.
 #[derive(PartialEq)]
 pub(super) struct SecretUsers {
+    /// The key `auth` holds an htpasswd file.
     file: Result<Arc<Users>, String>,
+    /// Each key is a user, and its value the hash.
     map: Result<Arc<Users>, String>,
 }
 
@@ -96,6 +98,12 @@ async fn follow(cache: Arc<Cache<SecretUsers>>, client: Client, name: Name, chan
 }
 
 impl UserSecret {
+    fn users(&self, source: &UserSource) -> Result<Arc<Users>, String> {
+        let layouts = self.cache.get(&self.name).ok_or("it does not exist")?;
+        if matches!(source, UserSource::Secret(_)) { layouts.file.clone() } else { layouts.map.clone() }
+    }
+
+    /// Whether the Secret has been read, or is known not to exist.
     pub(super) fn is_known(&self) -> bool {
         self.cache.is_synced() || self.cache.get(&self.name).is_some()
     }
@@ -110,9 +118,14 @@ pub(super) fn read(
 ) -> Option<Arc<Users>> {
     let (UserSource::Secret(name) | UserSource::SecretMap(name)) = source else { return None };
     let name = Name::new(route.name.namespace.clone(), name.as_str());
-    let users = lookup.user_secret(&name).transpose()?.and_then(|secret| {
-        let layouts = secret.cache.get(&name).ok_or("it does not exist")?;
-        if matches!(source, UserSource::Secret(_)) { layouts.file.clone() } else { layouts.map.clone() }
-    });
-    users.map_err(|error| problems.push(Problem::closing(&format!("Secret {name} for basic auth"), error))).ok()
+    let users = match lookup.user_secret(&name) {
+        Ok(Some(secret)) => secret.users(source),
+        // A Secret that has not been read yet is no problem to report.
+        Ok(None) => return None,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = &users {
+        problems.push(Problem::closing(&format!("Secret {name} for basic auth"), error));
+    }
+    users.ok()
 }

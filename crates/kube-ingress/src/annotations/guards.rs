@@ -16,99 +16,160 @@ const CORS_HEADERS: &str =
 const CORS_MAX_AGE: u32 = 1_728_000;
 
 pub(super) fn read(reader: &mut Reader<'_>, namespace: &str) -> Guards {
-    let ranges = |text: &str| Ranges::new(&List::of(text));
-    reader.unread.retain(|name, value| !(*name == "denylist-source-range" && value.is_empty()));
+    reader.skip_if_empty("denylist-source-range");
     let mut guards = Guards {
-        // Of two names for one setting, the second is left to be reported.
-        allow: reader
-            .vital("allowlist-source-range", ranges)
-            .or_else(|| reader.vital("whitelist-source-range", ranges)),
-        deny: reader.vital("denylist-source-range", ranges),
+        allow: allow_list(reader),
+        deny: reader.or_close("denylist-source-range", ranges),
         rate_limits: rate_limits(reader),
-        max_connections: reader.count("limit-connections").filter(|count| *count > 0),
-        unlimited: reader.optional("limit-allowlist", ranges).or_else(|| reader.optional("limit-whitelist", ranges)),
-        cors: reader.flag("enable-cors").filter(|on| *on).and_then(|_| cors(reader)),
-        max_body_bytes: reader.optional("proxy-body-size", str::parse).map(|Size(bytes)| bytes).filter(|it| *it > 0),
+        max_connections: positive(reader, "limit-connections"),
+        unlimited: reader.or_ignore("limit-allowlist", ranges).or_else(|| reader.or_ignore("limit-whitelist", ranges)),
+        cors: if reader.flag("enable-cors") == Some(true) { cors(reader) } else { None },
+        max_body_bytes: max_body_bytes(reader),
         basic_auth: basic_auth(reader, namespace),
         external_auth: external_auth(reader, namespace),
         ..Guards::default()
     };
-    let is_alias = |text: &&str| guards.allow.is_some() && ranges(text).ok() == guards.allow;
-    reader.unread.retain(|name, value| !(*name == "whitelist-source-range" && is_alias(value)));
     if !guards.rate_limits.is_empty() || guards.max_connections.is_some() {
         guards.limit_status = Some(StatusCode::SERVICE_UNAVAILABLE);
     }
-    let auths = usize::from(guards.basic_auth.is_some()) + usize::from(guards.external_auth.is_some());
-    let checks = auths + usize::from(guards.allow.is_some() || guards.deny.is_some());
-    if reader.text("satisfy").is_some_and(|mode| mode != "all") && checks > 1 {
+    // `satisfy: any` lets one check stand in for another, which matters only if there are several.
+    if reader.text("satisfy").is_some_and(|mode| mode != "all") && count_checks(&guards) > 1 {
         reader.close("satisfy", "only `all` is supported");
     }
-    // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
-    let with_certificate = match reader.flag("ssl-redirect") {
-        Some(true) => Some(HttpsRedirect::WithCertificate),
-        Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
-        None => (auths > 0).then_some(HttpsRedirect::WithCertificate),
+    guards.https_redirect = https_redirect(reader, &guards);
+    guards
+}
+
+fn ranges(text: &str) -> Result<Ranges, String> {
+    Ranges::new(&List::of(text))
+}
+
+/// Reads a number for which 0 means that the setting is off.
+fn positive(reader: &mut Reader<'_>, name: &str) -> Option<u32> {
+    reader.count(name).filter(|count| *count > 0)
+}
+
+/// Reads the list under either of its names. If the two differ, the older name stays unread, which closes the routes.
+fn allow_list(reader: &mut Reader<'_>) -> Option<Ranges> {
+    const OLDER_NAME: &str = "whitelist-source-range";
+    let Some(allowed) = reader.or_close("allowlist-source-range", ranges) else {
+        return reader.or_close(OLDER_NAME, ranges);
     };
-    let always = reader.flag("force-ssl-redirect").filter(|on| *on).map(|_| HttpsRedirect::Always);
-    Guards { https_redirect: always.or(with_certificate), ..guards }
+    if reader.unread.get(OLDER_NAME).is_some_and(|text| ranges(text).as_ref() == Ok(&allowed)) {
+        reader.unread.remove(OLDER_NAME);
+    }
+    Some(allowed)
+}
+
+fn max_body_bytes(reader: &mut Reader<'_>) -> Option<u64> {
+    let Size(bytes) = reader.or_ignore("proxy-body-size", str::parse)?;
+    (bytes > 0).then_some(bytes)
+}
+
+fn count_checks(guards: &Guards) -> usize {
+    let checks_address = guards.allow.is_some() || guards.deny.is_some();
+    usize::from(checks_address) + usize::from(guards.basic_auth.is_some()) + usize::from(guards.external_auth.is_some())
+}
+
+fn https_redirect(reader: &mut Reader<'_>, guards: &Guards) -> Option<HttpsRedirect> {
+    let asked = reader.flag("ssl-redirect");
+    if reader.flag("force-ssl-redirect") == Some(true) {
+        return Some(HttpsRedirect::Always);
+    }
+    let has_login = guards.basic_auth.is_some() || guards.external_auth.is_some();
+    match asked {
+        Some(true) => Some(HttpsRedirect::WithCertificate),
+        // Basic auth redirects unless it is told not to.
+        Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
+        // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
+        None => has_login.then_some(HttpsRedirect::WithCertificate),
+    }
 }
 
 fn rate_limits(reader: &mut Reader<'_>) -> Vec<RateLimit> {
-    let multiplier = reader.count("limit-burst-multiplier").filter(|it| *it > 0).unwrap_or(BURST_MULTIPLIER);
-    let limit = |(name, seconds)| {
-        let requests = reader.count(name).filter(|count| *count > 0)?;
-        Some(RateLimit { requests, period: Duration::from_secs(seconds), burst: requests.saturating_mul(multiplier) })
-    };
-    [("limit-rps", 1), ("limit-rpm", 60)].into_iter().filter_map(limit).collect()
+    let multiplier = positive(reader, "limit-burst-multiplier").unwrap_or(BURST_MULTIPLIER);
+    let mut limits = Vec::new();
+    for (name, seconds) in [("limit-rps", 1), ("limit-rpm", 60)] {
+        if let Some(requests) = positive(reader, name) {
+            let burst = requests.saturating_mul(multiplier);
+            limits.push(RateLimit { requests, period: Duration::from_secs(seconds), burst });
+        }
+    }
+    limits
 }
 
-/// `None` if no origin is valid, since the default would allow all.
+/// Returns `None` if no origin is valid, since the default would allow all.
 fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
-    let mut list = |name, default| {
-        let parse = |text: &str| Cors::list(&List::of(text));
-        reader.optional(name, parse).or_else(|| parse(default).ok()).flatten()
-    };
-    let methods = list("cors-allow-methods", CORS_METHODS);
-    let headers = list("cors-allow-headers", CORS_HEADERS);
-    let expose_headers = list("cors-expose-headers", "");
-    let credentials = reader.flag("cors-allow-credentials").unwrap_or(true);
-    let max_age = reader.count("cors-max-age").unwrap_or(CORS_MAX_AGE);
-    let List(mut origins) = List::of(reader.text("cors-allow-origin").unwrap_or("*"));
-    // As in ingress-nginx, an invalid entry leaves the others in force.
-    origins.retain(|origin| {
-        let alone = AllowedOrigins::new(&List(vec![origin.clone()]), Wildcard::OneLabel);
-        alone.map_err(|error| reader.ignore("cors-allow-origin", &error)).is_ok()
-    });
-    let origins = AllowedOrigins::new(&List(origins), Wildcard::OneLabel);
-    let origins = origins.map_err(|error| reader.ignore("enable-cors", &format!("cors-allow-origin: {error}"))).ok()?;
-    Some(Cors { origins, methods, headers, expose_headers, credentials, max_age })
+    Some(Cors {
+        methods: cors_list(reader, "cors-allow-methods", CORS_METHODS),
+        headers: cors_list(reader, "cors-allow-headers", CORS_HEADERS),
+        expose_headers: cors_list(reader, "cors-expose-headers", ""),
+        credentials: reader.flag("cors-allow-credentials").unwrap_or(true),
+        max_age: reader.count("cors-max-age").unwrap_or(CORS_MAX_AGE),
+        origins: cors_origins(reader)?,
+    })
+}
+
+/// Returns the list as a header's value, or `None` if it is empty.
+fn cors_list(reader: &mut Reader<'_>, name: &str, default: &str) -> Option<http::HeaderValue> {
+    match reader.or_ignore(name, |text| Cors::list(&List::of(text))) {
+        Some(given) => given,
+        None => Cors::list(&List::of(default)).unwrap_or_default(),
+    }
+}
+
+/// As in ingress-nginx, an invalid entry leaves the others in force.
+fn cors_origins(reader: &mut Reader<'_>) -> Option<AllowedOrigins> {
+    let List(entries) = List::of(reader.text("cors-allow-origin").unwrap_or("*"));
+    let mut valid = Vec::new();
+    for entry in entries {
+        match AllowedOrigins::new(&List(vec![entry.clone()]), Wildcard::OneLabel) {
+            Ok(_) => valid.push(entry),
+            Err(error) => reader.ignore("cors-allow-origin", &error),
+        }
+    }
+    let origins = AllowedOrigins::new(&List(valid), Wildcard::OneLabel);
+    if let Err(error) = &origins {
+        reader.ignore("enable-cors", &format!("cors-allow-origin: {error}"));
+    }
+    origins.ok()
 }
 
 fn basic_auth(reader: &mut Reader<'_>, namespace: &str) -> Option<BasicAuth> {
     let kind = reader.unread.remove("auth-type")?;
+    let auth = parse_basic_auth(reader, kind, namespace);
+    if let Err((annotation, error)) = &auth {
+        reader.close(annotation, error);
+    }
+    auth.ok()
+}
+
+/// An error comes with the name of the annotation that is at fault.
+fn parse_basic_auth(reader: &mut Reader<'_>, kind: &str, namespace: &str) -> Result<BasicAuth, (&'static str, String)> {
+    // All are taken before the first error, so that none is also reported as unsupported.
+    let secret = reader.text("auth-secret");
     let layout = reader.text("auth-secret-type");
     let realm = reader.text("auth-realm");
-    let secret = reader.text("auth-secret").ok_or_else(|| "it is missing".to_owned());
-    let (name, error) = match (kind, secret.and_then(|text| secret_name(text, namespace)), layout) {
-        ("basic", Ok(secret), None | Some("auth-file" | "auth-map")) => {
-            let source = if layout == Some("auth-map") { UserSource::SecretMap } else { UserSource::Secret };
-            return BasicAuth::new(source(secret), realm).map_err(|error| reader.close("auth-realm", &error)).ok();
-        }
-        ("basic", Ok(_), _) => ("auth-secret-type", "it is neither auth-file nor auth-map".to_owned()),
-        ("basic", Err(error), _) => ("auth-secret", error),
-        _ => ("auth-type", format!("{kind:?} is not supported, only basic")),
+    if kind != "basic" {
+        return Err(("auth-type", format!("{kind:?} is not supported, only basic")));
+    }
+    let secret = secret.ok_or(("auth-secret", "it is missing".to_owned()))?;
+    let secret = secret_name(secret, namespace).map_err(|error| ("auth-secret", error))?;
+    let source = match layout {
+        None | Some("auth-file") => UserSource::Secret(secret),
+        Some("auth-map") => UserSource::SecretMap(secret),
+        Some(_) => return Err(("auth-secret-type", "it is neither auth-file nor auth-map".to_owned())),
     };
-    reader.close(name, &error);
-    None
+    BasicAuth::new(source, realm).map_err(|error| ("auth-realm", error))
 }
 
 fn external_auth(reader: &mut Reader<'_>, namespace: &str) -> Option<ExternalAuth> {
-    let mut auth = reader.vital("auth-url", ExternalAuth::new)?;
+    let mut auth = reader.or_close("auth-url", ExternalAuth::new)?;
     auth.namespace = namespace.into();
-    reader.optional("auth-method", |name| auth.set_method(name));
+    reader.or_ignore("auth-method", |name| auth.set_method(name));
     // If these were not replaced, a client could send them.
-    reader.vital("auth-response-headers", |names| auth.set_response_headers(&List::of(names)));
+    reader.or_close("auth-response-headers", |names| auth.set_response_headers(&List::of(names)));
     let parameter = reader.text("auth-signin-redirect-param").unwrap_or("rd");
-    reader.optional("auth-signin", |url| auth.set_sign_in(url, parameter));
+    reader.or_ignore("auth-signin", |url| auth.set_sign_in(url, parameter));
     Some(auth)
 }

@@ -16,7 +16,7 @@ use std::path::Path;
 /// The fields of the guards that keep clients out, as the name of an annotation might spell them.
 const ACCESS_FIELDS: [&str; 3] = ["allow", "guards", "responses"];
 
-/// The default without the annotation.
+/// Reads the annotation. Without it, the guards are empty. A misspelled key is an error, so that the route closes.
 pub(crate) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) -> Result<Guards, Problem> {
     if let Some(key) = annotations.keys().find(|key| *key != GUARDS && may_control_access(key)) {
         return Err(Problem::closing(key, format_args!("unknown annotation; access checks go under {GUARDS}")));
@@ -44,9 +44,15 @@ pub fn misplaced(annotations: &BTreeMap<String, String>) -> Option<&str> {
 
 /// The first of ingress-nginx's annotations that keeps clients out.
 pub(crate) fn of_nginx(annotations: &BTreeMap<String, String>) -> Option<&str> {
-    let is_check = |name: &str, value: &str| names_access_check(name) && !unsupported::is_off(name, value);
-    let found = annotations.iter().find(|(key, value)| key.strip_prefix(PREFIX).is_some_and(|it| is_check(it, value)));
-    found.map(|(key, _)| key.as_str())
+    for (key, value) in annotations {
+        if let Some(name) = key.strip_prefix(PREFIX)
+            && names_access_check(name)
+            && !unsupported::is_off(name, value)
+        {
+            return Some(key);
+        }
+    }
+    None
 }
 
 /// The warning for the annotation `key` on an object that it is not read from.
@@ -55,6 +61,7 @@ pub fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
     Problem::new(Reason::GuardsIgnored, format!("{key} on {object} keeps nobody out; it is read only on {places}"))
 }
 
+/// Parses the text with the reader that `up` uses for this annotation, which takes it as a field of a file.
 fn read(text: &str) -> Result<Guards, String> {
     let node = Node { line: 1, value: Value::Text(text.into()) };
     let errors = Errors::default();
@@ -63,6 +70,7 @@ fn read(text: &str) -> Result<Guards, String> {
     GuardsSpec::read(value.unwrap_or_default())
 }
 
+/// Ties the Secret and the auth server to the route's namespace.
 fn in_namespace(mut guards: Guards, namespace: &str) -> Result<Guards, String> {
     match guards.basic_auth.as_mut().map(|auth| &mut auth.source) {
         Some(UserSource::File(_)) => return Err("basicAuth.file: there are no files on Kubernetes; set secret".into()),
@@ -71,7 +79,9 @@ fn in_namespace(mut guards: Guards, namespace: &str) -> Result<Guards, String> {
         }
         None => {}
     }
-    guards.external_auth.iter_mut().for_each(|auth| auth.namespace = namespace.into());
+    if let Some(auth) = &mut guards.external_auth {
+        auth.namespace = namespace.into();
+    }
     Ok(guards)
 }
 
@@ -79,8 +89,8 @@ fn in_namespace(mut guards: Guards, namespace: &str) -> Result<Guards, String> {
 pub(super) fn secret_name(text: &str, namespace: &str) -> Result<String, String> {
     let name = text.strip_prefix(namespace).and_then(|rest| rest.strip_prefix('/')).unwrap_or(text);
     let is_legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
-    match (1..=253).contains(&name.len()) && name.bytes().all(is_legal) {
-        true => Ok(name.to_owned()),
-        false => Err(format!("{text:?} is not the name of a Secret in the route's own namespace")),
+    if !(1..=253).contains(&name.len()) || !name.bytes().all(is_legal) {
+        return Err(format!("{text:?} is not the name of a Secret in the route's own namespace"));
     }
+    Ok(name.to_owned())
 }

@@ -18,40 +18,62 @@ impl<'a> Reader<'a> {
         Reader { unread: ours.collect(), problems: Vec::new() }
     }
 
-    /// An empty value counts as none, as charts write them.
+    /// Takes an annotation's value. An empty value counts as none, because charts write those.
     pub(super) fn text(&mut self, name: &str) -> Option<&'a str> {
         self.unread.remove(name).filter(|value| !value.is_empty())
     }
 
-    /// An invalid value is reported and has no effect.
-    pub(super) fn optional<T>(&mut self, name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
-        parse(self.text(name)?).map_err(|error| self.ignore(name, &error)).ok()
+    /// Whether the annotation is still unread, and has a value.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.unread.get(name).is_some_and(|value| !value.is_empty())
     }
 
-    /// An invalid value, an empty one too, closes the routes.
-    pub(super) fn vital<T>(&mut self, name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
-        parse(self.unread.remove(name)?).map_err(|error| self.close(name, &error)).ok()
+    /// Drops the annotation if it is empty, which [`Reader::or_close`] would take for a mistake.
+    pub(super) fn skip_if_empty(&mut self, name: &str) {
+        if !self.has(name) {
+            self.unread.remove(name);
+        }
+    }
+
+    /// Takes and parses an annotation. An invalid value is reported and has no effect.
+    pub(super) fn or_ignore<T>(&mut self, name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
+        let parsed = parse(self.text(name)?);
+        if let Err(error) = &parsed {
+            self.ignore(name, error);
+        }
+        parsed.ok()
+    }
+
+    /// Takes and parses an annotation. An invalid value, an empty one too, closes the routes.
+    pub(super) fn or_close<T>(&mut self, name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Option<T> {
+        let parsed = parse(self.unread.remove(name)?);
+        if let Err(error) = &parsed {
+            self.close(name, error);
+        }
+        parsed.ok()
     }
 
     pub(super) fn flag(&mut self, name: &str) -> Option<bool> {
-        self.optional(name, flag)
+        self.or_ignore(name, flag)
     }
 
     pub(super) fn count(&mut self, name: &str) -> Option<u32> {
-        self.optional(name, |text| parse(text, "a whole number from 0 up"))
+        self.or_ignore(name, |text| parse(text, "a whole number from 0 up"))
     }
 
+    /// Reports that the annotation has no effect.
     pub(super) fn ignore(&mut self, name: &str, cause: &str) {
         self.problems
             .push(Problem::new(Reason::AnnotationIgnored, format!("{PREFIX}{name}: {cause}; it has no effect")));
     }
 
+    /// Reports that the annotation makes the routes refuse all requests.
     pub(super) fn close(&mut self, name: &str, cause: &str) {
         self.problems.push(Problem::closing(&format!("{PREFIX}{name}"), cause));
     }
 }
 
-/// Go's spellings.
+/// Parses a boolean in any of Go's spellings.
 pub(super) fn flag(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "1" => Ok(true),
@@ -60,7 +82,7 @@ pub(super) fn flag(text: &str) -> Result<bool, String> {
     }
 }
 
-/// `what` completes "is not".
+/// Parses with `FromStr`. `what` names the expected value for the error, as in "a header name".
 pub(super) fn parse<T: FromStr>(text: &str, what: &str) -> Result<T, String> {
     text.parse().map_err(|_| format!("{text:?} is not {what}"))
 }

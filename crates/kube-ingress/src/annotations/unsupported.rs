@@ -6,7 +6,7 @@ use crate::{Problem, Reason};
 use routes::guards::names::{is_controllers_access_check, names_access_check};
 use std::collections::BTreeMap;
 
-/// They ask for what the ingress does anyway.
+/// The annotations and values that ask for what the ingress does anyway.
 const AS_WE_DO: [(&str, &str); 7] = [
     ("auth-always-set-cookie", "true"),
     ("enable-access-log", "true"),
@@ -20,50 +20,59 @@ const AS_WE_DO: [(&str, &str); 7] = [
 /// So many names fit an Event.
 const NAMES_PER_EVENT: usize = 12;
 
-/// Reports all that is left. Returns whether the whole host must close: ingress-nginx applies client
-/// certificates and server snippets to all of a host's paths.
+/// Reports the annotations that nothing has read. Returns whether one of them closes the Ingress's whole hosts.
 pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, String>) -> bool {
     let mut unread = std::mem::take(&mut reader.unread);
     if unread.get("auth-tls-verify-client") == Some(&"off") {
         unread.retain(|name, _| !name.starts_with("auth-tls-"));
     }
-    unread.retain(|name, value| !snippets::changes_nothing(name, value));
-    let mut ignored = Vec::new();
-    let mut closes_hosts = false;
-    for (name, _) in unread.into_iter().filter(|entry| !AS_WE_DO.contains(entry) && !is_off(entry.0, entry.1)) {
-        if !names_access_check(name) {
-            ignored.push(format!("{PREFIX}{name}"));
-            continue;
-        }
-        closes_hosts |= name.starts_with("auth-tls-") || ["server-snippet", "ssl-passthrough"].contains(&name);
-        let cause = match name {
-            "auth-secret" | "auth-secret-type" => "it needs auth-type: basic",
-            "auth-signin" | "auth-signin-redirect-param" | "auth-method" | "auth-response-headers" => {
-                "it needs a valid auth-url"
-            }
-            "whitelist-source-range" => "it differs from allowlist-source-range",
-            _ => "it may control access, and is not supported",
-        };
-        reader.close(name, cause);
+    unread.retain(|name, value| !needs_no_support(name, value));
+    let (checks, others): (Vec<_>, Vec<_>) = unread.into_keys().partition(|name| names_access_check(name));
+
+    for name in &checks {
+        reader.close(name, why_unread(name));
     }
-    for (key, value) in annotations.iter().filter(|(key, _)| !key.starts_with(PREFIX)) {
-        let Some((_, name)) = key.split_once('/') else { continue };
-        if is_controllers_access_check(key) && !is_off(name, value.trim()) {
+    for (key, value) in annotations {
+        if is_foreign_check(key, value) {
             reader.problems.push(Problem::closing(key, "it is another controller's, and may control access"));
         }
     }
-    let warning = |names: &[String]| {
-        Problem::new(
-            Reason::AnnotationIgnored,
-            format!("{}: no effect; not supported, or not switched on", names.join(", ")),
-        )
-    };
-    reader.problems.extend(ignored.chunks(NAMES_PER_EVENT).map(warning));
-    closes_hosts
+    for names in others.chunks(NAMES_PER_EVENT) {
+        let keys = Vec::from_iter(names.iter().map(|name| format!("{PREFIX}{name}")));
+        let message = format!("{}: no effect; not supported, or not switched on", keys.join(", "));
+        reader.problems.push(Problem::new(Reason::AnnotationIgnored, message));
+    }
+    checks.into_iter().any(applies_to_whole_host)
+}
+
+fn needs_no_support(name: &str, value: &str) -> bool {
+    AS_WE_DO.contains(&(name, value)) || is_off(name, value) || snippets::changes_nothing(name, value)
+}
+
+fn why_unread(name: &str) -> &'static str {
+    match name {
+        "auth-secret" | "auth-secret-type" => "it needs auth-type: basic",
+        "auth-signin" | "auth-signin-redirect-param" | "auth-method" | "auth-response-headers" => {
+            "it needs a valid auth-url"
+        }
+        "whitelist-source-range" => "it differs from allowlist-source-range",
+        _ => "it may control access, and is not supported",
+    }
+}
+
+/// Whether ingress-nginx also applies the annotation to the paths that other Ingresses have on the host.
+fn applies_to_whole_host(name: &str) -> bool {
+    name.starts_with("auth-tls-") || ["server-snippet", "ssl-passthrough"].contains(&name)
+}
+
+fn is_foreign_check(key: &str, value: &str) -> bool {
+    let Some((_, name)) = key.split_once('/') else { return false };
+    !key.starts_with(PREFIX) && is_controllers_access_check(key) && !is_off(name, value.trim())
 }
 
 /// True for a feature that is switched off, and so needs no support.
 pub(super) fn is_off(name: &str, value: &str) -> bool {
-    let is_switch = name.starts_with("enable-") && name != "enable-access-log" || name.ends_with("ssl-passthrough");
-    value.is_empty() || is_switch && flag(value) == Ok(false) || name == "auth-type" && value == "none"
+    // Switching the access log off for one Ingress is a feature of its own, which we lack.
+    let is_switch = (name.starts_with("enable-") && name != "enable-access-log") || name.ends_with("ssl-passthrough");
+    value.is_empty() || (is_switch && flag(value) == Ok(false)) || (name == "auth-type" && value == "none")
 }

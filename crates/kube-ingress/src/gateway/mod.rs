@@ -89,13 +89,45 @@ pub struct Listener {
     pub usable: bool,
 }
 
-/// `None` unless the Gateway exists and is ours.
+/// Returns `None` unless the Gateway exists and is ours.
 pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway> {
     let source = lookup.sources.gateways.get(name)?;
-    let spec = &source.spec;
-    let class = Name::new("", source.spec.gateway_class_name.as_str());
-    let class = lookup.depend_on(Kind::GatewayClass, &class).classes.get(&class).filter(|class| class.is_ours)?;
-    let rejected = if spec.infrastructure.parameters_ref.is_some() {
+    let class_name = Name::new("", source.spec.gateway_class_name.as_str());
+    let class =
+        lookup.depend_on(Kind::GatewayClass, &class_name).classes.get(&class_name).filter(|class| class.is_ours)?;
+    let rejected = gateway_rejection(&source.spec, &class);
+    let service_name = Name::new(lookup.sources.namespace.clone(), service_name(name));
+    let service = lookup.service(&service_name);
+
+    let mut listeners = Vec::new();
+    for index in 0..source.spec.listeners.len() {
+        let mut listener = listener(&Kind::Gateway.id(name), &source.spec, index, lookup);
+        if let Some(problem) = &rejected {
+            listener.rejected.get_or_insert(Problem::new(Reason::Invalid, &problem.message));
+        }
+        if listener.rejected.is_none()
+            && let Some(service) = &service
+        {
+            listener.activator_port =
+                service.target_of(listener.port).filter(|port| names::GATEWAY_PORTS.contains(port));
+        }
+        listeners.push(listener);
+    }
+    let slices = lookup.slices(&service_name);
+    let ready_slices = slices.iter().filter(|slice| !slice.ready.is_empty());
+    let entrance = service.as_ref().and_then(|service| service.entrance.as_ref());
+    Some(Gateway {
+        listeners,
+        reachable: ready_slices.flat_map(|slice| &slice.ports).map(|(_, port)| *port).collect(),
+        addresses: entrance.map(|entrance| entrance.addresses.clone()).unwrap_or_default(),
+        source,
+        rejected,
+        service: service_name,
+    })
+}
+
+fn gateway_rejection(spec: &GatewaySpec, class: &ClassInfo) -> Option<Problem> {
+    if spec.infrastructure.parameters_ref.is_some() {
         Some(unsupported(Reason::InvalidParameters, "spec.infrastructure.parametersRef"))
     } else if spec.addresses.iter().any(|address| !address.value.is_empty()) {
         Some(unsupported(Reason::UnsupportedAddress, "spec.addresses[].value"))
@@ -103,95 +135,108 @@ pub(super) fn translate(name: &Name, lookup: &mut Lookup<'_>) -> Option<Gateway>
         Some(unsupported(Reason::Invalid, "spec.tls.backend"))
     } else {
         class.rejected.clone().map(|problem| problem.at("GatewayClass"))
-    };
-    let service = Name::new(lookup.sources.namespace.clone(), service_name(name));
-    let found = lookup.service(&service);
-    let slices = lookup.slices(&service);
-    let listeners = (0..spec.listeners.len()).map(|index| {
-        let mut listener = listener(&Kind::Gateway.id(name), spec, index, lookup);
-        if let Some(problem) = &rejected {
-            listener.rejected.get_or_insert(Problem::new(Reason::Invalid, &problem.message));
-        }
-        let port = found.as_ref().and_then(|service| service.target_of(listener.port));
-        listener.activator_port =
-            port.filter(|port| names::GATEWAY_PORTS.contains(port) && listener.rejected.is_none());
-        listener
-    });
-    let ready = slices.iter().filter(|slice| !slice.ready.is_empty());
-    Some(Gateway {
-        listeners: listeners.collect(),
-        reachable: ready.flat_map(|slice| &slice.ports).map(|(_, port)| *port).collect(),
-        addresses: found.and_then(|service| Some(service.entrance.as_ref()?.addresses.clone())).unwrap_or_default(),
-        source,
-        rejected,
-        service,
-    })
+    }
 }
 
-/// At most 63 characters. The hash is too long for anyone to find a name that collides.
+/// Returns the name of a Gateway's Service, in 63 characters at most. The hash is too long for anyone to find a name that collides.
 pub fn service_name(gateway: &Name) -> String {
     let hash = digest(&SHA256, gateway.to_string().as_bytes());
     let hash = hash.as_ref()[..10].iter().fold(0_u128, |number, byte| (number << 8) | u128::from(*byte));
     format!("gateway-{:.34}-{hash:020x}", gateway.name.replace('.', "-"))
 }
 
-fn listener(gateway: &Id, all: &GatewaySpec, index: usize, lookup: &mut Lookup<'_>) -> Listener {
-    let spec = &all.listeners[index];
+fn listener(gateway: &Id, gateway_spec: &GatewaySpec, index: usize, lookup: &mut Lookup<'_>) -> Listener {
+    let spec = &gateway_spec.listeners[index];
     let field = format!("spec.listeners[{index}]");
-    let is_http = |listener: &api::Listener| matches!(listener.protocol.as_str(), "HTTP" | "HTTPS");
-    let host = spec.hostname.as_deref().unwrap_or("*").parse::<Host>();
-    let tls = spec.protocol == "HTTPS";
-    let mut on_port = all.listeners.iter().filter(|other| other.port == spec.port && is_http(other));
-    let rejected = if !is_http(spec) {
-        Some(Problem::new(Reason::UnsupportedProtocol, format!("{field}.protocol: must be HTTP or HTTPS")))
-    } else if on_port.any(|other| other.protocol != spec.protocol) {
-        Some(Problem::new(
-            Reason::ProtocolConflict,
-            format!("{field}.port: {} has both HTTP and HTTPS listeners", spec.port),
-        ))
-    } else if tls && !all.tls["frontend"].is_null() {
-        // Serving it would let in the clients that it is meant to keep out.
-        Some(unsupported(Reason::UnsupportedValue, "spec.tls.frontend"))
-    } else {
-        host.as_ref().err().map(|error| Problem::new(Reason::UnsupportedValue, format!("{field}.hostname: {error}")))
+    let mut listener = Listener {
+        name: spec.name.clone(),
+        port: spec.port,
+        activator_port: None,
+        host: hostname(spec).unwrap_or_default(),
+        tls: spec.protocol == "HTTPS",
+        certificates: Vec::new(),
+        kinds: ROUTE_KINDS.into_iter().filter(|kind| allows_kind(spec, *kind)).collect(),
+        namespaces: spec.allowed_routes.namespaces.clone(),
+        rejected: listener_rejection(&field, spec, gateway_spec),
+        unresolved: Vec::new(),
+        usable: false,
     };
-    let mut certificates = Vec::new();
-    let mut unresolved = Vec::new();
-    let references = if tls { spec.tls.certificate_refs.as_slice() } else { &[] };
+    let mut lacks_certificate = false;
+    if listener.tls {
+        let references = &spec.tls.certificate_refs;
+        let valid =
+            add_certificates(&mut listener, gateway, &format!("{field}.tls.certificateRefs"), references, lookup);
+        lacks_certificate = valid == 0;
+    }
+    listener.usable = !listener.kinds.is_empty() && !lacks_certificate;
+
+    let is_supported = |wanted: &api::Reference| listener.kinds.iter().any(|kind| wanted.is(*kind));
+    if !spec.allowed_routes.kinds.iter().all(is_supported) {
+        let message = format!("{field}.allowedRoutes.kinds: only HTTPRoute and GRPCRoute are supported");
+        listener.unresolved.push(Problem::new(Reason::InvalidRouteKinds, message));
+    }
+    listener
+}
+
+fn is_http(listener: &api::Listener) -> bool {
+    matches!(listener.protocol.as_str(), "HTTP" | "HTTPS")
+}
+
+fn hostname(listener: &api::Listener) -> Result<Host, String> {
+    listener.hostname.as_deref().unwrap_or("*").parse()
+}
+
+fn allows_kind(listener: &api::Listener, kind: Kind) -> bool {
+    let listed = &listener.allowed_routes.kinds;
+    is_http(listener) && (listed.is_empty() || listed.iter().any(|wanted| wanted.is(kind)))
+}
+
+fn listener_rejection(field: &str, spec: &api::Listener, gateway: &GatewaySpec) -> Option<Problem> {
+    if !is_http(spec) {
+        return Some(Problem::new(Reason::UnsupportedProtocol, format!("{field}.protocol: must be HTTP or HTTPS")));
+    }
+    if gateway
+        .listeners
+        .iter()
+        .any(|other| other.port == spec.port && is_http(other) && other.protocol != spec.protocol)
+    {
+        let message = format!("{field}.port: {} has both HTTP and HTTPS listeners", spec.port);
+        return Some(Problem::new(Reason::ProtocolConflict, message));
+    }
+    if spec.protocol == "HTTPS" && !gateway.tls["frontend"].is_null() {
+        // Serving it would let in the clients that it is meant to keep out.
+        return Some(unsupported(Reason::UnsupportedValue, "spec.tls.frontend"));
+    }
+    let error = hostname(spec).err()?;
+    Some(Problem::new(Reason::UnsupportedValue, format!("{field}.hostname: {error}")))
+}
+
+/// Gives the listener its certificates and their problems. Returns how many are valid.
+fn add_certificates(
+    listener: &mut Listener,
+    gateway: &Id,
+    field: &str,
+    references: &[api::Reference],
+    lookup: &mut Lookup<'_>,
+) -> usize {
+    if references.is_empty() {
+        listener.unresolved.push(Problem::new(Reason::InvalidCertificateRef, "is empty").at(field));
+    }
+    let mut valid = 0;
     for (index, reference) in references.iter().enumerate() {
         let secret = Kind::Secret.id(&reference.name_from(&gateway.name));
-        let (pair, problem) = match lookup.permit(gateway, &secret) {
+        let (certificate, problem) = match lookup.permit(gateway, &secret) {
             Err(problem) => (None, Some(problem)),
             Ok(()) if reference.is(Kind::Secret) => lookup.certificate(&secret.name),
             Ok(()) => (None, Some(Problem::new(Reason::InvalidCertificateRef, "must be a Secret"))),
         };
-        certificates.extend(pair);
-        unresolved.extend(problem.map(|problem| problem.at(&format!("{field}.tls.certificateRefs[{index}]"))));
+        listener.certificates.extend(certificate);
+        match problem {
+            Some(problem) => listener.unresolved.push(problem.at(&format!("{field}[{index}]"))),
+            None => valid += 1,
+        }
     }
-    if tls && references.is_empty() {
-        unresolved.push(Problem::new(Reason::InvalidCertificateRef, format!("{field}.tls.certificateRefs: is empty")));
-    }
-    let has_certificate = unresolved.len() < references.len();
-    let wanted = &spec.allowed_routes.kinds;
-    let allows = |kind: &Kind| is_http(spec) && (wanted.is_empty() || wanted.iter().any(|wanted| wanted.is(*kind)));
-    let kinds: Vec<Kind> = ROUTE_KINDS.into_iter().filter(allows).collect();
-    if wanted.iter().any(|wanted| !kinds.iter().any(|kind| wanted.is(*kind))) {
-        let message = format!("{field}.allowedRoutes.kinds: only HTTPRoute and GRPCRoute are supported");
-        unresolved.push(Problem::new(Reason::InvalidRouteKinds, message));
-    }
-    Listener {
-        name: spec.name.clone(),
-        port: spec.port,
-        activator_port: None,
-        host: host.unwrap_or_default(),
-        usable: !kinds.is_empty() && (has_certificate || !tls),
-        namespaces: spec.allowed_routes.namespaces.clone(),
-        tls,
-        certificates,
-        kinds,
-        rejected,
-        unresolved,
-    }
+    valid
 }
 
 fn unsupported(reason: Reason, field: &str) -> Problem {

@@ -3,9 +3,9 @@
 use super::api::{Object, Reference, RouteSpec};
 use super::{Gateway, Listener, rule};
 use crate::annotations::own;
-use crate::backend::Template;
 use crate::id::{Id, Kind};
 use crate::sources::Lookup;
+use crate::template::Template;
 use crate::{ListenerId, Origin, Placement, Problem, Reason, Served, Translation, users};
 use kube::core::{Selector, SelectorExt};
 use kube_api::cache::Entry;
@@ -36,14 +36,15 @@ impl Entry for RouteInfo {
 
     fn new(name: Name, route: Self::Object, previous: Option<&RouteInfo>) -> RouteInfo {
         let Object { kind, metadata, spec, status } = route;
-        let id = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute }.id(&name);
+        let kind = if kind == Kind::GrpcRoute.name() { Kind::GrpcRoute } else { Kind::HttpRoute };
+        let id = kind.id(&name);
         let mut template = Template::new(&id);
         let mut invalid = Vec::new();
         let annotations = metadata.annotations.clone().unwrap_or_default();
         let misplaced = own::of_nginx(&annotations).map(|key| own::ignored_on(&id, key));
-        let guards = own::guards(&annotations, &name.namespace);
-        let (guards, closing) = match guards {
-            Ok(guards) => ((guards != Guards::default()).then(|| Arc::new(guards)), None),
+        let (guards, closing) = match own::guards(&annotations, &name.namespace) {
+            Ok(guards) if guards == Guards::default() => (None, None),
+            Ok(guards) => (Some(Arc::new(guards)), None),
             Err(problem) => (Some(Guards::closed()), Some(problem)),
         };
         for (index, source) in spec.rules.iter().enumerate() {
@@ -56,28 +57,39 @@ impl Entry for RouteInfo {
             [] => Ok([Host::Any].into()),
             names => names.iter().map(|name| name.parse()).collect(),
         };
-        let entries = status["parents"].as_array().into_iter().flatten();
-        let ours: Vec<_> = entries.filter(|entry| entry["controllerName"] == names::GATEWAY_CONTROLLER).collect();
+        // A route with an access check stays even without a valid rule, or another route could serve its requests.
+        let has_nothing_to_serve = invalid.len() == spec.rules.len() && !template.controls_access();
+        let rejected = match &hosts {
+            Err(error) => Some(Problem::new(Reason::UnsupportedValue, error).at("spec.hostnames")),
+            Ok(_) if has_nothing_to_serve => invalid.first().cloned(),
+            Ok(_) => None,
+        };
+        // An unchanged template keeps its `Arc`, so that the activator and the cache go on sharing the route.
+        if let Some(previous) = previous
+            && previous.template == template
+        {
+            template = previous.template.clone();
+        }
         RouteInfo {
-            origin: Origin::new(&metadata, json!({"parents": ours})),
+            origin: Origin::new(&metadata, our_part(&status)),
             parents: spec.parent_refs.into_iter().filter(|parent| parent.is(Kind::Gateway)).map(Arc::new).collect(),
-            rejected: match &hosts {
-                Err(error) => Some(Problem::new(Reason::UnsupportedValue, error).at("spec.hostnames")),
-                // Its rules must stay, or another route could serve their requests.
-                Ok(_) if template.controls_access() => None,
-                Ok(_) if invalid.len() == spec.rules.len() => invalid.first().cloned(),
-                Ok(_) => None,
-            },
+            rejected,
             hosts: hosts.unwrap_or_default(),
-            // After a status write, the activator still holds the previous copy.
-            template: previous.map(|old| &old.template).filter(|old| **old == template).cloned().unwrap_or(template),
+            template,
             invalid: closing.into_iter().chain(invalid).collect(),
             warnings: misplaced.into_iter().chain(own::unknown(&annotations)).collect(),
         }
     }
 }
 
+/// Returns a route's status without the entries of other controllers.
+fn our_part(status: &serde_json::Value) -> serde_json::Value {
+    let entries = status["parents"].as_array().into_iter().flatten();
+    json!({"parents": Vec::from_iter(entries.filter(|entry| entry["controllerName"] == names::GATEWAY_CONTROLLER))})
+}
+
 impl RouteInfo {
+    /// `gateway` returns a Gateway if it is ours.
     pub(crate) fn translate<'a>(
         &self,
         id: &Id,
@@ -91,10 +103,13 @@ impl RouteInfo {
             let name = parent.name_from(&id.name);
             lookup.depend_on(Kind::Gateway, &name);
             let Some(gateway) = gateway(&name) else { continue };
-            let accepted = self.attach(id, parent, gateway, lookup).map(|attached| {
-                places.extend(attached.into_iter().map(|(index, host)| (name.clone(), index, host)));
-            });
-            result.parents.push((parent.clone(), accepted));
+            match self.attach(id, parent, gateway, lookup) {
+                Ok(listeners) => {
+                    places.extend(listeners.into_iter().map(|(index, host)| (name.clone(), index, host)));
+                    result.parents.push((parent.clone(), Ok(())));
+                }
+                Err(problem) => result.parents.push((parent.clone(), Err(problem))),
+            }
         }
         if result.parents.is_empty() {
             return Translation { foreign: true, ..result };
@@ -105,6 +120,7 @@ impl RouteInfo {
         let route = self.template.resolve(id, lookup, &mut result);
         let route = route.with_users(|source| users::read(source, id, lookup, &mut result.invalid));
         if places.is_empty() {
+            // The backends were resolved only for the status, so nothing waits for their names.
             lookup.awaited.clear();
             result.served = Served::default();
         }
@@ -128,7 +144,7 @@ impl RouteInfo {
             return Err(problem.clone());
         }
         let name = parent.name_from(&id.name);
-        let none =
+        let no_listener =
             |reason, field, text| Err(Problem::new(reason, format!("no listener of Gateway {name} {text}")).at(field));
         let mut listeners: Vec<_> = gateway.listeners.iter().enumerate().collect();
         listeners.retain(|(_, listener)| {
@@ -136,38 +152,43 @@ impl RouteInfo {
                 && parent.port.is_none_or(|port| port == listener.port)
         });
         if listeners.is_empty() {
-            return none(Reason::NoMatchingParent, "spec.parentRefs", "has this sectionName and port");
+            return no_listener(Reason::NoMatchingParent, "spec.parentRefs", "has this sectionName and port");
         }
         listeners.retain(|(_, listener)| allows(listener, &name, id, lookup));
         if listeners.is_empty() {
-            return none(Reason::NotAllowedByListeners, "spec.parentRefs", "allows this kind from this namespace");
+            return no_listener(
+                Reason::NotAllowedByListeners,
+                "spec.parentRefs",
+                "allows this kind from this namespace",
+            );
         }
         let mut attached = Vec::new();
         for (index, listener) in listeners {
             attached.extend(self.hosts.iter().filter_map(|host| Some((index, intersection(host, &listener.host)?))));
         }
         if attached.is_empty() {
-            return none(Reason::NoMatchingListenerHostname, "spec.hostnames", "serves any of these hosts");
+            return no_listener(Reason::NoMatchingListenerHostname, "spec.hostnames", "serves any of these hosts");
         }
         Ok(attached)
     }
 }
 
 fn allows(listener: &Listener, gateway: &Name, route: &Id, lookup: &mut Lookup<'_>) -> bool {
-    listener.kinds.contains(&route.kind)
-        && match listener.namespaces.from.as_str() {
-            "All" => true,
-            "Same" | "" => gateway.namespace == route.name.namespace,
-            "Selector" => {
-                let selector = listener.namespaces.selector.clone().and_then(|labels| Selector::try_from(labels).ok());
-                let both = selector.zip(lookup.namespace(&route.name));
-                both.is_some_and(|(selector, namespace)| selector.matches(&namespace.labels))
-            }
-            _ => false,
+    if !listener.kinds.contains(&route.kind) {
+        return false;
+    }
+    match listener.namespaces.from.as_str() {
+        "All" => true,
+        "Same" | "" => gateway.namespace == route.name.namespace,
+        "Selector" => {
+            let Some(Ok(selector)) = listener.namespaces.selector.clone().map(Selector::try_from) else { return false };
+            lookup.namespace(&route.name).is_some_and(|namespace| selector.matches(&namespace.labels))
         }
+        _ => false,
+    }
 }
 
 /// The narrower of two patterns, if one contains the other.
 fn intersection(a: &Host, b: &Host) -> Option<Host> {
-    [(a, b), (b, a)].into_iter().find(|(outer, inner)| covers_host(outer, inner)).map(|(_, inner)| inner.clone())
+    if covers_host(a, b) { Some(b.clone()) } else { covers_host(b, a).then(|| a.clone()) }
 }

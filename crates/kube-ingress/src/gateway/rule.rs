@@ -1,8 +1,9 @@
 //! Parses one rule of an HTTPRoute or GRPCRoute.
 
 use super::api;
-use crate::backend::{BackendRef, Parsed, Template};
+use crate::backend::{BackendRef, Parsed};
 use crate::id::{Id, Kind};
+use crate::template::{Template, WrittenBackend};
 use crate::{Problem, Reason};
 use http::{HeaderName, HeaderValue, StatusCode};
 use kube_api::resource::spec::PortRef;
@@ -29,28 +30,38 @@ pub(super) fn add(
     source: &api::Rule,
     guards: Option<&Arc<Guards>>,
 ) -> Result<(), String> {
-    let filters = || source.filters.iter().chain(source.backend_refs.iter().flat_map(|backend| &backend.filters));
-    let has = |kind| filters().any(|filter| filter.r#type == kind);
-    let matches = source.matches.iter().map(condition).collect::<Result<_, _>>().or_else(|error| {
-        if has("ExtensionRef") || has("ExternalAuth") || guards.is_some_and(|guards| guards.controls_access()) {
-            template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
-        }
-        Err(error)
-    })?;
-    let bare = Rule { matches, guards: guards.cloned(), ..Rule::default() };
-    if has("ExtensionRef") {
-        let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
-        return template.push(bare, vec![(field.to_owned(), Err(problem), 1, Filters::default())]);
+    let has_extension = has_filter(source, "ExtensionRef");
+    let may_control_access =
+        has_extension || has_filter(source, "ExternalAuth") || guards.is_some_and(|guards| guards.controls_access());
+    let matches: Result<Vec<Match>, String> = source.matches.iter().map(condition).collect();
+    if matches.is_err() && may_control_access {
+        template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
     }
-    add_action(template, id, field, source, bare.clone())
-        .or_else(|error| template.push(bare, Vec::new()).and(Err(error)))
+    let without_action = Rule { matches: matches?, guards: guards.cloned(), ..Rule::default() };
+    if has_extension {
+        let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
+        return template.push(without_action, vec![WrittenBackend::only(field, Err(problem))]);
+    }
+    let added = add_action(template, id, field, source, without_action.clone());
+    if added.is_err() {
+        template.push(without_action, Vec::new())?;
+    }
+    added
 }
 
-/// Matches at least what a match would that may be invalid.
+fn has_filter(rule: &api::Rule, kind: &str) -> bool {
+    let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+    rule.filters.iter().chain(of_backends).any(|filter| filter.r#type == kind)
+}
+
+/// Returns a match that takes at least the requests that `source` was meant to, by leaving out what is invalid.
 fn covering(source: &api::Match) -> Match {
-    let by_path = api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
-    let stand_in = |_| Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)));
-    condition(source).or_else(|_| condition(&by_path)).unwrap_or_else(stand_in)
+    let by_path_and_method =
+        api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
+    if let Ok(valid) = condition(source).or_else(|_| condition(&by_path_and_method)) {
+        return valid;
+    }
+    Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)))
 }
 
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
@@ -59,9 +70,9 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
             return Err(format!("{name} is not supported"));
         }
     }
-    let (policies, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
+    let (cors_filters, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
     (rule.filters, rule.redirect) = filters(others)?;
-    if let Some(filter) = policies.first() {
+    if let Some(filter) = cors_filters.first() {
         let others = rule.guards.as_deref().cloned().unwrap_or_default();
         rule.guards = Some(Arc::new(Guards { cors: cors(&filter.cors)?, ..others }));
     }
@@ -73,7 +84,12 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
             return Err(format!("backendRefs[{index}].filters: RequestRedirect is supported only on a rule"));
         };
         let field = format!("{field}.backendRefs[{index}]");
-        backends.push((field, backend(id, &source.reference), source.weight.unwrap_or(1), filters));
+        backends.push(WrittenBackend {
+            field,
+            service: backend(id, &source.reference),
+            weight: source.weight.unwrap_or(1),
+            filters,
+        });
     }
     template.push(rule, backends)
 }
@@ -127,25 +143,30 @@ fn condition(source: &api::Match) -> Result<Match, String> {
     Ok(Match { patterns: patterns.into(), ..result })
 }
 
+/// Converts a GRPCRoute's `method` to a match of the path `/SERVICE/METHOD`.
 fn grpc_path(source: &Value) -> Result<Match, String> {
-    let r#type = source["type"].as_str();
     let service = source["service"].as_str();
     let method = source["method"].as_str();
-    let path = match (r#type.is_none_or(|it| it == "Exact"), service.map(|name| name.trim_start_matches('.')), method) {
-        (true, Some(service), Some(method)) => PathMatch::Exact(format!("/{service}/{method}").into()),
-        (true, Some(service), None) => PathMatch::Prefix(format!("/{service}").into()),
-        (is_exact, ..) => {
-            let part = |text: Option<&str>| match text {
-                Some(text) if is_exact => Pattern::escape(text),
-                Some(text) => format!("(?:{})", text.trim_start_matches('^').trim_end_matches('$')),
-                None => "[^/]+".to_owned(),
-            };
-            let text = format!("/{}/{}", part(service), part(method));
-            let pattern = pattern("matches.method", if is_exact { Some(REGEX) } else { r#type }, &text)?;
-            return Ok(pattern.map(Match::of_pattern).unwrap_or_default());
-        }
+    let is_exact = match source["type"].as_str() {
+        None | Some("Exact") => true,
+        Some(REGEX) => false,
+        Some(other) => return Err(format!("matches.method: type {other} is not supported")),
     };
-    Ok(Match { path, ..Match::default() })
+    if is_exact && let Some(service) = service {
+        let service = service.trim_start_matches('.');
+        let path = match method {
+            Some(method) => PathMatch::Exact(format!("/{service}/{method}").into()),
+            None => PathMatch::Prefix(format!("/{service}").into()),
+        };
+        return Ok(Match { path, ..Match::default() });
+    }
+    let segment = |text: Option<&str>| match text {
+        Some(text) if is_exact => Pattern::escape(text),
+        Some(text) => format!("(?:{})", text.trim_start_matches('^').trim_end_matches('$')),
+        None => "[^/]+".to_owned(),
+    };
+    let pattern = Pattern::whole(&format!("/{}/{}", segment(service), segment(method)));
+    pattern.map(Match::of_pattern).map_err(|error| format!("matches.method: {error}"))
 }
 
 /// `None` for an exact match.
@@ -162,8 +183,9 @@ fn cors(source: &api::Cors) -> Result<Option<Cors>, String> {
     if source.allow_origins.is_empty() {
         return Ok(None);
     }
-    let list =
-        |field, entries: &[String]| Cors::list(&List(entries.to_vec())).map_err(|it| format!("cors.{field}: {it}"));
+    let list = |field, entries: &[String]| {
+        Cors::list(&List(entries.to_vec())).map_err(|error| format!("cors.{field}: {error}"))
+    };
     let origins = AllowedOrigins::new(&List(source.allow_origins.clone()), Wildcard::AnyLabels);
     let cors = Cors {
         origins: origins.map_err(|error| format!("cors.allowOrigins: {error}"))?,

@@ -62,8 +62,9 @@ impl KnativeIngress {
             // Public hosts are reachable from inside the cluster too.
             let mut ports = vec![(PRIVATE_HTTP_PORT, served.clone()), (PRIVATE_HTTPS_PORT, served.clone())];
             if rule.public {
-                let clear = spec.redirected.then(|| route(served.rules.iter().map(to_https).collect()));
-                ports.extend([(INGRESS_HTTP_PORT, clear.unwrap_or(served.clone())), (INGRESS_HTTPS_PORT, served)]);
+                let in_clear_text =
+                    if spec.redirected { route(served.rules.iter().map(to_https).collect()) } else { served.clone() };
+                ports.extend([(INGRESS_HTTP_PORT, in_clear_text), (INGRESS_HTTPS_PORT, served)]);
             }
             for (port, route) in ports {
                 let place = |host| Placement { listener: ListenerId::Knative(port), host, route: route.clone() };
@@ -71,18 +72,21 @@ impl KnativeIngress {
             }
         }
         for (field, hosts, secret) in &spec.tls {
-            let (pair, problem) = lookup.certificate(secret);
-            result.unresolved.extend(problem.map(|problem| problem.at(&format!("{field}.secretName"))));
-            result.served.certificates.extend(hosts.iter().cloned().zip(pair.into_iter().cycle()));
+            result.add_certificate(field, hosts, secret, lookup);
         }
         result
     }
 }
 
+/// Returns the path's rule with its backends resolved, and adds its upstreams and problems to `into`.
 pub fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Rule {
     let mut rule = path.rule.clone();
     for (index, (backend, split)) in rule.backends.iter_mut().zip(&path.splits).enumerate() {
-        if backend.weight == 0 || resolve_locally(backend, split, rule.filters.host.as_ref(), lookup) {
+        if backend.weight == 0 {
+            continue;
+        }
+        let is_resolved = resolve_locally(backend, split, rule.filters.host.as_ref(), lookup);
+        if is_resolved {
             continue;
         }
         match split.service.target(id, lookup) {
@@ -96,7 +100,8 @@ pub fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Tra
     rule
 }
 
-/// Resolves a backend that is a revision, or a Service that leads back to our private port.
+/// Resolves a backend that is a revision, or a Service that leads back to our private port. Returns false for
+/// any other backend. `host` is what the rule rewrites the host to.
 pub fn resolve_locally(
     backend: &mut Backend,
     split: &Split,

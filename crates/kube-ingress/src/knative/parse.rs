@@ -53,10 +53,11 @@ impl Parsed {
     pub fn new(name: &Name, spec: Value) -> Parsed {
         let mut parsed = Parsed::default();
         let decoded = serde_path_to_error::deserialize::<_, api::Spec>(spec);
-        let Some(spec) = parsed.keep(decoded.map_err(|error| format!("spec.{error}"))) else { return parsed };
+        let Some(spec) = parsed.or_report(decoded.map_err(|error| format!("spec.{error}"))) else { return parsed };
         parsed.hash = spec.hash(name).try_into().ok();
-        let redirected = choice("spec.httpOption", &spec.http_option, ["Enabled", "Redirected"]);
-        parsed.redirected = parsed.keep(redirected).unwrap_or(true);
+        let http_option = choice("spec.httpOption", &spec.http_option, ["Enabled", "Redirected"]);
+        // An invalid value must not serve the hosts in clear text.
+        parsed.redirected = parsed.or_report(http_option) != Some("Enabled");
         for (index, rule) in spec.rules.iter().enumerate() {
             let rule = parsed.rule(name, &format!("spec.rules[{index}]"), rule);
             parsed.rules.extend(rule);
@@ -70,21 +71,28 @@ impl Parsed {
         parsed
     }
 
-    fn keep<T>(&mut self, result: Result<T, String>) -> Option<T> {
-        result.map_err(|error| self.invalid.push(Problem::new(Reason::InvalidSpec, error))).ok()
+    /// Returns the value, or records the error as a problem.
+    fn or_report<T>(&mut self, result: Result<T, String>) -> Option<T> {
+        if let Err(error) = &result {
+            self.invalid.push(Problem::new(Reason::InvalidSpec, error));
+        }
+        result.ok()
     }
 
     fn rule(&mut self, name: &Name, field: &str, rule: &api::Rule) -> Option<HostRule> {
-        let local = choice(&format!("{field}.visibility"), &rule.visibility, ["ExternalIP", "ClusterLocal"]);
-        let public = !self.keep(local)?;
+        let visibility = choice(&format!("{field}.visibility"), &rule.visibility, ["ExternalIP", "ClusterLocal"]);
+        let public = self.or_report(visibility)? == "ExternalIP";
         let hosts = self.hosts(field, &rule.hosts);
-        let http = self.keep(rule.http.as_ref().ok_or_else(|| format!("{field}.http: is missing")))?;
-        let paths = http.paths.iter().enumerate().filter_map(|(index, source)| {
+        let http = self.or_report(rule.http.as_ref().ok_or_else(|| format!("{field}.http: is missing")))?;
+        let mut paths = Vec::new();
+        for (index, source) in http.paths.iter().enumerate() {
             let field = format!("{field}.http.paths[{index}]");
-            let path = path(name, source).map_err(|error| format!("{field}.{error}"));
-            self.keep(path).map(|(rule, splits)| PathRule { field, rule, splits })
-        });
-        Some(HostRule { paths: paths.collect(), hosts, public })
+            let parsed = path(name, source).map_err(|error| format!("{field}.{error}"));
+            if let Some((rule, splits)) = self.or_report(parsed) {
+                paths.push(PathRule { field, rule, splits });
+            }
+        }
+        Some(HostRule { paths, hosts, public })
     }
 
     fn hosts(&mut self, field: &str, hosts: &[String]) -> Vec<Host> {
@@ -92,22 +100,23 @@ impl Parsed {
             Host::Subdomains(domain) => Ok(Host::OneLabel(domain)),
             host => Ok(host),
         };
-        hosts.iter().filter_map(|text| self.keep(host(text))).collect()
+        hosts.iter().filter_map(|text| self.or_report(host(text))).collect()
     }
 }
 
-/// Whether `value` is the second of two choices. The first is the default.
-fn choice(field: &str, value: &str, [first, second]: [&str; 2]) -> Result<bool, String> {
-    match value.is_empty() || value == first || value == second {
-        true => Ok(value == second),
-        false => Err(format!("{field}: {value:?} is neither {first} nor {second}")),
+/// Checks that `value` is one of two words. An empty value stands for the default.
+fn choice<'v>(field: &str, value: &'v str, [default, other]: [&'v str; 2]) -> Result<&'v str, String> {
+    let value = if value.is_empty() { default } else { value };
+    if value != default && value != other {
+        return Err(format!("{field}: {value:?} is neither {default} nor {other}"));
     }
+    Ok(value)
 }
 
 fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
     let prefix = if source.path.is_empty() { "/" } else { &source.path };
     let conditions = headers("headers", source.headers.iter().map(|(name, value)| (name, &value.exact)))?;
-    let (mut filters, of_path) = appended("appendHeaders", source.append_headers.iter())?;
+    let (mut filters, host_of_path) = appended("appendHeaders", source.append_headers.iter())?;
     if !source.rewrite_host.is_empty() {
         filters.host = Some(authority("rewriteHost", source.rewrite_host.as_bytes())?);
     }
@@ -118,7 +127,8 @@ fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
         if !split.service_namespace.is_empty() && *split.service_namespace != *name.namespace {
             return Err(format!("splits[{index}].serviceNamespace: must be the Ingress's own, {}", name.namespace));
         }
-        let (filters, of_split) = appended(&format!("splits[{index}].appendHeaders"), split.append_headers.iter())?;
+        let (filters, host_of_split) =
+            appended(&format!("splits[{index}].appendHeaders"), split.append_headers.iter())?;
         let weight = if source.splits.len() == 1 { 100 } else { split.percent };
         rule.backends.push(Backend { target: Target::Unresolved, weight, filters });
         let port = match &split.service_port {
@@ -126,7 +136,7 @@ fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
             IntOrString::String(name) => PortRef::Name(name.clone()),
         };
         let service = BackendRef::new(Name::new(name.namespace.clone(), split.service_name.as_str()), port, false);
-        splits.push(Split { service, original_host: of_split.or(of_path.clone()) });
+        splits.push(Split { service, original_host: host_of_split.or(host_of_path.clone()) });
     }
     match rule.backends.iter().map(|backend| u64::from(backend.weight)).sum() {
         100 => rule.validate().map(|()| (rule, splits)),

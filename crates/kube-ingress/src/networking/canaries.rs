@@ -2,10 +2,11 @@
 
 use super::IngressInfo;
 use crate::annotations::Annotations;
-use crate::canary::Usage;
+use crate::canary::Pairing;
 use crate::sources::Lookup;
 use crate::{ListenerId, Problem, Reason, Translation};
 use routes::rule::Route;
+use routes::rule::Rule;
 use routes::{Host, Target};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,42 +14,46 @@ use std::sync::Arc;
 /// Splits each rule of `main`'s route with the oldest canary for its path.
 pub(super) fn split(
     main: &IngressInfo,
-    (listener, host): (&ListenerId, &Host),
+    listener: &ListenerId,
+    host: &Host,
     route: &mut Arc<Route>,
     lookup: &mut Lookup<'_>,
     result: &mut Translation,
 ) {
-    let mut peers = lookup.influences(host);
-    peers.retain(|peer| peer.annotations().canary.is_some() && peer.is_beside(&main.id));
+    let mut peers = lookup.influential_ingresses(host);
+    peers.retain(|peer| peer.shares_namespace(&main.id));
     peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
-    let mut is_split = BTreeSet::new();
+    let mut paired_paths = BTreeSet::new();
     for peer in &peers {
         let Some(canary) = &peer.annotations().canary else { continue };
-        for rules in peer.spec.iter().flat_map(|spec| spec.at(listener, host)) {
-            let mut own = Translation::default();
-            for offer in &rules.template.resolve(&peer.id, lookup, &mut own).rules {
-                let path = offer.matches[0].path_text();
-                let found = route
-                    .rules
-                    .iter()
-                    .position(|rule| rule.matches[0].path_text() == path && rule.is_default == offer.is_default);
-                let Some(index) = found else { continue };
-                if !is_split.insert(path.to_owned()) {
-                    continue;
-                }
-                if !peer.annotations().checks_more_than(main.annotations()) {
-                    for backend in offer.backends.iter().filter(|it| can_serve(&it.target, &own, lookup)) {
-                        let rules = canary.split(&route.rules[index], backend);
-                        Arc::make_mut(route).rules.splice(index..=index, rules);
-                    }
-                }
-                if let Usage::Takes(all) = &mut **result.canaries.get_or_insert(Box::new(Usage::Takes(Vec::new()))) {
-                    all.push((peer.id.name.clone(), problem(peer.annotations(), main)));
-                }
-            }
-            result.served.upstreams.append(&mut own.served.upstreams);
+        // The canary's own translation reports its problems, so only the upstreams of this one are kept.
+        let mut of_canary = Translation::default();
+        let mut canary_rules = Vec::new();
+        for rules in peer.rules_at(listener, host) {
+            canary_rules.extend_from_slice(&rules.template.resolve(&peer.id, lookup, &mut of_canary).rules);
         }
+        for canary_rule in &canary_rules {
+            let Some(index) = route.rules.iter().position(|rule| has_same_path(rule, canary_rule)) else { continue };
+            let is_first_for_path = paired_paths.insert(canary_rule.matches[0].path_text().to_owned());
+            if !is_first_for_path {
+                continue;
+            }
+            if !peer.annotations().checks_more_than(main.annotations())
+                && let Some(backend) = canary_rule.backends.first()
+                && can_serve(&backend.target, &of_canary, lookup)
+            {
+                let replacement = canary.split(&route.rules[index], backend);
+                Arc::make_mut(route).rules.splice(index..=index, replacement);
+            }
+            let pairing = Pairing { canary: peer.id.name.clone(), problem: problem(peer.annotations(), main) };
+            result.canaries.get_or_insert_default().pairings.push(pairing);
+        }
+        result.served.upstreams.append(&mut of_canary.served.upstreams);
     }
+}
+
+fn has_same_path(one: &Rule, other: &Rule) -> bool {
+    one.matches[0].path_text() == other.matches[0].path_text() && one.is_default == other.is_default
 }
 
 /// As in ingress-nginx, a canary without pods gets nothing. One that we scale is woken instead.

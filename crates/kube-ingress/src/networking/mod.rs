@@ -1,15 +1,18 @@
 //! Translates a `networking.k8s.io/v1` Ingress.
+//!
+//! [`spec`] parses one Ingress by itself. ingress-nginx merges all Ingresses of a host, its [`neighbours`], so each route is
+//! then adjusted to them: by [`paths`], [`https`] and [`canaries`].
 
 mod canaries;
+mod https;
 mod neighbours;
 mod paths;
 mod spec;
 
 use crate::annotations::Annotations;
-use crate::canary::Usage;
 use crate::id::{Id, Kind};
-use crate::sources::{Lookup, host_key, ingresses_key};
-use crate::{ListenerId, Origin, Placement, Problem, Reason, Translation, users};
+use crate::sources::{Lookup, influential_key, ingresses_key};
+use crate::{ListenerId, Origin, Placement, Problem, TlsHost, Translation, users};
 use k8s_openapi::api::networking::v1::{Ingress, IngressSpec};
 use kube::ResourceExt;
 use kube_api::cache::{Entry, Key};
@@ -18,10 +21,10 @@ use kube_api::names::{self, CLASS_ANNOTATION};
 use neighbours::Neighbours;
 use paths::Fitter;
 use routes::Host;
-use routes::guards::{Guards, HttpsRedirect};
+use routes::guards::Guards;
 use routes::rule::Route;
 use serde_json::json;
-use spec::{HostRules, Parser, PathType, Spec};
+use spec::{HostRules, Parser, PathType, Spec, TlsEntry};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
@@ -35,7 +38,7 @@ pub struct IngressInfo {
     annotated: Option<Box<Annotated>>,
 }
 
-/// Its rules are parsed again when it is translated, because Secrets and other Ingresses change them.
+/// An Ingress with annotations is parsed again at each translation, because Secrets and other Ingresses change them.
 #[derive(PartialEq)]
 struct Annotated {
     annotations: Annotations,
@@ -55,8 +58,11 @@ impl Entry for IngressInfo {
         }
         let annotations = Annotations::read(ingress.annotations(), &name.namespace);
         let spec = Parser::new(&id, &annotations, None, &BTreeSet::new()).parse(&source);
-        let spec =
-            previous.and_then(|old| old.spec.clone()).filter(|old| **old == spec).unwrap_or_else(|| Arc::new(spec));
+        // An unchanged spec keeps its `Arc`, so that the activator and the cache go on sharing its routes.
+        let spec = match previous.and_then(|old| old.spec.as_ref()) {
+            Some(old) if **old == spec => old.clone(),
+            _ => Arc::new(spec),
+        };
         let annotated = (annotations != Annotations::default()).then(|| Box::new(Annotated { annotations, source }));
         IngressInfo { id, origin, spec: Some(spec), annotated }
     }
@@ -67,7 +73,9 @@ impl Entry for IngressInfo {
         let mut keys = Vec::new();
         for host in self.spec.iter().flat_map(|spec| spec.hosts()).collect::<BTreeSet<_>>() {
             keys.push(ingresses_key(host));
-            keys.extend(is_influential.then(|| host_key(host)));
+            if is_influential {
+                keys.push(influential_key(host));
+            }
         }
         keys
     }
@@ -88,48 +96,73 @@ impl IngressInfo {
         self.spec.iter().flat_map(|spec| spec.paths(host))
     }
 
-    fn is_beside(&self, other: &Id) -> bool {
+    fn rules_at<'s>(&'s self, listener: &ListenerId, host: &Host) -> impl Iterator<Item = &'s HostRules> {
+        self.spec.iter().flat_map(|spec| spec.at(listener, host))
+    }
+
+    fn has_rules_at(&self, listener: &ListenerId, host: &Host) -> bool {
+        self.rules_at(listener, host).next().is_some()
+    }
+
+    fn shares_namespace(&self, other: &Id) -> bool {
         self.id.name.namespace == other.name.namespace
     }
 
     pub(super) fn translate(&self, lookup: &mut Lookup<'_>) -> Translation {
-        let id = &self.id;
         let mut result =
             Translation { origin: self.origin.clone(), influence: self.keys().into(), ..Translation::default() };
         let Some(mut spec) = self.spec.clone() else { return Translation { foreign: true, ..result } };
-        if let Some(Annotated { annotations, source }) = self.annotated.as_deref() {
-            let load = |source: &_| users::read(source, id, lookup, &mut result.invalid);
-            let guards = annotations.guards.as_ref().map(|guards| guards.with_users(load));
-            let hosts = spec.hosts().filter(|host| Neighbours::new(self, host, lookup).is_regex()).cloned().collect();
-            spec = Arc::new(Parser::new(id, annotations, guards, &hosts).parse(source));
-            result.invalid.extend_from_slice(&annotations.problems);
+        if let Some(annotated) = &self.annotated {
+            spec = Arc::new(self.parse_again(annotated, &spec, lookup, &mut result.invalid));
         }
         result.invalid.extend_from_slice(&spec.invalid);
         result.served.is_catch_all = spec.is_catch_all();
         for rules in &spec.routes {
-            let route = rules.template.resolve(id, lookup, &mut result);
+            let route = rules.template.resolve(&self.id, lookup, &mut result);
+            // A canary has no routes of its own. Its main Ingress takes its backends.
             if self.annotations().canary.is_some() {
-                let before = if let Some(Usage::Offers(paths)) = result.canaries.as_deref() { *paths } else { 0 };
-                result.canaries = Some(Box::new(Usage::Offers(before + route.rules.len() * rules.hosts.len())));
+                result.canaries.get_or_insert_default().offered_paths += route.rules.len() * rules.hosts.len();
                 continue;
             }
             for host in &rules.hosts {
                 let route = self.beside_others(rules, host, route.clone(), lookup, &mut result);
-                let listener = rules.listener.clone();
-                result.served.placements.push(Placement { listener, host: host.clone(), route });
+                result.served.placements.push(Placement {
+                    listener: rules.listener.clone(),
+                    host: host.clone(),
+                    route,
+                });
             }
         }
-        for (index, (hosts, secret)) in spec.tls.iter().enumerate() {
+        for (index, TlsEntry { hosts, secret }) in spec.tls.iter().enumerate() {
             // Without a Secret, the hosts rely on another Ingress's certificate.
-            let (pair, problem) = secret.as_ref().map(|secret| lookup.certificate(secret)).unwrap_or_default();
-            result.unresolved.extend(problem.map(|problem| problem.at(&format!("spec.tls[{index}].secretName"))));
-            result.served.certificates.extend(hosts.iter().cloned().zip(pair.into_iter().cycle()));
-            result.served.tls_hosts.extend(hosts.iter().map(|host| (host.clone(), secret.is_some())));
+            if let Some(secret) = secret {
+                result.add_certificate(&format!("spec.tls[{index}]"), hosts, secret, lookup);
+            }
+            result
+                .served
+                .tls_hosts
+                .extend(hosts.iter().map(|host| TlsHost { host: host.clone(), has_secret: secret.is_some() }));
         }
         result
     }
 
-    /// The route as the host's other Ingresses leave it.
+    /// Parses the rules with the users of basic auth, and with the hosts that a neighbour makes regular expressions.
+    fn parse_again(
+        &self,
+        annotated: &Annotated,
+        spec: &Spec,
+        lookup: &mut Lookup<'_>,
+        problems: &mut Vec<Problem>,
+    ) -> Spec {
+        let Annotated { annotations, source } = annotated;
+        let read_users = |source: &_| users::read(source, &self.id, lookup, problems);
+        let guards = annotations.guards.as_ref().map(|guards| guards.with_users(read_users));
+        problems.extend_from_slice(&annotations.problems);
+        let regex_hosts = spec.hosts().filter(|host| Neighbours::new(self, host, lookup).is_regex()).cloned().collect();
+        Parser::new(&self.id, annotations, guards, &regex_hosts).parse(source)
+    }
+
+    /// Adjusts a route to the host's other Ingresses.
     fn beside_others(
         &self,
         rules: &HostRules,
@@ -148,15 +181,17 @@ impl IngressInfo {
             result.warnings.append(&mut fitter.problems);
         }
         if neighbours.has_tls() {
-            keep_passwords_encrypted(&mut route, result);
+            https::keep_passwords_encrypted(&mut route, result);
         }
         if let Some(other) = self.closing_peer(host, lookup) {
             let cause = "it has an access check for the whole host, which is not supported";
             result.invalid.insert(0, Problem::closing(&other.id.to_string(), cause));
             let closed = Guards::closed();
-            Arc::make_mut(&mut route).rules.iter_mut().for_each(|rule| rule.guards = Some(closed.clone()));
+            for rule in &mut Arc::make_mut(&mut route).rules {
+                rule.guards = Some(closed.clone());
+            }
         }
-        canaries::split(self, (&rules.listener, host), &mut route, lookup, result);
+        canaries::split(self, &rules.listener, host, &mut route, lookup, result);
         route
     }
 
@@ -167,36 +202,10 @@ impl IngressInfo {
         }
         let closes = |peer: &Arc<IngressInfo>| {
             // A newer Ingress of another namespace must not take the host down.
-            let counts = peer.is_beside(&self.id) || peer.origin.created <= self.origin.created;
-            let has_rule = peer.spec.iter().flat_map(|it| it.at(&ListenerId::Ingress, host)).next().is_some();
+            let counts = peer.shares_namespace(&self.id) || peer.origin.created <= self.origin.created;
+            let has_rule = peer.has_rules_at(&ListenerId::Ingress, host);
             peer.annotations().closes_hosts && peer.annotations().canary.is_none() && counts && has_rule
         };
-        lookup.influences(host).into_iter().filter(closes).min_by(|a, b| a.precedence().cmp(&b.precedence()))
-    }
-}
-
-/// For a host that is listed under `tls`: redirects the rules with auth even while its certificate is missing.
-fn keep_passwords_encrypted(route: &mut Arc<Route>, result: &mut Translation) {
-    let mut replaced = None::<(Arc<Guards>, Arc<Guards>)>;
-    for index in 0..route.rules.len() {
-        let Some(guards) = route.rules[index].guards.clone() else { continue };
-        let needs_redirect = match guards.https_redirect {
-            Some(HttpsRedirect::Always) => false,
-            Some(HttpsRedirect::WithCertificate) => guards.basic_auth.is_some() || guards.external_auth.is_some(),
-            Some(HttpsRedirect::Never) => {
-                let text = "the redirect to HTTPS is turned off, so the password is also asked for over plain HTTP";
-                result.warnings.push(Problem::new(Reason::ClearTextPassword, text));
-                false
-            }
-            None => guards.basic_auth.is_some(),
-        };
-        if needs_redirect {
-            // Rules that shared their guards still do, and with them the passwords that were verified.
-            replaced.take_if(|(old, _)| !Arc::ptr_eq(old, &guards));
-            let redirecting =
-                || Arc::new(Guards { https_redirect: Some(HttpsRedirect::Always), ..Guards::clone(&guards) });
-            let (_, new) = replaced.get_or_insert_with(|| (guards.clone(), redirecting()));
-            Arc::make_mut(route).rules[index].guards = Some(new.clone());
-        }
+        lookup.influential_ingresses(host).into_iter().filter(closes).min_by(|a, b| a.precedence().cmp(&b.precedence()))
     }
 }

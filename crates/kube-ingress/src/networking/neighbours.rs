@@ -12,9 +12,10 @@ use std::sync::Arc;
 pub(super) struct Neighbours<'a> {
     own: &'a IngressInfo,
     host: &'a Host,
-    /// Those that can change how others are served, oldest first.
+    /// The Ingresses with an access check or with regular expressions, oldest first.
     influential: Vec<Arc<IngressInfo>>,
-    /// All, oldest first, if one has an access check. Otherwise none, so that most Ingresses do not depend on each other.
+    /// All Ingresses of the host, oldest first. The list is read only if one of them has an access check, and is empty
+    /// otherwise, so that most Ingresses do not depend on each other.
     all: Vec<Arc<IngressInfo>>,
 }
 
@@ -22,32 +23,39 @@ impl<'a> Neighbours<'a> {
     pub(super) fn new(own: &'a IngressInfo, host: &'a Host, lookup: &mut Lookup<'_>) -> Neighbours<'a> {
         let reserves_hosts = lookup.sources.options.reserves_hosts;
         let served = |mut peers: Vec<Arc<IngressInfo>>| {
-            peers.retain(|peer| peer.annotations().canary.is_none() && (!reserves_hosts || peer.is_beside(&own.id)));
+            peers.retain(|peer| {
+                peer.annotations().canary.is_none() && (!reserves_hosts || peer.shares_namespace(&own.id))
+            });
             peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
             peers
         };
-        let influential = served(lookup.influences(host));
+        let influential = served(lookup.influential_ingresses(host));
         let has_check = influential.iter().any(|peer| peer.annotations().controls_access());
         let all = if has_check { served(lookup.ingresses(host)) } else { Vec::new() };
         Neighbours { own, host, influential, all }
     }
 
+    /// Whether any Ingress of the host has an access check.
     pub(super) fn has_check(&self) -> bool {
         !self.all.is_empty()
     }
 
-    /// The Ingresses that ask for regular expressions, with a path that no older one has taken.
+    /// Returns the Ingresses that make the host's paths regular expressions.
     pub(super) fn regex_sources(&self) -> impl Iterator<Item = &IngressInfo> {
-        self.influential.iter().map(|peer| &**peer).filter(|peer| {
-            let is_source =
-                |path: (&str, PathType)| peer.annotations().asks_for_regex(path.0) && !self.is_taken(peer, path);
-            peer.annotations().may_ask_for_regex() && peer.paths(self.host).any(is_source)
+        self.influential.iter().map(Arc::as_ref).filter(|peer| self.has_regex_path(peer))
+    }
+
+    /// A path does not count if an older Ingress has taken it.
+    fn has_regex_path(&self, peer: &IngressInfo) -> bool {
+        let mut paths = peer.paths(self.host);
+        paths.any(|(text, kind)| {
+            peer.annotations().asks_for_regex(text) && self.older_with(peer, (text, kind)).is_none()
         })
     }
 
-    /// True if the namespace itself has asked for regular expressions. Another must not widen its paths.
+    /// Whether an Ingress of our own namespace has asked for regular expressions. Another namespace must not widen our paths.
     pub(super) fn is_regex(&self) -> bool {
-        self.regex_sources().any(|source| source.is_beside(&self.own.id))
+        self.regex_sources().any(|source| source.shares_namespace(&self.own.id))
     }
 
     /// True if ingress-nginx may take the paths for regular expressions. It also compares a rewrite's
@@ -70,10 +78,6 @@ impl<'a> Neighbours<'a> {
         guarded.any(|peer| peer.paths(self.host).any(|other| other == path))
     }
 
-    fn is_taken(&self, ingress: &IngressInfo, path: (&str, PathType)) -> bool {
-        self.older_with(ingress, path).is_some()
-    }
-
     fn older_with(&self, ingress: &IngressInfo, path: (&str, PathType)) -> Option<&Arc<IngressInfo>> {
         let mut older = self.all.iter().take_while(|peer| peer.precedence() < ingress.precedence());
         older.find(|peer| peer.paths(self.host).any(|other| other == path))
@@ -84,14 +88,14 @@ impl<'a> Neighbours<'a> {
         paths.filter(|(_, kind)| *kind == PathType::Exact).map(|(text, _)| text).collect()
     }
 
-    /// True if another Ingress's access check covers the paths that merely start like this one.
+    /// Whether another Ingress's access check would get the requests that merely start like `path`, such as `/api-keys`
+    /// for `/api`.
     pub(super) fn is_checked_around(&self, path: &str) -> bool {
-        let mut others = self.all.iter().enumerate().filter(|(_, peer)| peer.id != self.own.id);
-        others.any(|(age, peer)| {
-            let has_default =
-                || peer.spec.iter().any(|it| it.at(&ListenerId::DefaultBackend, self.host).next().is_some());
-            let is_around = |(text, _): (&str, _)| path.starts_with(text.trim_end_matches('/'));
-            peer.annotations().controls_access() && (age == 0 || has_default() || peer.paths(self.host).any(is_around))
+        let mut guarded = self.all.iter().filter(|peer| peer.id != self.own.id && peer.annotations().controls_access());
+        guarded.any(|peer| {
+            let is_oldest = peer.id == self.all[0].id;
+            let gets_unmatched = is_oldest || peer.has_rules_at(&ListenerId::DefaultBackend, self.host);
+            gets_unmatched || peer.paths(self.host).any(|(text, _)| path.starts_with(text.trim_end_matches('/')))
         })
     }
 

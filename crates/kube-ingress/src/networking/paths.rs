@@ -1,7 +1,13 @@
 //! Fits an Ingress's paths to its host, so that no request skips a check that ingress-nginx would make.
 //!
-//! Where ingress-nginx and the Ingress API read a path differently, and the host has an access check,
-//! a guarded path gets the wider reading and an open one the narrower. Both keep ingress-nginx's order.
+//! Once one Ingress of a host uses regular expressions, ingress-nginx reads all paths of that host as such: `/admin` then
+//! also matches `/ADMIN` and `/admins`. The Ingress API does not. If such a host has an access check, we call it *ambiguous*,
+//! and choose the safe reading for each path:
+//!
+//! - A *guarded* path, which has an access check, is widened to what ingress-nginx would match.
+//! - An *open* path is narrowed to what is written.
+//!
+//! Both become patterns that rank by the length of their text, which is ingress-nginx's order.
 
 use super::neighbours::Neighbours;
 use super::spec::PathType;
@@ -19,6 +25,7 @@ pub(super) struct Fitter<'a> {
     host: &'a Neighbours<'a>,
     /// The host has an access check, and its paths may be regular expressions in ingress-nginx.
     is_ambiguous: bool,
+    /// The `Exact` paths of all Ingresses of an ambiguous host.
     exact_paths: HashSet<&'a str>,
     pub(super) problems: Vec<Problem>,
 }
@@ -30,11 +37,15 @@ impl<'a> Fitter<'a> {
         Fitter { annotations, host, is_ambiguous, exact_paths, problems: Vec::new() }
     }
 
-    /// The rules to serve for these, which have one match each.
+    /// Returns the rules to serve. Each of `rules` has one match, whose `pathType` is at the same index of `types`.
     pub(super) fn fit(&mut self, rules: &[Rule], types: &[PathType]) -> Vec<Rule> {
         let mut fitted = Vec::new();
         for (rule, kind) in rules.iter().zip(types) {
-            let matches = if rule.controls_access() { self.guarded(rule, *kind) } else { self.open(rule, *kind) };
+            let matches = if rule.controls_access() {
+                self.guarded(rule, *kind)
+            } else {
+                Vec::from_iter(self.open(&rule.matches[0], *kind))
+            };
             if !matches.is_empty() {
                 fitted.push(Rule { matches, ..rule.clone() });
             }
@@ -49,67 +60,82 @@ impl<'a> Fitter<'a> {
     fn guarded(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
         let mut written = rule.matches[0].clone();
         let text = rule.matches[0].path_text();
+        // This rule must not take requests from another check, which may be stricter.
         if self.host.is_checked_around(text) {
             written = by_segments(written);
         }
-        if !self.is_ambiguous || text == "/" || self.annotations.asks_for_regex(text) || rule.backends.is_empty() {
+        // A rule without backends stands in for an invalid path, and is wide already.
+        if !self.is_ambiguous || self.is_read_alike(text) || rule.backends.is_empty() {
             return vec![written];
         }
-        let is_literal = written.path_pattern().is_none();
-        let yields = self.yields_to_exact(text, kind);
-        let slash = if yields && !text.ends_with('/') { "/" } else { "" };
-        let Ok(wide) = Pattern::ranked_as(text, &format!("(?i){text}{slash}")) else { return vec![written] };
-        if is_literal && !(yields && has_no_operator(text)) {
-            self.note_difference(text, "guards it both as that and as it is written");
-            vec![written, Match::of_pattern(wide)]
-        } else {
-            vec![Match::of_pattern(wide)]
-        }
+        self.widen(written, text, kind)
     }
 
-    fn open(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
-        let written = rule.matches[0].clone();
-        let text = rule.matches[0].path_text();
+    fn widen(&mut self, written: Match, text: &str, kind: PathType) -> Vec<Match> {
+        let is_only_below = self.yields_to_exact(text, kind);
+        let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
+        let Ok(wide) = Pattern::ranked_as(text, &format!("(?i){text}{slash}")) else { return vec![written] };
+        let replaces_written = written.path_pattern().is_some() || (is_only_below && has_no_operator(text));
+        if replaces_written {
+            return vec![Match::of_pattern(wide)];
+        }
+        // As an expression, a path such as `/c++` does not match itself.
+        self.note_difference(text, "guards it both as that and as it is written");
+        vec![written, Match::of_pattern(wide)]
+    }
+
+    /// Returns the match for an open path, or `None` if the path is dropped.
+    fn open(&mut self, written: &Match, kind: PathType) -> Option<Match> {
+        let text = written.path_text();
         // Equal paths can become different matches, of which ours might rank higher.
         if let Some(older) = self.host.taken_by((text, kind))
             && (self.is_ambiguous || older.annotations().controls_access())
         {
             let message = format!("an equal path {text} in {} takes precedence", older.id);
             self.problems.push(Problem::new(Reason::RouteConflict, message));
-            return Vec::new();
+            return None;
         }
-        if !self.is_ambiguous {
-            if written.path_pattern().is_none() && text != "/" {
-                self.note_difference(text, "matches it as it is written");
-            }
-            if kind == PathType::Prefix
-                && text != "/"
-                && text.ends_with('/')
-                && self.host.is_guarded((text, PathType::Exact))
-            {
-                // The prefix `/admin/` would also take `/admin`, which is redirected to the guarded path.
-                return vec![Match { path: PathMatch::StartsWith(text.into()), ..written }];
-            }
-            return vec![if self.host.has_check() { by_segments(written) } else { written }];
+        if self.is_ambiguous { self.narrow(written, kind) } else { Some(self.open_unambiguous(written, kind)) }
+    }
+
+    fn open_unambiguous(&mut self, written: &Match, kind: PathType) -> Match {
+        let text = written.path_text();
+        if written.path_pattern().is_none() && text != "/" {
+            self.note_difference(text, "matches it as it is written");
         }
+        let is_prefix_with_slash = kind == PathType::Prefix && text != "/" && text.ends_with('/');
+        if is_prefix_with_slash && self.host.is_guarded((text, PathType::Exact)) {
+            // The prefix `/admin/` would also take `/admin`, which is redirected to the guarded path.
+            return Match { path: PathMatch::StartsWith(text.into()), ..written.clone() };
+        }
+        if self.host.has_check() { by_segments(written.clone()) } else { written.clone() }
+    }
+
+    fn narrow(&mut self, written: &Match, kind: PathType) -> Option<Match> {
+        let text = written.path_text();
         if text == "/" && kind == PathType::Exact {
             let message = "an Exact path / never matches on a host with regular expressions; write /$ with use-regex";
             self.problems.push(Problem::new(Reason::PathDiffers, message));
-            return Vec::new();
+            return None;
         }
-        let yields = self.yields_to_exact(text, kind);
-        let is_meant_as_regex = written.path_pattern().is_some() && !has_no_operator(text) && !yields;
-        if text == "/" || self.annotations.asks_for_regex(text) || is_meant_as_regex {
-            return vec![written];
+        let is_only_below = self.yields_to_exact(text, kind);
+        let is_meant_as_regex = written.path_pattern().is_some() && !has_no_operator(text) && !is_only_below;
+        if self.is_read_alike(text) || is_meant_as_regex {
+            return Some(written.clone());
         }
         self.note_difference(text, "opens it only as it is written, because the host has an access check");
         let end = match kind {
             PathType::Exact => "$",
             PathType::Prefix if text.ends_with('/') => "",
-            PathType::Prefix if yields => "/",
+            PathType::Prefix if is_only_below => "/",
             PathType::Prefix => "(/|$)",
         };
-        Vec::from_iter(Pattern::ranked_as(text, &(Pattern::escape(text) + end)).map(Match::of_pattern))
+        Pattern::ranked_as(text, &(Pattern::escape(text) + end)).ok().map(Match::of_pattern)
+    }
+
+    /// Whether the path has only one reading: it is the root, or its own Ingress makes it a regular expression.
+    fn is_read_alike(&self, text: &str) -> bool {
+        text == "/" || self.annotations.asks_for_regex(text)
     }
 
     /// True for a prefix that leaves the path itself to an Exact rule, and keeps only what is below it.
@@ -117,6 +143,7 @@ impl<'a> Fitter<'a> {
         kind == PathType::Prefix && self.exact_paths.contains(text)
     }
 
+    /// Warns of a path that ingress-nginx reads otherwise, unless the route has a warning already.
     fn note_difference(&mut self, text: &str, ours: &str) {
         let Some(source) = self.host.regex_sources().next() else { return };
         if self.problems.is_empty() {

@@ -1,8 +1,9 @@
 //! Parses an Ingress's rules, default backend and TLS entries.
 
 use crate::annotations::Annotations;
-use crate::backend::{BackendRef, Parsed, Template};
+use crate::backend::{BackendRef, Parsed};
 use crate::id::Id;
+use crate::template::{Template, WrittenBackend};
 use crate::{ListenerId, Problem, Reason};
 use k8s_openapi::api::networking::v1::{HTTPIngressPath, IngressBackend, IngressRule, IngressSpec};
 use kube_api::name::Name;
@@ -11,16 +12,21 @@ use routes::guards::Guards;
 use routes::host::covers as covers_host;
 use routes::pattern::Pattern;
 use routes::rule::{Match, Rule};
-use routes::{Filters, Host, PathMatch};
+use routes::{Host, PathMatch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Default, PartialEq)]
 pub(super) struct Spec {
     pub(super) routes: Vec<HostRules>,
-    /// Each entry's hosts and Secret.
-    pub(super) tls: Vec<(Vec<Host>, Option<Name>)>,
+    pub(super) tls: Vec<TlsEntry>,
     pub(super) invalid: Vec<Problem>,
+}
+
+#[derive(PartialEq)]
+pub(super) struct TlsEntry {
+    pub(super) hosts: Vec<Host>,
+    pub(super) secret: Option<Name>,
 }
 
 /// The paths of one entry of `rules`, or what takes the requests that they leave.
@@ -29,7 +35,7 @@ pub(super) struct HostRules {
     pub(super) listener: ListenerId,
     pub(super) hosts: Vec<Host>,
     pub(super) template: Template,
-    /// For each of the paths, which a regular expression no longer shows.
+    /// The `pathType` of each of the template's rules. A rule with a regular expression no longer shows it.
     pub(super) types: Box<[PathType]>,
 }
 
@@ -63,7 +69,7 @@ impl Spec {
     }
 
     pub(super) fn lists_under_tls(&self, host: &Host) -> bool {
-        self.tls.iter().flat_map(|(hosts, _)| hosts).any(|listed| covers_host(listed, host))
+        self.tls.iter().flat_map(|entry| &entry.hosts).any(|listed| covers_host(listed, host))
     }
 }
 
@@ -101,7 +107,7 @@ impl<'a> Parser<'a> {
                 hosts => hosts.iter().filter_map(|host| self.host(&format!("spec.tls[{index}].hosts"), host)).collect(),
             };
             let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
-            self.spec.tls.push((hosts, secret));
+            self.spec.tls.push(TlsEntry { hosts, secret });
         }
         self.add_default(source.default_backend.as_ref(), named);
         self.spec.routes.shrink_to_fit();
@@ -113,7 +119,7 @@ impl<'a> Parser<'a> {
         let mut backends = Vec::new();
         let listener = if let Some(to) = to {
             let backend = backend(self.id, to, self.annotations.is_grpc);
-            backends.push(("spec.defaultBackend".to_owned(), backend, 1, Filters::default()));
+            backends.push(WrittenBackend::only("spec.defaultBackend", backend));
             // ingress-nginx gives other hosts only to an Ingress without rules.
             if !self.annotations.is_nginx {
                 named.insert(Host::Any);
@@ -135,7 +141,7 @@ impl<'a> Parser<'a> {
     /// Returns the rule's host, if it is valid.
     fn add_rule(&mut self, field: &str, rule: &IngressRule) -> Option<Host> {
         let host =
-            self.host(&format!("{field}.host"), rule.host.as_deref().filter(|it| !it.is_empty()).unwrap_or("*"))?;
+            self.host(&format!("{field}.host"), rule.host.as_deref().filter(|host| !host.is_empty()).unwrap_or("*"))?;
         if host == Host::Any {
             let text = "has no host, so it gets the requests for any host that match no other rule";
             self.spec.invalid.push(Problem::new(Reason::NoHost, text).at(field));
@@ -144,14 +150,9 @@ impl<'a> Parser<'a> {
         let mut types = Vec::new();
         for (index, path) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
             let field = format!("{field}.http.paths[{index}]");
-            let text = path.path.as_deref().filter(|it| !it.is_empty()).unwrap_or("/");
-            let conditions = self.conditions(&field, &host, path, text);
-            self.add_path(&mut template, &field, conditions, text, &path.backend);
-            // An invalid path adds no rule.
-            types.resize(
-                template.rules().len(),
-                if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix },
-            );
+            if self.add_path(&mut template, &field, &host, path) {
+                types.push(if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix });
+            }
         }
         let hosts = vec![host.clone()];
         self.spec.routes.push(HostRules { listener: ListenerId::Ingress, hosts, template, types: types.into() });
@@ -164,7 +165,7 @@ impl<'a> Parser<'a> {
             // Only its text is compared with the main Ingress's.
             return Ok(Match::of_pattern(Pattern::covering(text)));
         }
-        if self.annotations.asks_for_regex(text) || *is_nginx && self.regex_hosts.contains(host) {
+        if self.annotations.asks_for_regex(text) || (*is_nginx && self.regex_hosts.contains(host)) {
             return Pattern::start(text).map(Match::of_pattern).map_err(|error| format!("path: {error}"));
         }
         if text.contains(['*', '(', '[', '|']) {
@@ -181,37 +182,37 @@ impl<'a> Parser<'a> {
         Ok(Match { path, ..Match::default() })
     }
 
-    fn add_path(
-        &mut self,
-        template: &mut Template,
-        field: &str,
-        conditions: Result<Match, String>,
-        text: &str,
-        to: &IngressBackend,
-    ) {
-        let backend = backend(self.id, to, self.annotations.is_grpc);
-        let added = conditions.and_then(|conditions| {
+    /// Returns whether a rule was added. An invalid path is dropped, unless it has an access check: then a closed rule keeps
+    /// its requests from going to an open one.
+    fn add_path(&mut self, template: &mut Template, field: &str, host: &Host, path: &HTTPIngressPath) -> bool {
+        let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
+        let backend = WrittenBackend::only(field, backend(self.id, &path.backend, self.annotations.is_grpc));
+        let added = self.conditions(field, host, path, text).and_then(|conditions| {
             let rule = self.annotations.rule(text, conditions.path_pattern(), self.guards.as_ref());
-            template.push(
-                Rule { matches: vec![conditions], ..rule },
-                vec![(field.to_owned(), backend, 1, Filters::default())],
-            )
+            template.push(Rule { matches: vec![conditions], ..rule }, vec![backend])
         });
-        let Err(error) = added else { return };
-        let closed = || Rule::closed(vec![Match::of_pattern(Pattern::covering(text))]);
-        self.spec.invalid.push(
-            match self.annotations.controls_access() && template.push(closed(), Vec::new()).is_ok() {
-                true => Problem::closing(field, error),
-                false => Problem::new(Reason::UnsupportedValue, format!("{field}.{error}")),
-            },
-        );
+        let Err(error) = added else { return true };
+        if self.annotations.controls_access() {
+            let closed = Rule::closed(vec![Match::of_pattern(Pattern::covering(text))]);
+            if template.push(closed, Vec::new()).is_ok() {
+                self.spec.invalid.push(Problem::closing(field, error));
+                return true;
+            }
+        }
+        self.spec.invalid.push(Problem::new(Reason::UnsupportedValue, format!("{field}.{error}")));
+        false
     }
 
     fn host(&mut self, field: &str, text: &str) -> Option<Host> {
-        let parsed = text
-            .parse()
-            .map_err(|error| self.spec.invalid.push(Problem::new(Reason::UnsupportedValue, error).at(field)));
-        parsed.ok().map(|host| if let Host::Subdomains(domain) = host { Host::OneLabel(domain) } else { host })
+        match text.parse() {
+            // An Ingress's wildcard stands for one label.
+            Ok(Host::Subdomains(domain)) => Some(Host::OneLabel(domain)),
+            Ok(host) => Some(host),
+            Err(error) => {
+                self.spec.invalid.push(Problem::new(Reason::UnsupportedValue, error).at(field));
+                None
+            }
+        }
     }
 }
 
