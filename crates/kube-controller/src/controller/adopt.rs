@@ -25,16 +25,19 @@ pub(super) fn save(service: &ServiceInfo, selector: &Labels) -> Value {
     })
 }
 
-/// The next step. Empty once our slices are the only ones.
+/// Returns the writes for the next step of the takeover, or none once our slices are the only ones.
 pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec<Write> {
     if let Some(patch) = patch(service) {
         return vec![Write::Service(service.name.clone(), patch)];
     }
     // Without a selector Kubernetes stops updating the slices and the Endpoints
     // object, but it deletes neither, and it starts to mirror the latter.
-    let stale = || slices.iter().filter(|slice| matches!(slice.manager, Manager::Selector | Manager::Mirror));
-    let endpoints = stale().next().map(|_| Write::DeleteEndpoints(service.name.clone()));
-    endpoints.into_iter().chain(stale().map(|slice| Write::DeleteSlice(slice.name.clone()))).collect()
+    let stale = slices.iter().filter(|slice| matches!(slice.manager, Manager::Selector | Manager::Mirror));
+    let mut writes: Vec<_> = stale.map(|slice| Write::DeleteSlice(slice.name.clone())).collect();
+    if !writes.is_empty() {
+        writes.insert(0, Write::DeleteEndpoints(service.name.clone()));
+    }
+    writes
 }
 
 /// Removes our marks, and gives the Service this selector.

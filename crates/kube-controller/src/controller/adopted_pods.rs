@@ -2,6 +2,9 @@
 //!
 //! Connections from that time still lead straight to the app, and nothing tells whether they are in use. So such a
 //! pod goes only once another can take its clients, whose new connections are then counted.
+//!
+//! The adopted pods go one at a time. A spare pod starts, one adopted pod is removed, and a stable window passes in which
+//! the load of its clients shows.
 
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL};
 use kube_api::name::Name;
@@ -18,29 +21,35 @@ const SERVED_MIN: Duration = Duration::from_secs(10);
 /// What these pods need of the replicas.
 pub(super) struct Hold {
     pub(super) replicas: i64,
-    /// The one that is to go now.
+    /// The adopted pod that is to go now.
     pub(super) removed: Option<Name>,
 }
 
-/// For the status. `None` once they are gone and the load that they had is counted.
+/// Returns `status.adoptedPods`, or `None` once those pods are gone and the load that they had is counted.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> {
-    let scaled = inputs.scaled;
-    scaled.route()?;
-    if scaled.status.path.is_some() {
-        let stored = scaled.status.adopted_pods.as_ref()?;
-        let pods = inputs.adopted_pods(Some(stored));
-        return (!pods.is_empty() || !is_settled(inputs, latest, &pods)).then(|| stored.clone());
+    let status = &inputs.scaled.status;
+    let _has_service = inputs.scaled.route()?;
+    let is_taken_over = status.path.is_some();
+    if !is_taken_over {
+        return with_clients(inputs, latest);
     }
-    let named_since = inputs.object.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    let stored = status.adopted_pods.as_ref()?;
+    let pods = inputs.adopted_pods(Some(stored));
+    if pods.is_empty() && is_settled(inputs, latest, &pods) { None } else { Some(stored.clone()) }
+}
+
+/// Describes the pods that may have clients already.
+fn with_clients(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> {
+    let object_created = inputs.object.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let has_served = |pod: &&Arc<PodInfo>| {
-        let since = pod.resources.ready_since();
-        pod.is_serving() && (since <= named_since || latest.age(since) >= SERVED_MIN)
+        let ready_since = pod.resources.ready_since();
+        pod.is_serving() && (ready_since <= object_created || latest.age(ready_since) >= SERVED_MIN)
     };
     let created: Vec<_> = inputs.pods.all.iter().filter(has_served).filter_map(|pod| pod.created).collect();
     Some(AdoptedPods { count: created.len() as i64, created_until: created.iter().max()?.to_string() })
 }
 
-/// Whether the clients of the last one that went have been counted for a whole window.
+/// Whether the clients of the last adopted pod that went have been counted for a whole window.
 fn is_settled(inputs: &Inputs<'_>, latest: &Latest, pods: &[&Arc<PodInfo>]) -> bool {
     let window = inputs.scaled.settings.revision.scale.stable_window;
     let is_unchanged =
@@ -48,13 +57,15 @@ fn is_settled(inputs: &Inputs<'_>, latest: &Latest, pods: &[&Arc<PodInfo>]) -> b
     is_unchanged && pods.iter().all(|pod| !pod.terminating)
 }
 
-/// Times how long their number has been unchanged.
+/// Remembers since when the number of adopted pods is unchanged.
 pub(super) fn time(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
     let Some(adopted) = next(inputs, latest) else { return };
     let pods = inputs.adopted_pods(Some(&adopted));
     let count = pods.len();
     plan.remember(move |progress, now| {
-        progress.adopted = progress.adopted.filter(|(old, _)| *old == count).or(Some((count, now)));
+        if progress.adopted.is_none_or(|(earlier_count, _)| earlier_count != count) {
+            progress.adopted = Some((count, now));
+        }
     });
     // Both waits end by time alone.
     if !is_settled(inputs, latest, &pods)
@@ -78,21 +89,30 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: 
         return None;
     }
     let pods = inputs.adopted_pods(Some(&adopted));
-    let live: Vec<_> = pods.iter().filter(|pod| !pod.terminating).collect();
+    // The replicas neither rise for the adopted pods, nor fall below the order.
+    let keep = |replicas: i64| Hold { replicas: replicas.min(current).max(ordered), removed: None };
     if inputs.needs_restart(Some(&adopted)) {
-        return Some(Hold { replicas: adopted.count.min(current).max(ordered), removed: None });
+        return Some(keep(adopted.count));
     }
-    // One pod is spare, for the clients of the next that goes.
-    let with_spare = live.len() as i64 + ordered + 1;
+    // The order covers the counted load, each adopted pod its own clients, and the spare those of the next that goes.
+    let live: Vec<_> = pods.iter().filter(|pod| !pod.terminating).collect();
+    let with_spare = ordered + live.len() as i64 + 1;
     if !is_settled(inputs, latest, &pods) {
-        return Some(Hold { replicas: with_spare.min(adopted.count).min(current).max(ordered), removed: None });
+        return Some(keep(with_spare.min(adopted.count)));
     }
-    let replicas = with_spare.min(adopted.count + 1);
-    let removed = live.iter().min_by_key(|pod| pod.is_serving())?;
-    let others =
-        inputs.pods.all.iter().filter(|pod| pod.uid != removed.uid && is_known_as_ready(latest, pod)).count() as i64;
-    Some(match others >= replicas - 1 && current <= replicas {
-        true => Hold { replicas: replicas - 1, removed: Some(removed.name.clone()) },
-        false => Hold { replicas, removed: None },
-    })
+    // A pod that does not serve goes first.
+    let next_to_go = live.iter().min_by_key(|pod| pod.is_serving())?;
+    Some(replace(inputs, latest, next_to_go, with_spare.min(adopted.count + 1), current))
+}
+
+/// Scales to `with_spare` replicas, and removes `old` once all the others are ready.
+fn replace(inputs: &Inputs<'_>, latest: &Latest, old: &PodInfo, with_spare: i64, current: i64) -> Hold {
+    let ready_others =
+        inputs.pods.all.iter().filter(|pod| pod.uid != old.uid && is_known_as_ready(latest, pod)).count();
+    let without_old = with_spare - 1;
+    if ready_others as i64 >= without_old && current <= with_spare {
+        Hold { replicas: without_old, removed: Some(old.name.clone()) }
+    } else {
+        Hold { replicas: with_spare, removed: None }
+    }
 }

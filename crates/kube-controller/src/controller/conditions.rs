@@ -2,7 +2,8 @@
 
 use super::fallback::Symptoms;
 use super::template::CREATE_WAIT;
-use super::{last_start, nodes, outages, replicas};
+use super::wanted::{self, Wanted};
+use super::{last_start, nodes, outages};
 use kube_api::inject;
 use kube_api::resource::condition::ConditionStatus::{self, False, True, Unknown};
 use kube_api::resource::condition::{ConditionType, Reason};
@@ -56,39 +57,50 @@ pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionTyp
 }
 
 pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Status) -> State {
-    let trial = inputs.workload.info.as_ref().map(|workload| trial(workload, next.template.as_ref()));
+    if let Some(invalid) = invalid {
+        return (False, invalid.reason.clone(), invalid.to_string());
+    }
+    if let Some(state) = template_trial(inputs, next) {
+        return state;
+    }
+    let Some(route) = inputs.scaled.route() else {
+        let message = if inputs.is_dependency {
+            "The workload runs while a service needs it, or its signals ask for it"
+        } else {
+            "Signals scale the workload"
+        };
+        return (True, Reason::Managed, message.to_owned());
+    };
+    if next.path.is_none() {
+        let first = format!("the autoscaler must first reach each of them on port {}", route.activator_port);
+        return (Unknown, Reason::Pending, format!("Waiting for the activators to take over the Service; {first}"));
+    }
+    let summary = if inputs.scaled.spec.is_scaled_by_keda() {
+        "Requests are held and counted; KEDA scales the workload"
+    } else {
+        "Requests to the Service scale the workload"
+    };
+    let mut parts = vec![summary.to_owned()];
+    parts.extend(checks::adaptations(inputs));
+    (True, Reason::Managed, parts.join("; "))
+}
+
+/// Returns the `Ready` condition while a changed template is tried, or once it has failed.
+fn template_trial(inputs: &Inputs<'_>, next: &Status) -> Option<State> {
     // Helm and Flux wait for a workload's own rollout, but at zero that is complete at once.
-    let is_tried_at_zero = trial == Some(Trial::Due)
-        && inputs.scaled.pause.is_none()
+    let is_tried_at_zero = inputs.scaled.pause.is_none()
         && !inputs.scaled.spec.is_scaled_by_keda()
         && !inputs.pods.all.iter().any(|pod| pod.is_serving());
-    match (invalid, next.path) {
-        (Some(invalid), _) => (False, invalid.reason.clone(), invalid.to_string()),
-        (None, _) if let Some(Trial::Failed { failure, .. }) = trial => {
-            (False, Reason::TemplateFailed, format!("The workload's pod template does not start: {failure}"))
+    match trial(inputs.workload.info.as_ref()?, next.template.as_ref()) {
+        Trial::Failed { failure, .. } => {
+            Some((False, Reason::TemplateFailed, format!("The workload's pod template does not start: {failure}")))
         }
-        (None, _) if is_tried_at_zero => {
-            (Unknown, Reason::TryingTemplate, "A pod is starting, to try the workload's changed template".to_owned())
-        }
-        (None, _) if inputs.scaled.route().is_none() && inputs.is_dependency => {
-            (True, Reason::Managed, "The workload runs while a service needs it, or its signals ask for it".to_owned())
-        }
-        (None, _) if inputs.scaled.route().is_none() => {
-            (True, Reason::Managed, "Signals scale the workload".to_owned())
-        }
-        (None, None) => {
-            let port = inputs.scaled.route().map_or(0, |route| route.activator_port);
-            let first = format!("the autoscaler must first reach each of them on port {port}");
-            (Unknown, Reason::Pending, format!("Waiting for the activators to take over the Service; {first}"))
-        }
-        (None, Some(_)) => {
-            let summary = match inputs.scaled.spec.is_scaled_by_keda() {
-                true => "Requests are held and counted; KEDA scales the workload",
-                false => "Requests to the Service scale the workload",
-            };
-            let parts: Vec<_> = [summary.to_owned()].into_iter().chain(checks::adaptations(inputs)).collect();
-            (True, Reason::Managed, parts.join("; "))
-        }
+        Trial::Due if is_tried_at_zero => Some((
+            Unknown,
+            Reason::TryingTemplate,
+            "A pod is starting, to try the workload's changed template".to_owned(),
+        )),
+        _ => None,
     }
 }
 
@@ -111,81 +123,111 @@ pub(super) fn summary(status: &Status) -> &'static str {
     }
 }
 
+/// Returns the `Active` condition. The first explanation that applies wins.
 fn active(observed: Observed<'_>, next: &Status) -> State {
-    let Observed { inputs, latest, replicas, symptoms } = observed;
-    let is_worker = inputs.scaled.route().is_none();
-    let ordered = latest.progress.order.as_ref().map(|order| order.wanted.into());
-    let wanted = if inputs.scaled.spec.is_scaled_by_keda() {
-        None
-    } else {
-        replicas::wanted(inputs, latest, replicas).map(|(wanted, _)| wanted)
-    };
-    let is_idle = wanted.or(ordered).map_or(inputs.pods.all.is_empty(), |wanted| wanted == 0);
-    let waits_for_old_pod = inputs.is_stateful() && !is_idle;
-    let is_current = |hash: &String| inputs.workload.info.as_ref().is_some_and(|workload| workload.template == *hash);
-    let tried = next.template.as_ref().filter(|template| is_idle && is_current(&template.hash));
+    let Observed { inputs, symptoms, .. } = observed;
+    let wants_pods = wants_pods(observed);
     let serving = serving(inputs, symptoms);
-    if !is_idle
+    if wants_pods
         && serving.is_none()
         && let Some(text) = nodes::problem(inputs)
     {
         return (Unknown, Reason::NodeUnreachable, text);
     }
-    match &inputs.pods.stall {
-        Some(Stall::Failed(..)) | None if !is_idle && let Some(state) = start_with_needs(inputs) => state,
-        Some(Stall::Failed(TroubleKind::StartFailed, text)) => (False, Reason::StartFailed, text.clone()),
-        Some(Stall::Failed(TroubleKind::StartTimeout, text)) => (False, Reason::StartTimeout, text.clone()),
-        Some(Stall::Unschedulable(text)) => (Unknown, Reason::Unschedulable, text.clone()),
-        None if let Some(state) = serving => state,
-        None if inputs.scaled.is_paused_at_zero(&inputs.pods.all) => {
-            (False, Reason::Paused, "Paused at zero".to_owned())
-        }
-        None if let Some(failure) = &symptoms.replica_failure => {
-            let status = if latest.age(latest.progress.lacking_since) < CREATE_WAIT { Unknown } else { False };
-            (status, Reason::ReplicaFailure, failure.clone())
-        }
-        None if let Some(text) = inputs.pods.live().find_map(|pod| failing_probe(inputs, latest, pod)) => {
-            (Unknown, Reason::ProbeFailing, text)
-        }
-        None if let Some(failure) = tried.and_then(|template| template.failure.as_ref()) => {
-            (False, Reason::StartFailed, format!("the template was tried: {failure}"))
-        }
-        None if is_idle && let Some(cause) = &inputs.startup.broken_dependency => {
-            (False, Reason::StartFailed, cause.clone())
-        }
-        None if waits_for_old_pod && let Some(pod) = inputs.pods.all.iter().find(|pod| pod.terminating) => (
-            Unknown,
-            Reason::Starting,
-            format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name),
-        ),
-        None if is_idle && is_worker && inputs.is_dependency => {
-            (False, Reason::Idle, "Scaled to zero until a service needs it".to_owned())
-        }
-        None if is_idle && is_worker => (False, Reason::Idle, "Scaled to zero until a trigger is active".to_owned()),
-        None if is_worker => (Unknown, Reason::Starting, "No pod is ready yet".to_owned()),
-        None if is_idle => (False, Reason::Idle, "Scaled to zero until the next request".to_owned()),
-        None if inputs.pods.all.iter().any(|pod| pod.is_serving()) => {
-            (Unknown, Reason::Starting, "Requests wait for a ready pod that the Service selects".to_owned())
-        }
-        None => (Unknown, Reason::Starting, "Requests wait for the first ready pod".to_owned()),
+    if let Some(Stall::Unschedulable(text)) = &inputs.pods.stall {
+        return (Unknown, Reason::Unschedulable, text.clone());
+    }
+    if wants_pods && let Some(state) = start_with_needs(inputs) {
+        return state;
+    }
+    if let Some(Stall::Failed(kind, text)) = &inputs.pods.stall {
+        let reason = match kind {
+            TroubleKind::StartFailed => Reason::StartFailed,
+            TroubleKind::StartTimeout => Reason::StartTimeout,
+        };
+        return (False, reason, text.clone());
+    }
+    if let Some(state) = serving.or_else(|| obstacle(observed)) {
+        return state;
+    }
+    if wants_pods { (Unknown, Reason::Starting, what_is_awaited(inputs)) } else { idle(inputs, next) }
+}
+
+/// Judges by the replicas that we want, or else by the order, or else by the pods that exist.
+fn wants_pods(Observed { inputs, latest, replicas, .. }: Observed<'_>) -> bool {
+    if !inputs.scaled.spec.is_scaled_by_keda()
+        && let Some(Wanted { replicas: wanted, .. }) = wanted::replicas(inputs, latest, replicas)
+    {
+        return wanted != 0;
+    }
+    match &latest.progress.order {
+        Some(order) => order.wanted != 0,
+        None => !inputs.pods.all.is_empty(),
+    }
+}
+
+/// Returns what keeps pods from being created or from becoming ready.
+fn obstacle(Observed { inputs, latest, symptoms, .. }: Observed<'_>) -> Option<State> {
+    if inputs.scaled.is_paused_at_zero(&inputs.pods.all) {
+        return Some((False, Reason::Paused, "Paused at zero".to_owned()));
+    }
+    if let Some(failure) = &symptoms.replica_failure {
+        let status = if latest.age(latest.progress.lacking_since) < CREATE_WAIT { Unknown } else { False };
+        return Some((status, Reason::ReplicaFailure, failure.clone()));
+    }
+    let text = inputs.pods.live().find_map(|pod| failing_probe(inputs, latest, pod))?;
+    Some((Unknown, Reason::ProbeFailing, text))
+}
+
+/// A service that sleeps counts as failed if its next start is known to fail.
+fn idle(inputs: &Inputs<'_>, next: &Status) -> State {
+    if let Some(tried) = &next.template
+        && let Some(failure) = &tried.failure
+        && inputs.workload.info.as_ref().is_some_and(|workload| workload.template == tried.hash)
+    {
+        return (False, Reason::StartFailed, format!("the template was tried: {failure}"));
+    }
+    if let Some(cause) = &inputs.startup.broken_dependency {
+        return (False, Reason::StartFailed, cause.clone());
+    }
+    let until = match inputs.scaled.route() {
+        Some(_) => "the next request",
+        None if inputs.is_dependency => "a service needs it",
+        None => "a trigger is active",
+    };
+    (False, Reason::Idle, format!("Scaled to zero until {until}"))
+}
+
+fn what_is_awaited(inputs: &Inputs<'_>) -> String {
+    if inputs.is_stateful()
+        && let Some(pod) = inputs.pods.all.iter().find(|pod| pod.terminating)
+    {
+        format!("The StatefulSet waits until its old pod {} has stopped", pod.name.name)
+    } else if inputs.scaled.route().is_none() {
+        "No pod is ready yet".to_owned()
+    } else if inputs.pods.all.iter().any(|pod| pod.is_serving()) {
+        "Requests wait for a ready pod that the Service selects".to_owned()
+    } else {
+        "Requests wait for the first ready pod".to_owned()
     }
 }
 
 /// `None` unless a dependency or an old pod explains why no pod is ready.
 fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
     let Startup { waiting_for, failure, .. } = &inputs.startup;
-    match (failure, one_copy::old_pod(inputs)) {
-        (Some((TroubleKind::StartFailed, text)), _) if inputs.pods.stall.is_some() || !waiting_for.is_empty() => {
-            Some((False, Reason::StartFailed, text.clone()))
-        }
-        _ if !waiting_for.is_empty() => {
-            Some((Unknown, Reason::WaitingForNeeds, format!("Waiting for {} to be ready", waiting_for.join(", "))))
-        }
-        (_, Some(pod)) if inputs.pods.live().next().is_none() => {
-            Some((Unknown, Reason::Starting, format!("Waiting until the old pod {} has stopped", pod.name.name)))
-        }
-        _ => None,
+    if let Some((TroubleKind::StartFailed, text)) = failure
+        && (inputs.pods.stall.is_some() || !waiting_for.is_empty())
+    {
+        return Some((False, Reason::StartFailed, text.clone()));
     }
+    if !waiting_for.is_empty() {
+        return Some((Unknown, Reason::WaitingForNeeds, format!("Waiting for {} to be ready", waiting_for.join(", "))));
+    }
+    if inputs.pods.live().next().is_some() {
+        return None;
+    }
+    let pod = one_copy::old_pod(inputs)?;
+    Some((Unknown, Reason::Starting, format!("Waiting until the old pod {} has stopped", pod.name.name)))
 }
 
 /// `None` without a ready pod.
@@ -202,21 +244,14 @@ fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
     if reached.is_empty() {
         return lost.map(|text| (False, Reason::Unreachable, text));
     }
-    let problem = lost.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone());
-    if problem.is_none()
-        && let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing())
-    {
-        return Some((
-            True,
-            Reason::Dozing,
-            format!("The pod dozes: {}", doze::describe(record.mebibytes(), &record.problems)),
-        ));
+    if let Some(problem) = lost.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone()) {
+        return Some((True, Reason::Serving, format!("Some pods are ready, but {problem}")));
     }
-    Some((
-        True,
-        Reason::Serving,
-        problem.map_or("Pods are ready".to_owned(), |it| format!("Some pods are ready, but {it}")),
-    ))
+    if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()) {
+        let memory = doze::describe(record.mebibytes(), &record.problems);
+        return Some((True, Reason::Dozing, format!("The pod dozes: {memory}")));
+    }
+    Some((True, Reason::Serving, "Pods are ready".to_owned()))
 }
 
 fn failing_probe(inputs: &Inputs<'_>, latest: &Latest, pod: &PodInfo) -> Option<String> {
@@ -230,10 +265,13 @@ fn failing_probe(inputs: &Inputs<'_>, latest: &Latest, pod: &PodInfo) -> Option<
 
 fn signals((health, is_complete): (Health, bool)) -> State {
     let failures = health.iter().filter_map(|(signal, error)| Some(format!("{signal}: {}", error.as_ref()?)));
-    match failures.collect::<Vec<_>>().join("; ") {
-        failures if !failures.is_empty() => (False, Reason::SignalFailed, failures),
-        _ if is_complete => (True, Reason::Read, "The last reading of every signal succeeded".to_owned()),
-        _ => (Unknown, Reason::NotReadYet, "Some signals have not been read yet".to_owned()),
+    let failures = Vec::from_iter(failures);
+    if !failures.is_empty() {
+        (False, Reason::SignalFailed, failures.join("; "))
+    } else if is_complete {
+        (True, Reason::Read, "The last reading of every signal succeeded".to_owned())
+    } else {
+        (Unknown, Reason::NotReadYet, "Some signals have not been read yet".to_owned())
     }
 }
 
@@ -285,15 +323,21 @@ fn compatible(inputs: &Inputs<'_>, next: &Status) -> State {
         return (True, Reason::NoWarnings, "No conflict is known".to_owned());
     };
     let mut texts: Vec<_> = warnings.iter().take(WARNINGS_MAX).map(|(_, text)| text.clone()).collect();
-    texts.extend((warnings.len() > WARNINGS_MAX).then(|| format!("{} more", warnings.len() - WARNINGS_MAX)));
+    if warnings.len() > WARNINGS_MAX {
+        texts.push(format!("{} more", warnings.len() - WARNINGS_MAX));
+    }
     (False, reason.clone(), texts.join(". "))
 }
 
 fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
+    if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) {
+        return (
+            False,
+            Reason::ScaledElsewhere,
+            "KEDA or an HPA writes the replicas, so pause that as well".to_owned(),
+        );
+    }
     match pause {
-        _ if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) => {
-            (False, Reason::ScaledElsewhere, "KEDA or an HPA writes the replicas, so pause that as well".to_owned())
-        }
         Pause::At(count) if replicas > Some(count.into()) && stateful::risks_claims(inputs) => {
             (False, Reason::DeletesClaims, "The replicas stay, because lowering them would delete claims".to_owned())
         }

@@ -31,17 +31,19 @@ pub(super) fn needs_events(target: &TargetRef, latest: &Latest) -> bool {
     target.kind != "Deployment" && latest.age(latest.progress.lacking_since) >= SLOW_POLL
 }
 
-/// The message of the workload's last Event, unless that is much older than the lack of pods.
+/// Returns the message of the workload's last Event, unless that is from well before the pods went missing.
 pub(super) fn failure_among(events: Vec<Event>, target: &TargetRef, latest: &Latest) -> Option<String> {
-    let is_ours = |event: &Event| {
-        let rest = event.involved_object.name.as_deref().and_then(|name| name.strip_prefix(&target.name));
-        // A Rollout's pods belong to ReplicaSets whose names begin with its own.
-        let is_replica_set = event.involved_object.kind.as_deref() == Some("ReplicaSet");
-        rest.is_some_and(|rest| rest.is_empty() || (is_replica_set && rest.rfind('-') == Some(0)))
-    };
-    let last = events.into_iter().filter(is_ours).max_by_key(|event| event.last_timestamp.clone())?;
-    if latest.age(last.last_timestamp.map(|time| time.0)) > latest.age(latest.progress.lacking_since) + SLOW_POLL * 2 {
-        return None;
-    }
-    last.message
+    let last =
+        events.into_iter().filter(|event| is_about(event, target)).max_by_key(|event| event.last_timestamp.clone())?;
+    let event_age = latest.age(last.last_timestamp.map(|time| time.0));
+    // A pass may notice the missing pods up to two polls after the Event.
+    let relevant_age_max = latest.age(latest.progress.lacking_since) + SLOW_POLL * 2;
+    if event_age <= relevant_age_max { last.message } else { None }
+}
+
+fn is_about(event: &Event, target: &TargetRef) -> bool {
+    let Some(name) = &event.involved_object.name else { return false };
+    // A Rollout's pods belong to ReplicaSets that are named `ROLLOUT-HASH`.
+    let is_replica_set = event.involved_object.kind.as_deref() == Some("ReplicaSet");
+    *name == target.name || (is_replica_set && name.rsplit_once('-').is_some_and(|(owner, _hash)| owner == target.name))
 }

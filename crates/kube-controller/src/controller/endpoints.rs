@@ -25,7 +25,7 @@ const SKIP_MIRROR_LABEL: &str = "endpointslice.kubernetes.io/skip-mirror";
 /// Kubernetes truncates its own objects here.
 const ADDRESSES_MAX: usize = 1000;
 
-/// Whether requests are sent by the object, so that it is part of the route.
+/// Whether an ingress sends requests by the Endpoints object, which must then lead to the activators.
 pub(super) fn lead_to_activators(inputs: &Inputs<'_>, service: &BoundService) -> bool {
     match inputs.scaled.spec.endpoints {
         Some(target) => target == EndpointsTarget::Activators,
@@ -33,7 +33,7 @@ pub(super) fn lead_to_activators(inputs: &Inputs<'_>, service: &BoundService) ->
     }
 }
 
-/// Writes those that lead to the pods and differ, once Kubernetes has let go of them.
+/// Updates the Endpoints objects that lead to the pods, once Kubernetes has let go of them.
 pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {
     let is_due = |service: &&BoundService| {
         let is_taken_over =
@@ -66,6 +66,7 @@ pub(super) fn for_callers(
         Some(ports::route_of(inputs.scaled, info, port)?.activator_port).filter(|number| open.contains(number))
     };
     let (proxied, others): (Vec<_>, Vec<_>) = info.ports().partition(|port| activator_port(port).is_some());
+    // A proxied port has the activators as ready and the pods as not ready. Any other port has only the pods.
     let mut subsets = Vec::from_iter(subset(activators, proxied.iter().map(|port| (*port, activator_port(port)))));
     for EndpointSubset { addresses, ports, .. } in of_pods(info, &proxied, pods) {
         subsets.push(EndpointSubset { addresses: None, not_ready_addresses: addresses, ports });
@@ -83,8 +84,11 @@ fn of_pods(service: &ServiceInfo, ports: &[&ServicePort], pods: &[Arc<PodInfo>])
         let numbers = ports.iter().map(|port| pod.app_port(&ScaledPort::from(*port).target_port)).collect();
         by_numbers.entry(numbers).or_default().push(address);
     }
-    let with_ports = |(numbers, addresses)| subset(addresses, ports.iter().copied().zip::<Vec<_>>(numbers));
-    by_numbers.into_iter().filter_map(with_ports).collect()
+    let mut subsets = Vec::new();
+    for (numbers, addresses) in by_numbers {
+        subsets.extend(subset(addresses, ports.iter().copied().zip(numbers)));
+    }
+    subsets
 }
 
 /// `None` if no port has a number.

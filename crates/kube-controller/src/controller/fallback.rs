@@ -1,4 +1,7 @@
 //! Decides when pods go without the sidecar because those with it do not start. No I/O.
+//!
+//! This *fallback* is stored in the status, where the webhook reads it. It holds for one *injection hash*, which stands for
+//! the pod template and the sidecar's settings. A hash is *proven* once a pod has been ready with that sidecar.
 
 use super::plan::{Plan, Write};
 use super::template;
@@ -30,7 +33,9 @@ const STUCK_MAX: Duration = Duration::from_secs(15);
 enum Blame {
     /// The sidecar itself fails.
     Certain(String),
+    /// The app crashes, perhaps because of the sidecar.
     Crash(String),
+    /// The API server denies new pods, perhaps because of the sidecar.
     Denial(String),
 }
 
@@ -49,6 +54,7 @@ pub(super) fn waits_for_sidecar(pod: &PodInfo) -> Option<&Starting> {
     starting.filter(|app| app.app_is_ready && app.running_since.is_some())
 }
 
+/// Whether the app is known to serve while its pod waits for the sidecar.
 fn is_stuck(symptoms: &Symptoms, pod: &PodInfo) -> bool {
     waits_for_sidecar(pod).is_some_and(|app| app.app_has_probe || symptoms.listening.as_ref() == Some(&pod.name))
 }
@@ -56,23 +62,23 @@ fn is_stuck(symptoms: &Symptoms, pod: &PodInfo) -> bool {
 /// What suggests that this pod would start without its sidecar.
 fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInfo) -> Option<Blame> {
     let sidecar = pod.sidecar.as_ref().filter(|sidecar| sidecar.is_optional && !pod.ready)?;
-    let is_overdue = latest.progress.stuck_since.is_some_and(|since| latest.now - since >= STUCK_MAX);
-    match &sidecar.failure {
-        Some(failure) => Some(Blame::Certain(failure.clone())),
-        // Another pod shows that the two get along.
-        None if inputs.pods.live().any(|other| other.ready && other.sidecar.is_some()) => None,
-        None if sidecar.is_suspect(proven(inputs).is_some()) => {
-            if inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs) {
-                return None;
-            }
-            let failure = pod.failure.as_ref()?;
-            Some(Blame::Crash(format!("{failure}, perhaps on one of the sidecar's ports")))
-        }
-        None if is_overdue && is_stuck(symptoms, pod) => {
-            Some(Blame::Certain("the app serves, but the sidecar's probe fails".to_owned()))
-        }
-        None => None,
+    if let Some(failure) = &sidecar.failure {
+        return Some(Blame::Certain(failure.clone()));
     }
+    let works_in_another_pod = inputs.pods.live().any(|other| other.ready && other.sidecar.is_some());
+    if works_in_another_pod {
+        return None;
+    }
+    if sidecar.is_suspect(proven(inputs).is_some()) {
+        if inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs) {
+            return None;
+        }
+        let failure = pod.failure.as_ref()?;
+        return Some(Blame::Crash(format!("{failure}, perhaps on one of the sidecar's ports")));
+    }
+    let is_overdue = latest.progress.stuck_since.is_some_and(|since| latest.now - since >= STUCK_MAX);
+    (is_overdue && is_stuck(symptoms, pod))
+        .then(|| Blame::Certain("the app serves, but the sidecar's probe fails".to_owned()))
 }
 
 /// What suggests that pods without the sidecar could be created.
@@ -97,11 +103,13 @@ pub(super) fn proven(inputs: &Inputs<'_>) -> Option<String> {
     let hash = &inputs.workload.injection_hash;
     let expected = inject::summary(&scaled.name.name, &scaled.settings, &scaled.route()?.port);
     let is_current = inputs.workload.info.as_ref().is_none_or(|info| info.rollout == Rollout::Proven);
-    let works = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.as_ref().is_some_and(|it| it.summary == expected);
+    let works =
+        |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.summary == expected);
     let was_proven = scaled.status.sidecar_proven.as_ref() == Some(hash);
-    (was_proven || is_current && inputs.pods.live().any(works)).then(|| hash.clone())
+    (was_proven || (is_current && inputs.pods.live().any(works))).then(|| hash.clone())
 }
 
+/// Returns the fallback in the status, unless it has ended or has been shown not to help.
 fn stored<'a>(inputs: &'a Inputs<'_>, latest: &Latest) -> Option<&'a SidecarFallback> {
     let is_in_force = |fallback: &&SidecarFallback| {
         fallback.hash == inputs.workload.injection_hash
@@ -133,13 +141,14 @@ pub(super) fn recheck_after(latest: &Latest, status: &Status) -> Option<Duration
 
 /// Whether the pod waits for a port of the app that the Service no longer leads to.
 fn has_outdated_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
-    let is_starting = !pod.was_ready && pod.sidecar.as_ref().is_some_and(|it| it.is_optional && it.starting.is_some());
+    let is_starting =
+        !pod.was_ready && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.is_optional && sidecar.starting.is_some());
     let is_outdated = |route| ports::is_lost(inputs, route) || pod.sidecar_for(&route.port.target_port).is_none();
     is_starting && inputs.scaled.route().is_some_and(is_outdated)
 }
 
-/// Replaces the pods with an outdated sidecar or a template that has been fixed, and those that are to blame once the fallback is stored where
-/// the webhook reads it.
+/// Replaces the pods that will not start as they are: those with an outdated sidecar or template, and those whose sidecar
+/// is to blame. The latter go only once the fallback is stored, or their successors would get a sidecar too.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Plan {
     let mut plan = Plan::default();
     let has_helped = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.is_none();

@@ -1,4 +1,6 @@
 //! Plans the start and the end of a binding. No I/O.
+//!
+//! A handover takes several passes. Each plan makes the next step, and the next pass sees its result in the caches.
 
 use super::conditions::Observed;
 use super::events::{EventReason, publish};
@@ -25,7 +27,7 @@ use std::time::Duration;
 /// How long to wait for a ready pod, or for a write to be allowed. A broken workload must not block deletion.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// While it is due, nothing is taken over or scaled. So no object of the user's changes
+/// Whether the stored binding must change. Meanwhile nothing is taken over or scaled, so no object of the user's changes
 /// before the finalizer and the original replicas are stored.
 pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resolution) -> bool {
     let Resolution::Valid(new) = resolution else {
@@ -38,7 +40,8 @@ pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resol
 
 /// Whether the binding must end, with the ScaledService or although that stays.
 pub(super) fn must_release(object: &ScaledService, scaled: &Scaled, refusals: &[Invalid]) -> bool {
-    let is_refused = refusals.iter().any(|it| matches!(it.reason, Reason::Uninstalling | Reason::SelectorMismatch));
+    let is_refused =
+        refusals.iter().any(|refusal| matches!(refusal.reason, Reason::Uninstalling | Reason::SelectorMismatch));
     let has_spare_finalizer = has_finalizer(object) && scaled.status.unbound.is_none();
     scaled.deleting || (is_refused && (scaled.status.binding.is_some() || has_spare_finalizer))
 }
@@ -46,7 +49,9 @@ pub(super) fn must_release(object: &ScaledService, scaled: &Scaled, refusals: &[
 /// The binding of a refused spec, if its workload has been created anew with another selector.
 fn with_new_selector(scaled: &Scaled, resolution: &Resolution) -> Option<Binding> {
     let stored = scaled.status.binding.as_ref()?;
-    let scale = resolution.refused_scale().filter(|it| it.target == stored.target && it.selector != stored.selector)?;
+    let scale = resolution
+        .refused_scale()
+        .filter(|scale| scale.target == stored.target && scale.selector != stored.selector)?;
     Some(Binding { selector: scale.selector.clone(), ..stored.clone() })
 }
 
@@ -56,6 +61,13 @@ pub(super) struct Handover<'a> {
     pub(super) resolution: &'a Resolution,
     /// Of the stored binding's workload. `None` if it does not exist.
     pub(super) replicas: Option<i64>,
+}
+
+/// How far a plan gets with handing Services back.
+#[derive(PartialEq)]
+enum Release {
+    Waiting,
+    Complete,
 }
 
 impl Handover<'_> {
@@ -95,7 +107,8 @@ impl Handover<'_> {
             let dropped: Vec<_> =
                 self.inputs.services.bound.iter().filter(|service| !stays(&service.info.name.name)).collect();
             let is_new_service = old.route.is_some() && old.service() != binding.service();
-            if (is_new_service || !dropped.is_empty()) && !self.release(old, &dropped, &mut plan) {
+            let loses_service = is_new_service || !dropped.is_empty();
+            if loses_service && self.release(old, &dropped, &mut plan) == Release::Waiting {
                 return plan;
             }
             if is_new_service {
@@ -123,30 +136,19 @@ impl Handover<'_> {
         let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
         if let Some(old) = &scaled.status.binding {
             let all: Vec<_> = self.inputs.services.bound.iter().collect();
-            if !self.release(old, &all, &mut plan) {
+            if self.release(old, &all, &mut plan) == Release::Waiting {
                 return plan;
             }
             if !scaled.deleting {
-                let Status {
-                    observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, ..
-                } = self.inputs.stored_status();
-                let status = Status {
-                    observed_generation,
-                    uid,
-                    needs,
-                    conditions,
-                    ready_replicas,
-                    app_address,
-                    unbound,
-                    ..Status::default()
-                };
+                let status = without_binding(self.inputs.stored_status());
                 plan.writes.push(Write::Status(status.into()));
                 return plan;
             }
         }
+        // What an earlier binding has left must be handed back before the finalizer goes.
         if scaled.status.unbound.is_some() {
-            plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
-            if self.latest.elapsed(self.latest.progress.releasing_since) < WAIT_MAX {
+            start_release_timer(&mut plan);
+            if self.has_time_left() {
                 return plan;
             }
         }
@@ -154,83 +156,92 @@ impl Handover<'_> {
         Plan { recheck_after: None, ..plan }
     }
 
-    /// Hands `services` back without dropping a request: replicas first, then the selectors,
-    /// and our EndpointSlices last. True if the plan completes that.
-    fn release(&self, binding: &Binding, services: &[&BoundService], plan: &mut Plan) -> bool {
+    /// Hands `services` back without dropping a request: replicas first, then the selectors, and our EndpointSlices last.
+    fn release(&self, binding: &Binding, services: &[&BoundService], plan: &mut Plan) -> Release {
         let Handover { inputs, latest, resolution, replicas } = *self;
-        let progress = &latest.progress;
-        plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
-        let keeps_main = matches!(resolution, Resolution::Valid(new) if new.binding.service() == binding.service());
-        if !keeps_main || replicas == Some(0) {
+        start_release_timer(plan);
+        let keeps_main_service =
+            matches!(resolution, Resolution::Valid(new) if new.binding.service() == binding.service());
+        if !keeps_main_service || replicas == Some(0) {
             self.restore_replicas(binding, plan);
         }
-        // Nothing would give a dozing pod its requests back once Zeroscale is gone.
-        if !keeps_main
-            && inputs.pods.live().any(|pod| pod.doze.is_some())
-            && latest.elapsed(progress.releasing_since) < WAIT_MAX
-        {
+
+        // Nothing would give a dozing pod its resource requests back once Zeroscale is gone.
+        let awaits_end_of_doze =
+            !keeps_main_service && inputs.pods.live().any(|pod| pod.doze.is_some()) && self.has_time_left();
+        let is_worth_waiting = !services.is_empty() && self.expects_pod() && self.has_time_left();
+        let lacks_pod = !self.selects_other_pods() && !inputs.routed_pods().iter().any(|pod| pod.is_serving());
+        if awaits_end_of_doze || (is_worth_waiting && lacks_pod) {
             plan.writes.extend(route::upkeep(inputs, latest));
-            return false;
+            return Release::Waiting;
         }
-        // A Service that selects other pods does not depend on ours.
-        let is_needed = !resolution.is_refused_for(&Reason::SelectorMismatch);
-        let may_wait =
-            !services.is_empty() && self.expects_pod() && latest.elapsed(progress.releasing_since) < WAIT_MAX;
-        if may_wait && is_needed && !inputs.routed_pods().iter().any(|pod| pod.is_serving()) {
-            plan.writes.extend(route::upkeep(inputs, latest));
-            return false;
+
+        let selectors: Vec<_> = services.iter().filter_map(|service| self.restore_selector(&service.info)).collect();
+        if !selectors.is_empty() {
+            plan.writes.extend(selectors);
+            return Release::Waiting;
         }
-        let restoring: Vec<_> = services.iter().filter_map(|service| self.restore_selector(&service.info)).collect();
-        // Kubernetes lists no pod for a selector that picks none, however long we wait.
-        let is_picked = |it: &ServiceInfo| !is_needed || inputs.pods.all.iter().any(|pod| it.selects(&pod.labels));
-        let is_unlisted =
-            |it: &&BoundService| it.info.selector().is_some() && is_picked(&it.info) && !it.is_listed_by_kubernetes();
-        if !restoring.is_empty() || (may_wait && services.iter().any(is_unlisted)) {
-            plan.writes.extend(restoring);
-            return false;
+        if is_worth_waiting && services.iter().any(|service| self.awaits_kubernetes(service)) {
+            return Release::Waiting;
         }
-        for BoundService { info, slices, endpoints, .. } in services {
-            if info.selector().is_none() {
-                let note = format!("Service {} has no selector, so it is left without endpoints", info.name.name);
-                plan.writes.push(publish(EventType::Warning, EventReason::NoSelector, &note));
-                plan.writes.extend(endpoints.as_ref().map(|_| Write::DeleteEndpoints(info.name.clone())));
-            }
-            plan.writes.extend(slices::delete(slices));
+
+        for service in services {
+            remove_endpoints(service, plan);
         }
         // The revision must outlast the routes and proxy rules that still lead to it.
-        plan.remember(|progress, now| _ = progress.released_since.get_or_insert(now));
-        if may_wait && latest.elapsed(progress.released_since) < PROXY_DELAY {
-            return false;
+        plan.remember(|progress, now| progress.released_since = progress.released_since.or(Some(now)));
+        if is_worth_waiting && latest.elapsed(latest.progress.released_since) < PROXY_DELAY {
+            return Release::Waiting;
         }
-        // A pass can still follow the deletion, from a cache that is behind. It must know of the owner's replicas.
+        self.reset_progress(plan);
+        Release::Complete
+    }
+
+    fn has_time_left(&self) -> bool {
+        self.latest.elapsed(self.latest.progress.releasing_since) < WAIT_MAX
+    }
+
+    /// Whether the Service's selector now picks another workload's pods, so that it does not depend on ours.
+    fn selects_other_pods(&self) -> bool {
+        self.resolution.is_refused_for(&Reason::SelectorMismatch)
+    }
+
+    /// Whether Kubernetes has yet to list the Service's pods. For a selector that picks none, it never will.
+    fn awaits_kubernetes(&self, service: &BoundService) -> bool {
+        let picks_pods =
+            self.selects_other_pods() || self.inputs.pods.all.iter().any(|pod| service.info.selects(&pod.labels));
+        service.info.selector().is_some() && picks_pods && !service.is_listed_by_kubernetes()
+    }
+
+    fn reset_progress(&self, plan: &mut Plan) {
         let mut kept = Progress::default();
-        if inputs.scaled.deleting {
-            kept.settled_at = progress.settled_at;
-            kept.outside_change = progress.outside_change;
+        // A pass can still follow the deletion, from a cache that is behind. It must know of the owner's replicas.
+        if self.inputs.scaled.deleting {
+            kept.settled_at = self.latest.progress.settled_at;
+            kept.outside_change = self.latest.progress.outside_change;
         }
         plan.remember(move |progress, _| *progress = kept);
-        true
     }
 
     /// Whether the workload has a ready pod, or may get one by waiting.
     fn expects_pod(&self) -> bool {
         let Inputs { scaled, workload, pods, .. } = self.inputs;
         let is_broken = matches!(pods.stall, Some(Stall::Failed(..)));
-        let is_denied =
-            workload.namespace_is_terminating || workload.info.as_ref().is_some_and(|it| it.replica_failure.is_some());
+        let is_denied = workload.namespace_is_terminating
+            || workload.info.as_ref().is_some_and(|info| info.replica_failure.is_some());
         let stays_at_zero = (scaled.spec.is_scaled_by_keda() || is_denied) && pods.live().next().is_none();
         let is_wanted =
             self.replicas.is_some_and(|current| overruled::at_deletion(self.inputs, self.latest, current) != Some(0));
         is_wanted && !is_broken && !stays_at_zero
     }
 
-    /// `None` once that is done. Nothing would write the endpoints of a Service that never had a selector,
+    /// Returns `None` once the Service has its selector. Nothing would write the endpoints of a Service that never had a selector,
     /// so it gets the workload's.
     fn restore_selector(&self, service: &ServiceInfo) -> Option<Write> {
         if service.saved_selector.is_none() && !service.lacks_selector() {
             return None;
         }
-        let selector = match self.resolution.is_refused_for(&Reason::SelectorMismatch) {
+        let selector = match self.selects_other_pods() {
             true => service.meant_selector.clone(),
             false => saved_selector::current(self.inputs, service),
         };
@@ -264,12 +275,12 @@ impl Handover<'_> {
     /// goes on without that write. None of these writes depends on the one before.
     pub(super) fn after_failure(&self, error: &str) -> Vec<Write> {
         let Handover { inputs, latest, replicas, .. } = *self;
-        if !inputs.scaled.deleting || latest.elapsed(latest.progress.releasing_since) < WAIT_MAX {
+        if !inputs.scaled.deleting || self.has_time_left() {
             let observed = Observed { inputs, latest, replicas, symptoms: &Symptoms::default() };
             let mut plan = Plan { writes: status::handover_failed(observed, error), ..Plan::default() };
             plan.writes.extend(route::upkeep(inputs, latest));
             if inputs.scaled.deleting {
-                plan.remember(|progress, now| _ = progress.releasing_since.get_or_insert(now));
+                start_release_timer(&mut plan);
             }
             return plan.writes;
         }
@@ -283,6 +294,27 @@ impl Handover<'_> {
         writes.push(set_finalizer(inputs.object, false));
         writes
     }
+}
+
+/// Starts the time that [`WAIT_MAX`] bounds, unless it runs already.
+fn start_release_timer(plan: &mut Plan) {
+    plan.remember(|progress, now| progress.releasing_since = progress.releasing_since.or(Some(now)));
+}
+
+fn without_binding(status: Status) -> Status {
+    let Status { observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, .. } = status;
+    Status { observed_generation, uid, needs, conditions, ready_replicas, app_address, unbound, ..Status::default() }
+}
+
+fn remove_endpoints(BoundService { info, slices, endpoints, .. }: &BoundService, plan: &mut Plan) {
+    if info.selector().is_none() {
+        let note = format!("Service {} has no selector, so it is left without endpoints", info.name.name);
+        plan.writes.push(publish(EventType::Warning, EventReason::NoSelector, &note));
+        if endpoints.is_some() {
+            plan.writes.push(Write::DeleteEndpoints(info.name.clone()));
+        }
+    }
+    plan.writes.extend(slices::delete(slices));
 }
 
 pub(super) fn has_finalizer(object: &impl ResourceExt) -> bool {

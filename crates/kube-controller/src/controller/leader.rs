@@ -22,23 +22,13 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
     context.synced().await;
     let report = |holder: Option<&str>| set_leading(context, holder == Some(identity));
     let candidate = candidate(context, identity);
+    // Nothing watches this Lease, so the candidate only polls it.
     let never = Notify::new();
     let mut earliest = Duration::ZERO;
-    let has_standby =
-        || context.cluster.replicas(AUTOSCALER).iter().any(|it| it.is_serving() && *it.name.name != *identity);
     loop {
-        let cut_off = async {
-            sleep(earliest).await;
-            loop {
-                context.leadership.cut_off.notified().await;
-                if has_standby() {
-                    break;
-                }
-            }
-        };
         tokio::select! {
             () = candidate.compete(AUTOSCALER, &never, report) => {}
-            () = cut_off => {}
+            () = cut_off_with_standby(context, identity, earliest) => {}
         }
         tracing::warn!("this replica seems cut off from the other nodes; offering the Lease to another");
         set_leading(context, false);
@@ -46,6 +36,17 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
         // Each standby reads the Lease at least once in this time.
         sleep(candidate.config.retry_period * 2).await;
         earliest = STEP_ASIDE_EVERY;
+    }
+}
+
+/// Resolves when this replica seems cut off and another could take over, but not before `earliest` has passed.
+async fn cut_off_with_standby(context: &Context, identity: &str, earliest: Duration) {
+    sleep(earliest).await;
+    loop {
+        context.leadership.cut_off.notified().await;
+        if context.cluster.replicas(AUTOSCALER).iter().any(|pod| pod.is_serving() && *pod.name.name != *identity) {
+            return;
+        }
     }
 }
 
@@ -67,17 +68,23 @@ fn set_leading(context: &Context, leading: bool) {
     }
     tracing::info!(leading, "leadership changed");
     // Another leader may have moved the Services meanwhile.
-    context.progress.lock().values_mut().for_each(|progress| {
+    for progress in context.progress.lock().values_mut() {
         progress.proxied_since = None;
         progress.settled_at = None;
-    });
+    }
     let sweep = context.findings.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
-    [sweep, Due::Resync].into_iter().for_each(|due| context.schedule_all(due));
-    // Requests may be waiting for the pods that were ordered while nobody led.
+    context.schedule_all(sweep);
+    context.schedule_all(Due::Resync);
+    queue_unmet_orders(context);
+}
+
+/// Requests may be waiting for the pods that were ordered while nobody led.
+fn queue_unmet_orders(context: &Context) {
     let orders: Vec<_> = context.progress.lock().values().filter_map(|progress| progress.order.clone()).collect();
-    for (scaled, wanted) in orders.iter().filter_map(|it| Some((context.cluster.scaled.get(&it.revision)?, it.wanted)))
-    {
-        if context.cluster.pods_of(&scaled).iter().filter(|pod| pod.is_serving()).count() < wanted as usize {
+    for order in orders {
+        let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
+        let serving = context.cluster.pods_of(&scaled).iter().filter(|pod| pod.is_serving()).count();
+        if serving < order.wanted as usize {
             context.queue.passes.add(&scaled.name);
         }
     }

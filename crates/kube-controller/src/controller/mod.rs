@@ -3,6 +3,10 @@
 //!
 //! Every autoscaler replica receives all stats and decides, so a standby has
 //! full windows when it takes over. Only the holder of the Lease writes.
+//!
+//! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the time
+//! and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan` of writes.
+//! A *binding* is the part of the status that names the workload and the Service that we have taken over.
 
 mod adopt;
 mod adopted_pods;
@@ -43,6 +47,7 @@ mod tests;
 mod unbound;
 pub mod uninstall;
 mod unknown_needs;
+mod wanted;
 mod webhook;
 mod workers;
 
@@ -59,7 +64,8 @@ const ORDERS_MAX: usize = 1024;
 /// Objects that are reconciled at a time.
 const CONCURRENCY: usize = 8;
 /// The least and the most time until an object that was refused is checked again.
-const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
 /// What the controller is started with.
 pub struct Config {
@@ -82,5 +88,5 @@ pub struct Config {
 /// The pause for an object that has been failing `since` then. It doubles with each retry, and
 /// passes that other changes cause do not lengthen it.
 fn backoff(since: tokio::time::Instant) -> Duration {
-    since.elapsed().clamp(BACKOFF.0, BACKOFF.1)
+    since.elapsed().clamp(BACKOFF_MIN, BACKOFF_MAX)
 }

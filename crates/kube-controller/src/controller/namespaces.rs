@@ -21,24 +21,29 @@ use tokio::time::sleep;
 const POLL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(context: Arc<Context>) {
+    let pods_in = |namespace: &str| context.cluster.pods.find(Key::label(namespace, None));
     // The terminating namespaces that have had an injected pod.
     let mut draining = HashSet::new();
     loop {
         sleep(POLL).await;
-        let pods = |namespace: &str| context.cluster.pods.find(Key::label(namespace, None));
-        let terminating = context.caches.namespaces.names_with(NamespaceInfo::terminating_key());
-        let injected = terminating.into_iter().filter(|it| pods(&it.name).iter().any(|pod| pod.sidecar.is_some()));
-        draining.extend(injected.map(|namespace| namespace.name));
-        let drained: Vec<_> = draining.extract_if(|namespace| pods(namespace).is_empty()).collect();
-        if !context.is_leading() {
-            continue;
-        }
-        for namespace in &drained {
-            let patch = Patch::Merge(json!({"metadata": {"annotations": {DRAINED_ANNOTATION: "true"}}}));
-            let api = Api::<Namespace>::all(context.cluster.client.clone());
-            if let Err(error) = found(api.patch(namespace, &patch_params(), &patch).await) {
-                tracing::debug!(%namespace, error = message(&error), "cannot hasten the deletion of a namespace");
+        for namespace in context.caches.namespaces.names_with(NamespaceInfo::terminating_key()) {
+            if pods_in(&namespace.name).iter().any(|pod| pod.sidecar.is_some()) {
+                draining.insert(namespace.name);
             }
         }
+        let drained: Vec<_> = draining.extract_if(|namespace| pods_in(namespace).is_empty()).collect();
+        if context.is_leading() {
+            for namespace in &drained {
+                mark_as_drained(&context, namespace).await;
+            }
+        }
+    }
+}
+
+async fn mark_as_drained(context: &Context, namespace: &str) {
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {DRAINED_ANNOTATION: "true"}}}));
+    let api = Api::<Namespace>::all(context.cluster.client.clone());
+    if let Err(error) = found(api.patch(namespace, &patch_params(), &patch).await) {
+        tracing::debug!(%namespace, error = message(&error), "cannot hasten the deletion of a namespace");
     }
 }

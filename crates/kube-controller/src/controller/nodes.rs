@@ -13,49 +13,64 @@ use std::time::Duration;
 /// A kubelet takes a pod on well within this time. Creation times are whole seconds.
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
 
-/// Why the pod is left where it is, if it is.
+/// Returns why the pod must stay on its lost node, or `None` if it may be replaced.
 fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&'static str> {
-    if is_replaceable(pod) && pod.started.is_some() && one_copy::claim(inputs).is_some() {
+    if !is_replaceable(pod) {
+        return Some(
+            "it is replaced only when the node returns, is deleted, or gets the taint node.kubernetes.io/out-of-service",
+        );
+    }
+    if pod.started.is_some() && one_copy::claim(inputs).is_some() {
         return Some("it may still write to its claim, so it stays until Kubernetes evicts it");
     }
-    Some(match cause {
-        _ if !is_replaceable(pod) => {
-            "it is replaced only when the node returns, is deleted, or gets the taint node.kubernetes.io/out-of-service"
-        }
-        _ if pod.stays_on_node => "its tolerations keep it there",
-        Cause::Outage => "so are most nodes, so no pod is replaced",
-        Cause::CutOff if !inputs.pods.all.iter().any(|pod| pod.is_serving()) => "it still reports, and gets requests",
-        _ => return None,
-    })
+    if pod.stays_on_node {
+        return Some("its tolerations keep it there");
+    }
+    let has_serving_pod = inputs.pods.all.iter().any(|pod| pod.is_serving());
+    match cause {
+        Cause::Outage => Some("so are most nodes, so no pod is replaced"),
+        Cause::CutOff if !has_serving_pod => Some("it still reports, and gets requests"),
+        _ => None,
+    }
 }
 
 /// Deletes the pods that can be replaced.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest) -> Plan {
-    // Its replacement may have been scheduled to the same node.
-    let was_tried = |pod: &PodInfo| {
-        inputs.pods.stranded.iter().any(|it| it.pod.terminating && it.pod.started.is_none() && it.pod.node == pod.node)
-    };
-    let is_due = |it: &&Stranded| {
-        !it.pod.terminating
-            && obstacle(inputs, it).is_none()
-            && (it.cause != Cause::Suspect || (latest.age(it.pod.created) >= TAKEN_ON_WITHIN && !was_tried(&it.pod)))
-    };
     let mut plan = Plan::default();
-    for Stranded { pod, .. } in inputs.pods.stranded.iter().filter(is_due) {
-        let note = format!("Replacing pod {}, whose node {} does not respond", pod.name.name, node_of(pod));
-        plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone()));
-        plan.writes.push(publish(EventType::Warning, EventReason::PodReplaced, &note));
+    for stranded in &inputs.pods.stranded {
+        if should_replace(inputs, latest, stranded) {
+            let pod = &stranded.pod;
+            let note = format!("Replacing pod {}, whose node {} does not respond", pod.name.name, node_of(pod));
+            plan.writes.push(Write::DeletePod(pod.name.clone(), pod.uid.clone()));
+            plan.writes.push(publish(EventType::Warning, EventReason::PodReplaced, &note));
+        }
     }
     plan
 }
 
-/// What the workload waits for.
-pub(super) fn problem(inputs: &Inputs<'_>) -> Option<String> {
-    let counts = |it: &&Stranded| it.cause != Cause::Suspect && !(it.pod.terminating && is_replaceable(&it.pod));
-    let stranded = inputs.pods.stranded.iter().find(counts)?;
+fn should_replace(inputs: &Inputs<'_>, latest: &Latest, stranded: &Stranded) -> bool {
     let pod = &stranded.pod;
-    let next = obstacle(inputs, stranded).unwrap_or("it is being replaced");
-    Some(format!("node {} of pod {} is unreachable; {next}", node_of(pod), pod.name.name))
+    if pod.terminating || obstacle(inputs, stranded).is_some() {
+        return false;
+    }
+    if stranded.cause != Cause::Suspect {
+        return true;
+    }
+    // If the scheduler has put a replacement on the same node, it would put the next one there too.
+    let mut others = inputs.pods.stranded.iter().map(|other| &other.pod);
+    let is_replacement = others.any(|other| other.terminating && other.started.is_none() && other.node == pod.node);
+    latest.age(pod.created) >= TAKEN_ON_WITHIN && !is_replacement
+}
+
+/// Describes the first lost node that the workload waits for.
+pub(super) fn problem(inputs: &Inputs<'_>) -> Option<String> {
+    let stranded = inputs.pods.stranded.iter().find(|Stranded { pod, cause }| {
+        let is_replaced = pod.terminating && is_replaceable(pod);
+        *cause != Cause::Suspect && !is_replaced
+    })?;
+    let pod = &stranded.pod;
+    let outlook = obstacle(inputs, stranded).unwrap_or("it is being replaced");
+    Some(format!("node {} of pod {} is unreachable; {outlook}", node_of(pod), pod.name.name))
 }
 
 fn node_of(pod: &PodInfo) -> &str {

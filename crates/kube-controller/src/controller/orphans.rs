@@ -9,7 +9,7 @@ use kube_api::cache::Key;
 use kube_api::client::errors::message;
 use kube_api::name::Name;
 use kube_state::context::Context;
-use kube_state::objects::{ServiceInfo, adopted_key, own_key};
+use kube_state::objects::{adopted_key, own_key};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const RESCAN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Orphan {
-    /// It lacks its selector.
+    /// A Service whose selector we have removed.
     Service(Name),
     Slice(Name),
     Endpoints(Name),
@@ -30,20 +30,28 @@ pub(super) enum Orphan {
 
 pub(super) fn find(context: &Context) -> BTreeSet<Orphan> {
     let caches = &context.caches;
-    let is_forgotten = |it: &Arc<ServiceInfo>| it.lacks_selector() && !context.cluster.scaled.has(it.key());
-    let services = caches.services.find(adopted_key()).into_iter().filter(is_forgotten);
-    let slices = caches.slices.find(own_key()).into_iter().filter(|slice| !context.is_held(slice.service));
-    // Kubernetes overwrites the Endpoints object of a Service with a selector.
-    let is_stale = |name: &Name| {
-        !context.is_held(Key::service(&name.namespace, &name.name))
-            && caches.services.get(name).is_none_or(|service| service.selector().is_none())
-    };
-    (services.map(|service| Orphan::Service(service.name.clone())))
-        .chain(slices.map(|slice| Orphan::Slice(slice.name.clone())))
-        .chain(caches.endpoints.names().into_iter().filter(is_stale).map(Orphan::Endpoints))
-        .collect()
+    let mut orphans = BTreeSet::new();
+    for service in caches.services.find(adopted_key()) {
+        if service.lacks_selector() && !context.cluster.scaled.has(service.key()) {
+            orphans.insert(Orphan::Service(service.name.clone()));
+        }
+    }
+    for slice in caches.slices.find(own_key()) {
+        if !context.is_held(slice.service) {
+            orphans.insert(Orphan::Slice(slice.name.clone()));
+        }
+    }
+    for name in caches.endpoints.names() {
+        // Kubernetes overwrites the Endpoints object of a Service with a selector.
+        let has_selector = caches.services.get(&name).is_some_and(|service| service.selector().is_some());
+        if !has_selector && !context.is_held(Key::service(&name.namespace, &name.name)) {
+            orphans.insert(Orphan::Endpoints(name));
+        }
+    }
+    orphans
 }
 
+/// Removes the orphans that two searches in a row have found.
 pub(super) async fn run(context: Arc<Context>) {
     loop {
         let _ = timeout(RESCAN, context.queue.orphans.notified()).await;

@@ -11,11 +11,11 @@ use model::settings::idle_time;
 use std::time::Duration;
 
 /// The least time for which replicas are left alone, so that a pod can start and stop within one round.
-const LEFT_MIN: Duration = Duration::from_secs(20);
+const LEFT_ALONE_MIN: Duration = Duration::from_secs(20);
 /// The same change again within this time comes from a controller.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Notes a change. `replicas` are those from before this pass has scaled.
+/// Notes whether somebody else has changed the replicas. `replicas` are those from before this pass has scaled.
 pub(super) fn plan(latest: &Latest, replicas: Option<i64>) -> Plan {
     let mut plan = Plan::default();
     if let Some(change) = replicas.and_then(|current| new_change(latest, current)) {
@@ -28,14 +28,18 @@ pub(super) fn plan(latest: &Latest, replicas: Option<i64>) -> Plan {
 }
 
 fn new_change(latest: &Latest, current: i64) -> Option<OutsideChange> {
-    let known = latest.progress.settled_at.filter(|known| *known != current)?;
+    let expected = latest.progress.settled_at?;
+    if current == expected {
+        return None;
+    }
     let to = Overruled { replicas: current.try_into().ok()?, time: latest.time };
-    let same = latest.progress.outside_change.filter(|last| last.to.replicas == to.replicas);
-    let is_repeated = same.is_some_and(|last| latest.age(Some(last.to.time)) < REPEATED_WITHIN);
-    Some(OutsideChange { to, is_raise: current > known, is_repeated, is_undone: false })
+    let previous = latest.progress.outside_change.map(|change| change.to);
+    let is_repeated = previous
+        .is_some_and(|previous| previous.replicas == to.replicas && latest.age(Some(previous.time)) < REPEATED_WITHIN);
+    Some(OutsideChange { to, is_raise: current > expected, is_repeated, is_undone: false })
 }
 
-/// How much longer the last change is left alone. `None` if it is not.
+/// Returns how much longer the last change is left alone, or `None` if it may be undone now.
 pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration> {
     let change = latest.progress.outside_change?;
     if is_withdrawn(inputs, change) {
@@ -43,14 +47,17 @@ pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration
     }
     // Requests need the pods that a lowering has taken, and a pause must act at once, so those yield only briefly.
     let period = if change.is_raise && inputs.scaled.pause.is_none() {
-        idle_time(&inputs.scaled.settings.revision).max(LEFT_MIN)
+        idle_time(&inputs.scaled.settings.revision).max(LEFT_ALONE_MIN)
+    } else if change.is_repeated {
+        LEFT_ALONE_MIN
     } else {
-        change.is_repeated.then_some(LEFT_MIN)?
+        return None;
     };
-    Some(period.saturating_sub(latest.age(Some(change.to.time)))).filter(|left| !left.is_zero())
+    let left = period.saturating_sub(latest.age(Some(change.to.time)));
+    (!left.is_zero()).then_some(left)
 }
 
-/// Whether a later manifest has asked for less than a raise. The webhook has left that step to the load.
+/// Whether the owner has taken a raise back with a later manifest, which the webhook has overruled.
 fn is_withdrawn(inputs: &Inputs<'_>, change: OutsideChange) -> bool {
     let Some(overruled) = inputs.workload.info.as_ref().and_then(|info| info.overruled) else { return false };
     change.is_raise && overruled.time > change.to.time && overruled.replicas < change.to.replicas
@@ -68,5 +75,7 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, wanted: i64) -> Option<
 /// Whether a step from `current` to `wanted` undoes the last change.
 pub(super) fn is_undone_by(latest: &Latest, current: i64, wanted: i64) -> bool {
     let Some(change) = latest.progress.outside_change else { return false };
-    !change.is_undone && current == i64::from(change.to.replicas) && change.is_raise == (wanted < current)
+    let is_in_force = !change.is_undone && current == i64::from(change.to.replicas);
+    let goes_back = if change.is_raise { wanted < current } else { wanted >= current };
+    is_in_force && goes_back
 }

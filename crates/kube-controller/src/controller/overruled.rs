@@ -13,30 +13,36 @@ const SAME_RELEASE: Duration = Duration::from_secs(60);
 
 /// The replicas that the owner has lately asked for, and that no pause has put in force yet.
 pub(super) fn pending(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled> {
-    let last = last(inputs, latest)?;
-    (latest.age(Some(last.time)) < SAME_RELEASE && latest.progress.obeyed != Some(last)).then_some(last)
+    let last = last_overruled(inputs, latest)?;
+    let is_recent = latest.age(Some(last.time)) < SAME_RELEASE;
+    let is_obeyed = latest.progress.obeyed == Some(last);
+    (is_recent && !is_obeyed).then_some(last)
 }
 
 /// The replicas that the owner has set around the deletion of the ScaledService.
 pub(super) fn at_deletion(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Option<i64> {
-    let deleted = inputs.object.metadata.deletion_timestamp.as_ref()?.0;
-    if latest.progress.settled_at.is_some_and(|known| known != current) {
+    let deleted_at = inputs.object.metadata.deletion_timestamp.as_ref()?.0;
+    let has_just_changed = latest.progress.settled_at.is_some_and(|expected| expected != current);
+    if has_just_changed {
         return Some(current);
     }
-    let oldest = latest.age(Some(deleted)) + SAME_RELEASE;
-    let recent = last(inputs, latest).filter(|last| latest.age(Some(last.time)) < oldest);
-    // A release that only renames the ScaledService still leaves the number of running pods to the load.
-    if let Some(last) = recent.filter(|last| last.replicas == 0 || !inputs.workload.has_successor) {
-        return Some(last.replicas.into());
+    if let Some(last) = last_overruled(inputs, latest) {
+        let is_same_release = latest.age(Some(last.time)) < latest.age(Some(deleted_at)) + SAME_RELEASE;
+        // A release that only renames the ScaledService still leaves the number of running pods to the load.
+        let is_left_to_load = last.replicas != 0 && inputs.workload.has_successor;
+        if is_same_release && !is_left_to_load {
+            return Some(last.replicas.into());
+        }
     }
-    // A manifest that has the current number changes nothing that could be noted.
-    let info = inputs.workload.info.as_ref()?;
-    let applied = info.replicas_applier.as_ref().and_then(|applier| applier.replicas).or(info.last_applied_replicas);
-    applied.filter(|applied| *applied == current && current > 0)
+    // A manifest that asks for the current number causes no change, so only the workload's metadata shows it.
+    let workload = inputs.workload.info.as_ref()?;
+    let server_side = workload.replicas_applier.as_ref().and_then(|applier| applier.replicas);
+    let applied = server_side.or(workload.last_applied_replicas)?;
+    (applied == current && current > 0).then_some(current)
 }
 
-fn last(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled> {
+fn last_overruled(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled> {
     let by_webhook = inputs.workload.info.as_ref().and_then(|info| info.overruled);
-    let outside = latest.progress.outside_change.map(|change| change.to);
-    by_webhook.into_iter().chain(outside).max_by_key(|it| it.time)
+    let by_controller = latest.progress.outside_change.map(|change| change.to);
+    by_webhook.into_iter().chain(by_controller).max_by_key(|overruled| overruled.time)
 }

@@ -54,6 +54,7 @@ pub(super) enum Write {
 type Update = dyn FnOnce(&mut Progress, Instant) + Send + Sync;
 
 impl Plan {
+    /// Changes the service's progress in memory, once the writes so far have succeeded.
     pub(super) fn remember(&mut self, update: impl FnOnce(&mut Progress, Instant) + Send + Sync + 'static) {
         self.writes.push(Write::Progress(Box::new(update)));
     }

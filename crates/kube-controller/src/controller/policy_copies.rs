@@ -1,4 +1,7 @@
 //! Writes the NetworkPolicies that open the services' activator ports to their callers. The chart opens none of them.
+//!
+//! Each such policy is a *copy*: it admits to an activator port whoever the tenant's own policies admit to the pods. There
+//! is one copy for each namespace. A shared copy, under [`ANY_NAMESPACE`], opens a range of ports to the default callers.
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -25,6 +28,8 @@ use tokio::time::{sleep, timeout};
 /// Gathers changes, because each write makes every node's plugin reload.
 const PAUSE: Duration = Duration::from_millis(200);
 const WRITES_MAX: usize = 8;
+/// Stands in for a service's name when the copy itself has changed. No service has an empty name.
+const WHOLE_NAMESPACE: &str = "";
 
 /// The UID of the chart's policy for the activators, if there should be copies. They must
 /// go with it: by themselves they would close the activators' other ports.
@@ -35,14 +40,18 @@ fn owner(context: &Context) -> Option<String> {
 
 /// Whether a policy exists for every routed service, so that an activator with closed ports can serve.
 pub(super) fn are_complete(context: &Context) -> bool {
-    let is_shared = |scaled: &Scaled| {
-        let is_in_range = scaled.routes().all(|route| SHARED.contains(&route.activator_port));
-        is_in_range && scaled.status.restricted_addresses.is_empty() && exists(context, ANY_NAMESPACE)
-    };
-    let scaled = &context.cluster.scaled;
-    let mut routed =
-        scaled.names().into_iter().filter_map(|name| scaled.get(&name)).filter(|it| it.status.path.is_some());
-    owner(context).is_none() || routed.all(|it| exists(context, &it.name.namespace) || is_shared(&it))
+    if owner(context).is_none() {
+        return true;
+    }
+    let cache = &context.cluster.scaled;
+    let all = cache.names().into_iter().filter_map(|name| cache.get(&name));
+    let mut routed = all.filter(|scaled| scaled.status.path.is_some());
+    routed.all(|scaled| exists(context, &scaled.name.namespace) || is_opened_by_shared_copy(context, &scaled))
+}
+
+fn is_opened_by_shared_copy(context: &Context, scaled: &Scaled) -> bool {
+    let is_in_range = scaled.routes().all(|route| SHARED.contains(&route.activator_port));
+    is_in_range && scaled.status.restricted_addresses.is_empty() && exists(context, ANY_NAMESPACE)
 }
 
 /// Cilium ignores `endPort` before 1.16, and the version that a cloud provider runs is not known.
@@ -52,100 +61,170 @@ fn runs_cilium(context: &Context) -> bool {
 
 pub(super) async fn run(context: Arc<Context>) {
     let cluster = &context.cluster;
-    let options = &context.setup.options;
     let changes = cluster.subscribe();
     let policies = Watch::of::<NetworkPolicy>(cluster.watch_client.clone()).in_namespace(&cluster.namespace);
     let watching = context.caches.copies.follow(policies, |name, _| {
-        // No service has an empty name, so this marks just the namespace.
-        changes.add(&Name::new(name.name.strip_prefix(PREFIX).unwrap_or_default(), ""));
+        let namespace = name.name.strip_prefix(PREFIX).unwrap_or_default();
+        changes.add(&Name::new(namespace, WHOLE_NAMESPACE));
     });
     let writing = async {
         // Without the tenants' policies, every port would be opened to everybody.
         tokio::join!(context.synced(), context.caches.policies.synced(), context.caches.copies.synced());
-        let mut form =
-            Form { default: options.callers.as_deref().unwrap_or_default(), has_ranges: !options.omits_port_ranges };
-        let mut due = BTreeSet::<Arc<str>>::new();
-        let mut last_basis = None;
-        let mut last_closed = BTreeSet::new();
+        let mut copies = Copies::new(&context);
         loop {
-            let now = Instant::now();
-            let ledger = || context.findings.ports.lock();
-            for name in changes.take() {
-                let ports = ports(&context, &name);
-                if ledger().set(&name, ports, now) || name.name.is_empty() {
-                    due.insert(name.namespace);
-                }
-            }
-            form.has_ranges &= !runs_cilium(&context);
-            let owner = owner(&context);
-            let has_shared = form.has_ranges && exists(&context, ANY_NAMESPACE);
-            let basis = Some((owner.clone(), form.has_ranges, has_shared));
-            if last_basis != basis {
-                last_basis = basis;
-                due.extend(ledger().namespaces().chain([ANY_NAMESPACE.into()]));
-            }
-            let closed = ledger().closed(now);
-            if last_closed != closed {
-                last_closed = closed;
-                due.insert(ANY_NAMESPACE.into());
-            }
+            copies.find_stale(changes.take());
             if context.is_leading() {
-                let wanted = |namespace: &str| {
-                    let spec = match namespace {
-                        ANY_NAMESPACE => wanted::of_shared(&last_closed, form),
-                        _ => ledger().of_namespace(namespace, form, has_shared),
-                    };
-                    spec.zip(owner.clone())
-                };
-                let writes: Vec<_> = due.iter().map(|it| write(&context, it.clone(), wanted(it))).collect();
-                let failed: Vec<_> = stream::iter(writes).buffer_unordered(WRITES_MAX).collect().await;
-                due = failed.into_iter().flatten().collect();
-                sleep(if due.is_empty() { PAUSE } else { RETRY / 2 }).await;
+                copies.write_stale().await;
+                sleep(if copies.stale.is_empty() { PAUSE } else { RETRY / 2 }).await;
             }
-            let _ = timeout(if due.is_empty() { Duration::MAX } else { PAUSE }, changes.wait()).await;
+            let wait_max = if copies.stale.is_empty() { Duration::MAX } else { PAUSE };
+            let _ = timeout(wait_max, changes.wait()).await;
         }
     };
     tokio::join!(watching, writing);
 }
 
-/// Evaluated apart from the passes: a copy must follow its policy also while the service's pass fails or waits.
+/// What all copies depend on.
+#[derive(PartialEq)]
+struct Basis {
+    owner: Option<String>,
+    /// Whether the network plugin understands port ranges.
+    has_ranges: bool,
+    has_shared_copy: bool,
+}
+
+struct Copies<'a> {
+    context: &'a Context,
+    form: Form<'a>,
+    /// `None` before the first search for stale copies.
+    basis: Option<Basis>,
+    /// The ports that the shared copy leaves out of its range.
+    closed_ports: BTreeSet<u16>,
+    /// The namespaces whose copy may need a write.
+    stale: BTreeSet<Arc<str>>,
+}
+
+impl<'a> Copies<'a> {
+    fn new(context: &'a Context) -> Copies<'a> {
+        let options = &context.setup.options;
+        let form =
+            Form { default: options.callers.as_deref().unwrap_or_default(), has_ranges: !options.omits_port_ranges };
+        Copies { context, form, basis: None, closed_ports: BTreeSet::new(), stale: BTreeSet::new() }
+    }
+
+    fn find_stale(&mut self, changed_services: impl IntoIterator<Item = Name>) {
+        let context = self.context;
+        let ledger = &context.findings.ports;
+        let now = Instant::now();
+        for name in changed_services {
+            let ports = ports(context, &name);
+            let has_changed = ledger.lock().set(&name, ports, now);
+            if has_changed || &*name.name == WHOLE_NAMESPACE {
+                self.stale.insert(name.namespace);
+            }
+        }
+
+        self.form.has_ranges &= !runs_cilium(context);
+        let has_ranges = self.form.has_ranges;
+        let has_shared_copy = has_ranges && exists(context, ANY_NAMESPACE);
+        let basis = Some(Basis { owner: owner(context), has_ranges, has_shared_copy });
+        if self.basis != basis {
+            self.basis = basis;
+            self.stale.extend(ledger.lock().namespaces());
+            self.stale.insert(ANY_NAMESPACE.into());
+        }
+
+        let closed_ports = ledger.lock().closed(now);
+        if self.closed_ports != closed_ports {
+            self.closed_ports = closed_ports;
+            self.stale.insert(ANY_NAMESPACE.into());
+        }
+    }
+
+    /// A namespace whose write fails stays stale.
+    async fn write_stale(&mut self) {
+        let context = self.context;
+        let mut writes = Vec::new();
+        for namespace in self.stale.clone() {
+            let wanted = self.wanted(&namespace);
+            writes.push(async move {
+                let result = write(context, &namespace, wanted).await;
+                (namespace, result)
+            });
+        }
+        let mut results = stream::iter(writes).buffer_unordered(WRITES_MAX);
+        while let Some((namespace, result)) = results.next().await {
+            report(context, &namespace, &result);
+            if result.is_ok() {
+                self.stale.remove(&namespace);
+            }
+        }
+    }
+
+    /// Returns the spec of the namespace's copy and its owner's UID, or `None` if there should be no copy.
+    fn wanted(&self, namespace: &str) -> Option<(Value, String)> {
+        let basis = self.basis.as_ref()?;
+        let spec = match namespace {
+            ANY_NAMESPACE => wanted::of_shared(&self.closed_ports, self.form),
+            _ => self.context.findings.ports.lock().of_namespace(namespace, self.form, basis.has_shared_copy),
+        };
+        spec.zip(basis.owner.clone())
+    }
+}
+
+/// Returns the service's activator ports with their callers. This is not left to the service's pass, because a copy
+/// must follow the tenant's policy also while that pass fails or waits.
 fn ports(context: &Context, name: &Name) -> Ports {
-    let Some(scaled) = context.cluster.scaled.get(name).filter(|it| it.route().is_some()) else { return Ports::new() };
+    let Some(scaled) = context.cluster.scaled.get(name).filter(|scaled| scaled.route().is_some()) else {
+        return Ports::new();
+    };
     let callers = kube_state::network::access(context, &scaled, &context.cluster.pods_of(&scaled)).callers;
     scaled.routes().map(|route| route.activator_port).zip(callers).collect()
 }
 
-/// Returns the namespace if that has failed, and keeps the error for its services' status.
-async fn write(context: &Context, namespace: Arc<str>, wanted: Option<(Value, String)>) -> Option<Arc<str>> {
-    let name = name_for(context, &namespace);
+/// Applies or deletes the namespace's copy, unless it is as wanted already.
+async fn write(context: &Context, namespace: &str, wanted: Option<(Value, String)>) -> kube::Result<()> {
+    let name = name_for(context, namespace);
     let stored = context.caches.copies.get(&name);
-    let result = match wanted {
-        _ if stored.as_ref().map(|stored| &stored.0) == wanted.as_ref().map(hash).as_ref() => Ok(()),
-        None => context.delete::<NetworkPolicy>(&name).await,
-        Some((spec, owner)) => {
-            let owner =
-                json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "name": ACTIVATOR, "uid": owner});
-            let metadata = json!({"name": name.name, "labels": {COPY_LABEL: namespace}, "ownerReferences": [owner]});
-            let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec});
-            let api = context.api::<NetworkPolicy>(&name);
-            api.patch(&name.name, &patch_params().force(), &Patch::Apply(policy)).await.map(drop)
-        }
-    };
-    if let Err(error) = &result {
+    let stored_hash = stored.as_ref().map(|stored| &stored.0);
+    let wanted_hash = wanted.as_ref().map(hash);
+    if stored_hash == wanted_hash.as_ref() {
+        return Ok(());
+    }
+    let Some((spec, owner)) = wanted else { return context.delete::<NetworkPolicy>(&name).await };
+    let owner = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "name": ACTIVATOR, "uid": owner});
+    let policy = json!({
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": name.name, "labels": {COPY_LABEL: namespace}, "ownerReferences": [owner]},
+        "spec": spec,
+    });
+    let api = context.api::<NetworkPolicy>(&name);
+    api.patch(&name.name, &patch_params().force(), &Patch::Apply(policy)).await.map(drop)
+}
+
+/// Logs a failed write. A denial is also kept for the status of the namespace's services.
+fn report(context: &Context, namespace: &Arc<str>, result: &kube::Result<()>) {
+    let mut denial = None;
+    if let Err(error) = result {
+        let name = name_for(context, namespace);
         metrics::counter!(ERRORS).increment(1);
         tracing::warn!(policy = %name, error = message(error), "cannot write the NetworkPolicy");
+        if matches!(code(error), Some(400 | 403 | 413 | 422)) {
+            denial = Some(format!("cannot write NetworkPolicy {name}: {}", message(error)));
+        }
     }
-    let denied = result.as_ref().err().filter(|error| matches!(code(error), Some(400 | 403 | 413 | 422)));
-    let new = denied.map(|error| format!("cannot write NetworkPolicy {name}: {}", message(error)));
-    let mut errors = context.findings.denied_copies.lock();
-    if errors.remove(&namespace) != new {
-        let scaled = &context.cluster.scaled;
-        let concerned = match &*namespace {
-            ANY_NAMESPACE => scaled.names(),
-            _ => scaled.find(Key::namespace(&namespace)).iter().map(|it| it.name.clone()).collect(),
+    let previous = match &denial {
+        Some(text) => context.findings.denied_copies.lock().insert(namespace.clone(), text.clone()),
+        None => context.findings.denied_copies.lock().remove(namespace),
+    };
+    if previous != denial {
+        let concerned = match &**namespace {
+            ANY_NAMESPACE => context.cluster.scaled.names(),
+            _ => context.cluster.scaled.names_with(Key::namespace(namespace)),
         };
-        concerned.iter().for_each(|name| context.queue.passes.add(name));
+        for name in &concerned {
+            context.queue.passes.add(name);
+        }
     }
-    errors.extend(new.map(|error| (namespace.clone(), error)));
-    result.is_err().then_some(namespace)
 }

@@ -27,21 +27,24 @@ const UNREACHABLE_BYTES_MAX: usize = 4 << 20;
 
 /// Whether each of the service's activators has opened its ports.
 pub(super) async fn activators_listen(inputs: &Inputs<'_>) -> bool {
-    let addresses = inputs.activators.chosen.iter().filter_map(|pod| pod.ips.first());
-    let ports = addresses.flat_map(|ip| inputs.scaled.routes().map(|route| SocketAddr::new(*ip, route.activator_port)));
-    let probes: Vec<_> = ports.collect::<HashSet<_>>().into_iter().map(TcpStream::connect).collect();
-    matches!(timeout(TIMEOUT, try_join_all(probes)).await, Ok(Ok(all)) if !all.is_empty())
+    let mut addresses = HashSet::new();
+    for ip in inputs.activators.chosen.iter().filter_map(|pod| pod.ips.first()) {
+        addresses.extend(inputs.scaled.routes().map(|route| SocketAddr::new(*ip, route.activator_port)));
+    }
+    let connects: Vec<_> = addresses.into_iter().map(TcpStream::connect).collect();
+    !connects.is_empty() && matches!(timeout(TIMEOUT, try_join_all(connects)).await, Ok(Ok(_)))
 }
 
 /// A pod whose app has no probe of its own and accepts connections, although its sidecar is not ready.
 pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Name> {
-    let is_late = |pod: &&Arc<PodInfo>| {
-        fallback::waits_for_sidecar(pod)
-            .is_some_and(|app| !app.app_has_probe && latest.age(app.running_since) >= LISTEN_AFTER)
-    };
-    let pod = inputs.pods.live().find(is_late)?;
-    let address = (*pod.ips.first()?, pod.app_port(&inputs.scaled.route()?.port.target_port)?);
-    timeout(TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| pod.name.clone())
+    let pod = inputs.pods.live().find(|pod| {
+        let Some(sidecar) = fallback::waits_for_sidecar(pod) else { return false };
+        !sidecar.app_has_probe && latest.age(sidecar.running_since) >= LISTEN_AFTER
+    })?;
+    let ip = *pod.ips.first()?;
+    let port = pod.app_port(&inputs.scaled.route()?.port.target_port)?;
+    let accepts = matches!(timeout(TIMEOUT, TcpStream::connect((ip, port))).await, Ok(Ok(_)));
+    accepts.then(|| pod.name.clone())
 }
 
 /// Whether another replica can follow the cluster, or `None` if it does not respond.
@@ -53,8 +56,9 @@ pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<
             return TcpStream::connect((ip, WEBHOOK_PORT)).await.ok().map(|_| true);
         }
         let mut client = connect_to_admin_port(replica).await?;
+        let response = client.send(Request::get("/api-server")).await.ok()?;
         // An activator of an earlier release responds with 404.
-        Some(client.send(Request::get("/api-server")).await.ok()?.status() != StatusCode::SERVICE_UNAVAILABLE)
+        Some(response.status() != StatusCode::SERVICE_UNAVAILABLE)
     };
     timeout(TIMEOUT, exchange).await.ok()?
 }
@@ -65,8 +69,12 @@ pub(super) async fn follow_unreachable(context: Arc<Context>) {
         sleep(UNREACHABLE_POLL).await;
         let activators = context.cluster.replicas(ACTIVATOR);
         let asked = activators.iter().filter(|pod| pod.is_serving() && context.is_leading());
-        let lists = join_all(asked.map(|activator| timeout(TIMEOUT, unreachable_from(activator)))).await;
-        let new: HashSet<Name> = lists.into_iter().flatten().flatten().flatten().collect();
+        let mut new = HashSet::new();
+        for result in join_all(asked.map(|activator| timeout(TIMEOUT, unreachable_from(activator)))).await {
+            if let Ok(Some(pods)) = result {
+                new.extend(pods);
+            }
+        }
         let old = std::mem::replace(&mut *context.findings.unreachable.lock(), new.clone());
         for pod in old.symmetric_difference(&new).filter_map(|name| context.cluster.pods.get(name)) {
             context.cluster.services_of(&pod).for_each(|scaled| context.queue.passes.add(&scaled.name));
@@ -74,10 +82,13 @@ pub(super) async fn follow_unreachable(context: Arc<Context>) {
     }
 }
 
-/// `None` if the activator does not tell, as one of an earlier release does not.
+/// Returns `None` if the activator gives no list. One of an earlier release has no such route.
 async fn unreachable_from(activator: &PodInfo) -> Option<Vec<Name>> {
     let mut client = connect_to_admin_port(activator).await?;
-    let response = client.send(Request::get("/unreachable")).await.ok().filter(|it| it.status().is_success())?;
+    let response = client.send(Request::get("/unreachable")).await.ok()?;
+    if !response.status().is_success() {
+        return None;
+    }
     let body = read_body(response, UNREACHABLE_BYTES_MAX).await.ok()?;
     let names = str::from_utf8(&body).ok()?.lines().filter_map(|line| line.split_once('/'));
     Some(names.map(|(namespace, name)| Name::new(namespace, name)).collect())

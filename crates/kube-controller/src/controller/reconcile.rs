@@ -33,17 +33,19 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let name = &scaled.name;
     let resolution = &bind::resolve(context, scaled).await?;
     let inputs = &read::inputs(context, object, scaled);
-    let unbound = match execute(context, inputs, unbound::plan(inputs, resolution)).await {
-        Ok(plan) if plan.recheck_after.is_some() => return Ok(plan),
-        result => result,
-    };
+    let unbound = execute(context, inputs, unbound::plan(inputs, resolution)).await;
+    let has_changed_object = unbound.as_ref().is_ok_and(|plan| plan.recheck_after.is_some());
+    if has_changed_object {
+        return unbound;
+    }
     if handover::is_due(object, scaled, resolution) {
         return hand_over(context, inputs, resolution).await;
     }
     // After a bad edit the last valid binding keeps the service running.
     let routing = route_services(context, inputs).await;
     // A failure to route must not keep held requests from getting their pods.
-    let (replicas, scaling) = match read_replicas(context, scaled, resolution, !scaled.spec.is_scaled_by_keda()).await {
+    let needs_replicas = !scaled.spec.is_scaled_by_keda();
+    let (replicas, scaling) = match read_replicas(context, scaled, resolution, needs_replicas).await {
         Ok(replicas) => (replicas, scale_workload(context, inputs, replicas).await),
         Err(error) => (None, Err(error)),
     };
@@ -54,9 +56,11 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let latest = &context.latest(name);
     let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
     let observed = Observed { inputs, latest, replicas, symptoms };
-    let plan = status::plan(observed, resolution, routing, unbound.and(falling_back).and(replacing).and(scaling))?;
+    // The status reports the first of these that has failed.
+    let scaling = unbound.and(falling_back).and(replacing).and(scaling);
+    let plan = status::plan(observed, resolution, routing, scaling)?;
     let plan = execute(context, inputs, plan).await?;
-    // Neither serves requests, so a failure must not hold up anything.
+    // No request depends on the Endpoints or the profile, so their failures do not fail the pass.
     try_each(context, inputs, endpoints::writes(inputs)).await;
     if let Some(patch) = profile::patch(inputs, latest)
         && let Err(error) = context.patch::<ScaledService>(name, patch).await
@@ -70,10 +74,12 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
 pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
     let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
-    if !is_observed || scaled.status.unbound.is_some() || scaled.route().is_some() != scaled.status.path.is_some() {
+    let is_route_settled = scaled.route().is_some() == scaled.status.path.is_some();
+    if !is_observed || !is_route_settled || scaled.status.unbound.is_some() {
         return Ok(false);
     }
-    if handover::must_release(object, scaled, &refusals::check(context, scaled).err().unwrap_or_default()) {
+    let refusals = refusals::check(context, scaled).err().unwrap_or_default();
+    if handover::must_release(object, scaled, &refusals) {
         return Ok(false);
     }
     let inputs = &read::inputs(context, object, scaled);
@@ -82,14 +88,14 @@ pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Re
 
 async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resolution) -> kube::Result<Plan> {
     let name = &inputs.scaled.name;
-    let (replicas, result) =
-        match read_replicas(context, inputs.scaled, resolution, handover::has_finalizer(inputs.object)).await {
-            Ok(replicas) => {
-                let plan = Handover { inputs, latest: &context.latest(name), resolution, replicas }.plan();
-                (replicas, execute(context, inputs, plan).await)
-            }
-            Err(error) => (None, Err(error)),
-        };
+    let needs_replicas = handover::has_finalizer(inputs.object);
+    let (replicas, result) = match read_replicas(context, inputs.scaled, resolution, needs_replicas).await {
+        Ok(replicas) => {
+            let plan = Handover { inputs, latest: &context.latest(name), resolution, replicas }.plan();
+            (replicas, execute(context, inputs, plan).await)
+        }
+        Err(error) => (None, Err(error)),
+    };
     // A conflict, an overloaded API server and a lost connection pass by themselves.
     if let Err(error) = &result
         && let Some(code) = code(error).filter(|code| !matches!(code, 404 | 409 | 429))
@@ -111,7 +117,7 @@ async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option
     run_with_probe(context, inputs, |latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed)).await
 }
 
-/// Plans, again if the plan needs a probe and that passes, and carries out the writes.
+/// Makes a plan and carries it out. If the plan asks for a probe of the activators, and that passes, it is made again.
 async fn run_with_probe(
     context: &Context,
     inputs: &Inputs<'_>,
@@ -141,6 +147,7 @@ async fn read_replicas(
     Ok(scale.map(|(replicas, _)| replicas))
 }
 
+/// Returns why Kubernetes cannot create the workload's pods, if it cannot.
 async fn replica_failure(context: &Context, inputs: &Inputs<'_>, replicas: Option<i64>) -> Option<String> {
     let name = &inputs.scaled.name;
     let target = &inputs.scaled.status.binding.as_ref()?.target;

@@ -1,6 +1,7 @@
 //! Plans where a workload's Services lead. No I/O.
 
 use super::plan::{PROXY_DELAY, Plan, Write};
+use super::slices::Destination;
 use super::{adopt, endpoints, saved_selector, slices};
 use kube_api::resource::Pause;
 use kube_api::resource::status::RequestPath;
@@ -13,50 +14,54 @@ use std::sync::Arc;
 /// Points the Services at the activators or the pods. `probe_passed`: a probe has just reached every activator.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> Plan {
     let scaled = inputs.scaled;
-    let progress = &latest.progress;
     let mut plan = Plan::default();
     if scaled.route().is_none() {
         return plan;
     }
-    // The grace period starts over unless all of this plan succeeds.
-    plan.remember(|progress, _| progress.proxied_since = None);
-    // A release that was called off must not shorten the waits of the next.
     plan.remember(|progress, _| {
+        // The grace period starts over unless the slices below are written.
+        progress.proxied_since = None;
+        // A release that was called off must not shorten the waits of the next.
         progress.releasing_since = None;
         progress.released_since = None;
     });
-    let since = progress.proxied_since;
+
+    let is_routed = scaled.status.path.is_some();
     // The activators learn from the status which pods they may use.
-    let awaits_status =
-        scaled.status.path.is_none() && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
+    let awaits_status = !is_routed && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
     // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
     let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
-    let open = open_ports(inputs, latest);
-    let awaits_probe = ports.iter().any(|port| !open.contains(port)) && !probe_passed;
+    let known_ports = open_ports(inputs, latest);
+    let awaits_probe = !probe_passed && ports.iter().any(|port| !known_ports.contains(port));
     if awaits_status || awaits_probe {
         plan.writes.extend(upkeep(inputs, latest));
         return Plan { needs_probe: !awaits_status, path: scaled.status.path, ..plan };
     }
-    let pods = inputs.routed_pods();
-    let path = slices::path(wanted_path(inputs, latest), inputs, &pods);
-    let open = ports.clone();
+
+    let destination = destination(inputs, latest, ports.clone());
     plan.remember(|progress, _| progress.ports = ports);
     let mut takeover = Vec::new();
     for service in &inputs.services.bound {
         if service.info.has_cluster_ip() || service.info.lacks_selector() {
-            plan.writes.extend(point(inputs, service, (path, &open), &pods));
+            plan.writes.extend(point(inputs, service, &destination));
             takeover.extend(take_over(inputs, service));
         } else {
             plan.writes.extend(slices::delete(&service.slices));
         }
     }
+
+    let path = destination.path;
+    let proxied_since = latest.progress.proxied_since;
     let is_taken_over = takeover.is_empty() && inputs.main_service().is_some();
     if is_taken_over && path == RequestPath::Activator {
-        plan.remember(move |progress, now| progress.proxied_since = since.or(Some(now)));
+        plan.remember(move |progress, now| progress.proxied_since = Some(proxied_since.unwrap_or(now)));
     }
-    // A client that has waited for `Ready` expects the Service to work at once.
-    let is_in_force = path == RequestPath::Direct || since.is_some_and(|since| latest.now - since >= PROXY_DELAY);
-    plan.path = (scaled.status.path.is_some() || (is_taken_over && is_in_force)).then_some(path);
+    // The first path makes the service `Ready`, and a client that has waited for that expects it to work at once.
+    let is_in_force =
+        path == RequestPath::Direct || proxied_since.is_some_and(|since| latest.now - since >= PROXY_DELAY);
+    if is_routed || (is_taken_over && is_in_force) {
+        plan.path = Some(path);
+    }
     plan.writes.extend(takeover);
     plan.writes.extend(saved_selector::writes(inputs));
     plan
@@ -65,32 +70,26 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
 /// Keeps the slices of the Services that have no selector current, and leaves the other Services alone.
 /// It is for the times when [`plan`] must wait, and when a handover does.
 pub(super) fn upkeep(inputs: &Inputs<'_>, latest: &Latest) -> Vec<Write> {
-    let pods = inputs.routed_pods();
-    let path = slices::path(wanted_path(inputs, latest), inputs, &pods);
-    let open = open_ports(inputs, latest);
+    let destination = destination(inputs, latest, open_ports(inputs, latest));
     let mut writes = Vec::new();
     for service in inputs.services.bound.iter().filter(|service| service.info.lacks_selector()) {
-        writes.extend(point(inputs, service, (path, &open), &pods));
+        writes.extend(point(inputs, service, &destination));
         writes.extend(take_over(inputs, service));
     }
     writes
 }
 
-/// Writes what callers find the Service by.
-fn point(
-    inputs: &Inputs<'_>,
-    service: &BoundService,
-    (path, open): (RequestPath, &[u16]),
-    pods: &[Arc<PodInfo>],
-) -> Vec<Write> {
-    let mut writes = slices::route(inputs, service, (path, open), pods);
+/// Writes the Service's slices, and its Endpoints object if callers read that.
+fn point(inputs: &Inputs<'_>, service: &BoundService, destination: &Destination) -> Vec<Write> {
+    let mut writes = slices::route(inputs, service, destination);
     if service.info.lacks_selector() && endpoints::lead_to_activators(inputs, service) {
-        writes.extend(endpoints::for_callers(inputs, service, open, pods));
+        writes.extend(endpoints::for_callers(inputs, service, &destination.open_ports, &destination.pods));
     }
     writes
 }
 
-/// An Endpoints object that has callers is overwritten by [`point`], because they would fail while it is missing.
+/// Removes the selector and what Kubernetes has written for it. An Endpoints object that has callers stays for [`point`]
+/// to overwrite, because they would fail while it is missing.
 fn take_over(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
     let mut writes = adopt::take_over(&service.info, &service.slices);
     if endpoints::lead_to_activators(inputs, service) {
@@ -109,12 +108,41 @@ fn open_ports(inputs: &Inputs<'_>, latest: &Latest) -> Vec<u16> {
     known.clone()
 }
 
-fn wanted_path(inputs: &Inputs<'_>, latest: &Latest) -> Path {
-    let scaled = inputs.scaled;
-    // Not left to the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
-    if scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0))) {
-        return Path::Activator;
+fn destination(inputs: &Inputs<'_>, latest: &Latest, open_ports: Vec<u16>) -> Destination {
+    let pods = inputs.routed_pods();
+    let path = if bypasses_activators(inputs, latest, &pods) { RequestPath::Direct } else { RequestPath::Activator };
+    Destination { path, pods, open_ports }
+}
+
+fn bypasses_activators(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> bool {
+    let serving: Vec<_> = pods.iter().filter(|pod| pod.is_serving()).collect();
+    let activators = &inputs.activators.chosen;
+    if serving.is_empty() {
+        return false;
     }
-    let unchanged = if scaled.status.path == Some(RequestPath::Direct) { Path::Direct } else { Path::Activator };
-    latest.progress.order.as_ref().map_or(unchanged, |order| order.path)
+    if activators.is_empty() {
+        return true;
+    }
+    // Only an activator can limit and count the requests of a pod without a sidecar.
+    if inputs.pins_path() || !serving.iter().all(|pod| has_counting_sidecar(inputs, pod)) {
+        return false;
+    }
+    wants_direct_path(inputs, latest) || !activators.iter().any(|activator| activator.is_serving())
+}
+
+fn has_counting_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
+    let sidecar = inputs.scaled.route().and_then(|route| pod.sidecar_for(&route.port.target_port));
+    sidecar.is_some_and(|sidecar| sidecar.reports_for(&inputs.scaled.name.name))
+}
+
+fn wants_direct_path(inputs: &Inputs<'_>, latest: &Latest) -> bool {
+    let scaled = inputs.scaled;
+    // This cannot wait for the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
+    if scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0))) {
+        return false;
+    }
+    match &latest.progress.order {
+        Some(order) => order.path == Path::Direct,
+        None => scaled.status.path == Some(RequestPath::Direct),
+    }
 }

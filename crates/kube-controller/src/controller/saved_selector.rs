@@ -1,6 +1,7 @@
-//! Keeps a saved selector from outliving the labels that it names. No I/O.
+//! Updates a Service's saved selector when the pod template changes the labels that it names. No I/O.
 //!
-//! Its owner cannot see it, and may have left it out of the manifest or removed a key by a patch that changed nothing.
+//! The Service's owner cannot see a saved selector, and so may fail to change it with the template. The status therefore
+//! records the template's labels, and the selector follows once no pod with the old ones serves.
 
 use super::adopt;
 use super::plan::Write;
@@ -13,23 +14,26 @@ pub(super) fn current(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labe
     followed(inputs, service).or_else(|| service.meant_selector.clone())
 }
 
-/// `None` unless the saved selector is due to change.
+/// Returns the saved selector with the template's new labels, or `None` unless it is due to change.
 fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
-    let template = &inputs.workload.info.as_ref()?.labels;
-    let shared = inputs.scaled.status.template_labels.as_ref()?;
+    let new_labels = &inputs.workload.info.as_ref()?.labels;
+    let old_labels = inputs.scaled.status.template_labels.as_ref()?;
     let saved = service.saved_selector.as_ref()?;
     // Kubernetes would keep sending to the pods that still have the old labels, and to no others.
-    let is_in_use =
-        inputs.services.is_shared || inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
-    if service.selector().is_some() || is_in_use {
+    let selects_a_pod = inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
+    if service.selector().is_some() || selects_a_pod || inputs.services.is_shared {
         return None;
     }
-    let follow = |(key, value): (&String, &String)| {
-        let Some(earlier) = shared.get(key) else { return Some((key.clone(), value.clone())) };
-        let new = template.get(key)?;
-        Some((key.clone(), if value == earlier { new } else { value }.clone()))
-    };
-    let mut selector: Labels = saved.iter().filter_map(follow).collect();
+    let mut selector = saved.clone();
+    for (key, old_value) in old_labels {
+        if let Some(new_value) = new_labels.get(key) {
+            if saved.get(key) == Some(old_value) {
+                selector.insert(key.clone(), new_value.clone());
+            }
+        } else {
+            selector.remove(key);
+        }
+    }
     if selector.is_empty() {
         selector = inputs.scaled.match_labels();
     }
@@ -43,17 +47,20 @@ pub(super) fn writes(inputs: &Inputs<'_>) -> impl Iterator<Item = Write> {
     })
 }
 
-/// For the status: what the template has had for the keys of the selectors. A key that it has never had,
-/// such as that of `role: primary`, is not among them.
+/// Returns the template's labels that a selector names, for the status. A key that the template has never had, such as
+/// that of an operator's `role: primary`, is not among them.
 pub(super) fn template_labels(inputs: &Inputs<'_>) -> Option<Labels> {
-    let template = &inputs.workload.info.as_ref()?.labels;
-    let stored = inputs.scaled.status.template_labels.as_ref();
+    let new_labels = &inputs.workload.info.as_ref()?.labels;
+    let old_labels = inputs.scaled.status.template_labels.as_ref();
+    let selectors = inputs.services.bound.iter().filter_map(|service| service.info.meant_selector.as_ref());
     let mut labels = Labels::new();
-    for (key, value) in inputs.services.bound.iter().filter_map(|it| it.info.meant_selector.as_ref()).flatten() {
-        let earlier = stored.and_then(|stored| stored.get(key));
-        // The earlier value stays until the selector has followed.
-        let known = if earlier == Some(value) { earlier } else { template.get(key).or(earlier) };
-        labels.extend(known.map(|known| (key.clone(), known.clone())));
+    for (key, selected_value) in selectors.flatten() {
+        let old_value = old_labels.and_then(|labels| labels.get(key));
+        // The old value stays until the selector has followed.
+        let value = if old_value == Some(selected_value) { old_value } else { new_labels.get(key).or(old_value) };
+        if let Some(value) = value {
+            labels.insert(key.clone(), value.clone());
+        }
     }
     (!labels.is_empty()).then_some(labels)
 }

@@ -20,9 +20,7 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
     let wakes = Arc::new(Semaphore::new(WAKES_MAX));
     while let Some(order) = orders.recv().await {
         let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
-        let wanted = order.wanted;
-        let path = order.path;
-        let doze = order.doze;
+        let Order { wanted, path, doze, .. } = order;
         let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
         if previous.as_ref().is_some_and(|previous| previous.doze) != doze {
             context.cluster.notify(&scaled.name);
@@ -30,15 +28,12 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
         if previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path)) {
             continue;
         }
-        let is_wake = wanted > 0
-            && previous.is_none_or(|previous| previous.wanted == 0)
-            && !scaled.deleting
-            && scaled.pause.is_none()
-            && !context.cluster.is_uninstalling()
-            && !scaled.spec.is_scaled_by_keda()
-            && context.is_leading()
-            && may_start(&context, &scaled);
-        if is_wake && let Ok(permit) = wakes.clone().try_acquire_owned() {
+        let is_wake = wanted > 0 && previous.is_none_or(|previous| previous.wanted == 0);
+        if is_wake
+            && is_ours_to_scale(&context, &scaled)
+            && may_start(&context, &scaled)
+            && let Ok(permit) = wakes.clone().try_acquire_owned()
+        {
             let context = context.clone();
             tokio::spawn(async move {
                 wake(&context, &scaled, wanted).await;
@@ -50,7 +45,12 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
     }
 }
 
-/// Whether it has no pod, and nothing keeps the first one from starting.
+fn is_ours_to_scale(context: &Context, scaled: &Scaled) -> bool {
+    let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
+    context.is_leading() && !is_leaving && scaled.pause.is_none() && !scaled.spec.is_scaled_by_keda()
+}
+
+/// Whether the workload has no pod, and nothing keeps the first one from starting.
 pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
     let Some(binding) = &scaled.status.binding else { return false };
     // A write that has not read the replicas might lower them, which can cost a StatefulSet its claims.
@@ -64,7 +64,8 @@ pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
     }
     let pods = context.cluster.pods_of(scaled);
     let may_overlap = scaled.route().is_some() && !scaled.runs_once();
-    pods.iter().all(|pod| pod.terminating && may_overlap) && !context.startup(scaled, &pods).is_held()
+    let is_at_zero = if may_overlap { pods.iter().all(|pod| pod.terminating) } else { pods.is_empty() };
+    is_at_zero && !context.startup(scaled, &pods).is_held()
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
@@ -82,7 +83,7 @@ pub(super) async fn write(context: &Context, scaled: &Scaled, replicas: i64) -> 
     patch(context, scaled, Patch::Merge(json!({"spec": {"replicas": replicas}}))).await
 }
 
-/// Applies the value that the replicas have. It is a conflict if they have changed since.
+/// Makes us an owner of the replicas by applying their current value. That is a conflict if they have changed since.
 pub(super) async fn share(context: &Context, scaled: &Scaled, replicas: i64) -> kube::Result<()> {
     let name = scaled.status.binding.as_ref().map(|binding| &binding.target.name);
     let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": name}, "spec": {"replicas": replicas}});

@@ -1,4 +1,10 @@
-//! The EndpointSlices of a Service.
+//! Plans the EndpointSlices of a Service. No I/O.
+//!
+//! Two rules keep connections alive under network plugins such as Cilium:
+//! - An endpoint that departs stays listed as terminating while its pod lives, as in Kubernetes' own slices. The plugin
+//!   would reset the connections of one that is removed.
+//! - A terminating endpoint that is to become ready again *returns*: it is first *withdrawn* from its slice, and then
+//!   listed in another. Cilium before 1.18 misses that change within one slice, because Kubernetes never makes it.
 
 use super::plan::Write;
 use k8s_openapi::api::core::v1::{ObjectReference, ServicePort};
@@ -12,26 +18,18 @@ use kube_state::inputs::{BoundService, Inputs};
 use kube_state::objects::{Manager, ServiceInfo, SliceInfo, fingerprint, is_ready, listed_key};
 use kube_state::ports;
 use kube_watch::cluster::pod::PodInfo;
-use model::world::Path;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The API's limit of endpoints in one slice.
 const ENDPOINTS_MAX: usize = 1000;
 
-/// Where requests go, given the path that was ordered.
-pub(super) fn path(ordered: Path, inputs: &Inputs<'_>, pods: &[Arc<PodInfo>]) -> RequestPath {
-    let serving = || pods.iter().filter(|pod| pod.is_serving());
-    let scaled = inputs.scaled;
-    let sidecar_counts = |pod: &Arc<PodInfo>| {
-        let sidecar = scaled.route().and_then(|route| pod.sidecar_for(&route.port.target_port));
-        sidecar.is_some_and(|sidecar| sidecar.reports_for(&scaled.name.name))
-    };
-    // Only an activator can limit and count for any other pod.
-    let may_bypass = !inputs.pins_path() && serving().all(sidecar_counts);
-    let is_wanted = ordered == Path::Direct || !inputs.activators.chosen.iter().any(|pod| pod.is_serving());
-    let bypasses = inputs.activators.chosen.is_empty() || (may_bypass && is_wanted);
-    if serving().next().is_some() && bypasses { RequestPath::Direct } else { RequestPath::Activator }
+/// Where a Service should lead.
+pub(super) struct Destination {
+    pub(super) path: RequestPath,
+    pub(super) pods: Vec<Arc<PodInfo>>,
+    /// The activator ports that accept connections. A Service port with any other leads straight to the app.
+    pub(super) open_ports: Vec<u16>,
 }
 
 /// How a slice lists a pod.
@@ -50,21 +48,21 @@ struct Backend<'a> {
     port: u16,
     pod: &'a PodInfo,
     is_ready: bool,
-    /// It is listed even if it has never been ready there.
+    /// Whether it is listed as not ready, rather than left out, while it gets no connections.
     is_shown: bool,
 }
 
 /// The slices that a Service should have.
 #[derive(Default)]
 struct Desired {
-    /// They come first, and take endpoints that are to become ready again out of their slices.
+    /// The writes that take returning endpoints out of their slices. They come first.
     withdrawals: Vec<Write>,
     slices: Vec<EndpointSlice>,
 }
 
 /// Makes every port of the Service lead to the app's own, as Kubernetes would.
-pub(super) fn plain(inputs: &Inputs<'_>, service: &BoundService, pods: &[Arc<PodInfo>]) -> Vec<Write> {
-    route(inputs, service, (RequestPath::Direct, &[]), pods)
+pub(super) fn to_app(inputs: &Inputs<'_>, service: &BoundService, pods: &[Arc<PodInfo>]) -> Vec<Write> {
+    route(inputs, service, &Destination { path: RequestPath::Direct, pods: pods.to_vec(), open_ports: Vec::new() })
 }
 
 /// Deletes all of ours.
@@ -72,43 +70,63 @@ pub(super) fn delete(existing: &[Arc<SliceInfo>]) -> Vec<Write> {
     writes(existing, Desired::default())
 }
 
-/// Points the Service at the pods or the activators. Only routes whose activator port is `open` are used.
-///
-/// An endpoint that departs stays listed as terminating while its pod lives, as with Kubernetes' own
-/// slices. Network plugins such as Cilium reset the connections of one that is removed.
-pub(super) fn route(
-    inputs: &Inputs<'_>,
-    service: &BoundService,
-    (path, open): (RequestPath, &[u16]),
-    pods: &[Arc<PodInfo>],
-) -> Vec<Write> {
-    let BoundService { info, .. } = service;
-    let scaled = inputs.scaled;
+/// Points the Service at the pods or the activators.
+pub(super) fn route(inputs: &Inputs<'_>, service: &BoundService, destination: &Destination) -> Vec<Write> {
     let mut desired = Desired::default();
-    let living = || pods.iter().filter(|pod| pod.is_serving() || (pod.terminating && !pod.node_is_down));
-    // A cloud load balancer also sends to endpoints that are not ready, if they pass its health check.
-    let shows_pods = service.cause_of(Setting::PinnedPath).is_none();
-    for port in info.ports() {
-        let ScaledPort { target_port, .. } = port.into();
-        let route = ports::route_of(scaled, info, port).filter(|route| open.contains(&route.activator_port));
-        let has_sidecars = route.is_some_and(|route| scaled.other_ports().all(|other| other != route));
-        let is_proxied = route.is_some() && path == RequestPath::Activator;
-        let own = living().filter_map(|pod| {
-            let port = if has_sidecars { pod.serving_port(&target_port) } else { pod.app_port(&target_port) }?;
-            let is_serving = pod.is_serving();
-            Some(Backend { port, pod, is_ready: is_serving && !is_proxied, is_shown: is_serving && shows_pods })
-        });
-        let activators = inputs.activators.all.iter().filter_map(|pod| {
-            let is_chosen = inputs.activators.chosen.iter().any(|chosen| chosen.uid == pod.uid);
-            Some(Backend { port: route?.activator_port, pod, is_ready: is_chosen && is_proxied, is_shown: false })
-        });
-        let backends: Vec<_> = own.chain(activators).collect();
-        for family in info.spec.ip_families.iter().flatten() {
+    for port in service.info.ports() {
+        let backends = backends(inputs, service, port, destination);
+        for family in service.info.spec.ip_families.iter().flatten() {
             Group { service, port, family }.add(&backends, &mut desired);
         }
     }
+    // Slices with a ready endpoint are written first, so that the Service always has one.
     desired.slices.sort_by_key(|slice| !slice.endpoints.iter().any(is_ready));
     writes(&service.slices, desired)
+}
+
+/// Returns the pods and the activators that one port of the Service may list.
+fn backends<'a>(
+    inputs: &'a Inputs<'_>,
+    service: &BoundService,
+    port: &ServicePort,
+    destination: &'a Destination,
+) -> Vec<Backend<'a>> {
+    let ScaledPort { target_port, .. } = port.into();
+    let route = ports::route_of(inputs.scaled, &service.info, port);
+    let route = route.filter(|route| destination.open_ports.contains(&route.activator_port));
+    let has_sidecars = route.is_some_and(|route| inputs.scaled.other_ports().all(|other| other != route));
+    let is_proxied = route.is_some() && destination.path == RequestPath::Activator;
+    // A cloud load balancer also sends to endpoints that are not ready, if they pass its health check.
+    let shows_pods = service.cause_of(Setting::PinnedPath).is_none();
+
+    let mut backends = Vec::new();
+    for pod in &destination.pods {
+        let is_serving = pod.is_serving();
+        let is_draining = pod.terminating && !pod.node_is_down;
+        let number = if has_sidecars { pod.serving_port(&target_port) } else { pod.app_port(&target_port) };
+        if let Some(port) = number
+            && (is_serving || is_draining)
+        {
+            backends.push(Backend {
+                port,
+                pod,
+                is_ready: is_serving && !is_proxied,
+                is_shown: is_serving && shows_pods,
+            });
+        }
+    }
+    if let Some(route) = route {
+        for pod in &inputs.activators.all {
+            let is_chosen = inputs.activators.chosen.iter().any(|chosen| chosen.uid == pod.uid);
+            backends.push(Backend {
+                port: route.activator_port,
+                pod,
+                is_ready: is_chosen && is_proxied,
+                is_shown: false,
+            });
+        }
+    }
+    backends
 }
 
 /// The slices for one port of a Service and one address family.
@@ -119,47 +137,65 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
-    /// A slice has one port number: activators and pods have different ones, and so may pods during a rollout.
+    /// Adds the group's slices to `desired`.
     fn add(&self, backends: &[Backend<'_>], desired: &mut Desired) {
-        let Group { service, port, family } = *self;
-        let protocol = port.protocol.as_deref().unwrap_or_default();
-        let prefix = format!("{}-zeroscale-{protocol}{}-{family}-", service.info.name.name, port.port);
-        let prefix = prefix.to_ascii_lowercase();
-        let is_own = |slice: &&Arc<SliceInfo>| {
-            matches!(slice.manager, Manager::Zeroscale(_)) && slice.name.name.starts_with(&prefix)
-        };
-        let mut existing: Vec<_> = service.slices.iter().filter(is_own).collect();
-        let mut by_number = BTreeMap::<u16, Vec<Endpoint>>::new();
-        for backend in backends {
-            let state = match backend.is_ready {
-                true => State::Ready,
-                false if existing.iter().any(|slice| backend.state_in(slice).is_some()) => State::Terminating,
-                false if backend.is_shown => State::NotReady,
-                false => continue,
-            };
-            if let Some(endpoint) = self.endpoint(backend.pod, state) {
-                by_number.entry(backend.port).or_default().push(endpoint);
-            }
-        }
-        let mut taken = Vec::new();
-        // Kubernetes never makes a terminating endpoint ready again, and Cilium before 1.18 does not follow that.
-        // It returns in another slice, because Cilium merges quick changes of one object.
+        let prefix = self.name_prefix();
+        let mut existing: Vec<_> =
+            ours(&self.service.slices).filter(|slice| slice.name.name.starts_with(&prefix)).collect();
+        let endpoints_by_port = self.endpoints_by_port(backends, &existing);
+
+        let mut taken_names = Vec::new();
         for slice in existing.extract_if(.., |slice| backends.iter().any(|backend| backend.returns_in(slice))) {
             desired.withdrawals.push(self.withdrawal(slice, backends));
-            taken.push(slice.name.name.to_string());
+            taken_names.push(slice.name.name.to_string());
         }
-        // Each number keeps its slice, so that no write removes endpoints before another has added them.
-        let chunks = by_number.iter().flat_map(|(number, all)| all.chunks(ENDPOINTS_MAX).map(|some| (*number, some)));
-        let named = |(number, some)| {
-            let slice = existing.extract_if(.., |slice| slice.port == Some(number)).next();
-            (slice.map(|slice| slice.name.name.to_string()), number, some)
-        };
-        let chunks: Vec<_> = chunks.map(named).collect();
-        taken.extend(chunks.iter().filter_map(|(name, ..)| name.clone()));
-        let mut free = (0_usize..).map(|index| format!("{prefix}{index}")).filter(|name| !taken.contains(name));
-        for (name, number, endpoints) in chunks {
-            desired.slices.push(self.slice(name.or_else(|| free.next()), number, endpoints.to_vec()));
+
+        // Each port number keeps its slice, so that no write removes endpoints before another has added them.
+        let mut slices = Vec::new();
+        for (number, endpoints) in endpoints_by_port {
+            for chunk in endpoints.chunks(ENDPOINTS_MAX) {
+                let reused = existing.extract_if(.., |slice| slice.port == Some(number)).next();
+                let name = reused.map(|slice| slice.name.name.to_string());
+                taken_names.extend(name.clone());
+                slices.push(self.slice(name, number, chunk.to_vec()));
+            }
         }
+        let mut free_names =
+            (0_usize..).map(|index| format!("{prefix}{index}")).filter(|name| !taken_names.contains(name));
+        for slice in slices.iter_mut().filter(|slice| slice.metadata.name.is_none()) {
+            slice.metadata.name = free_names.next();
+        }
+        desired.slices.extend(slices);
+    }
+
+    fn name_prefix(&self) -> String {
+        let Group { service, port, family } = *self;
+        let protocol = port.protocol.as_deref().unwrap_or_default();
+        format!("{}-zeroscale-{protocol}{}-{family}-", service.info.name.name, port.port).to_ascii_lowercase()
+    }
+
+    /// A slice has one port number: activators and pods have different ones, and so may pods during a rollout.
+    fn endpoints_by_port(
+        &self,
+        backends: &[Backend<'_>],
+        existing: &[&Arc<SliceInfo>],
+    ) -> BTreeMap<u16, Vec<Endpoint>> {
+        let mut endpoints = BTreeMap::<u16, Vec<Endpoint>>::new();
+        for backend in backends {
+            let state = if backend.is_ready {
+                State::Ready
+            } else if existing.iter().any(|slice| backend.state_in(slice).is_some()) {
+                State::Terminating
+            } else if backend.is_shown {
+                State::NotReady
+            } else {
+                continue;
+            };
+            if let Some(endpoint) = self.endpoint(backend.pod, state) {
+                endpoints.entry(backend.port).or_default().push(endpoint);
+            }
+        }
+        endpoints
     }
 
     /// Leaves the slice as it is, but for the endpoints that return.
@@ -167,9 +203,12 @@ impl Group<'_> {
     /// A ready endpoint stays even if its pod has failed. kube-proxy refuses the connections to a Service without
     /// one, whereas those to a crashed activator wait for its restart.
     fn withdrawal(&self, slice: &SliceInfo, backends: &[Backend<'_>]) -> Write {
-        let staying = backends.iter().filter(|it| !it.is_ready && it.state_in(slice) == Some(State::Terminating));
         let mut endpoints = slice.ready_beside_terminating.clone();
-        endpoints.extend(staying.filter_map(|it| self.endpoint(it.pod, State::Terminating)));
+        for backend in backends {
+            if !backend.is_ready && backend.state_in(slice) == Some(State::Terminating) {
+                endpoints.extend(self.endpoint(backend.pod, State::Terminating));
+            }
+        }
         match slice.port {
             Some(number) if !endpoints.is_empty() => {
                 Write::Slice(self.slice(Some(slice.name.name.to_string()), number, endpoints).into())
@@ -198,7 +237,7 @@ impl Group<'_> {
         let serving = Some(state == State::Ready || (state == State::Terminating && pod.ready));
         let terminating = Some(state == State::Terminating);
         let target_ref = match self.service.cause_of(Setting::SlicesNameNoPods) {
-            // We still find our endpoints by it.
+            // The UID stays, because we find our endpoints by it.
             Some(_) => ObjectReference { uid: Some(pod.uid.clone()), ..ObjectReference::default() },
             None => reference(pod),
         };
@@ -249,17 +288,25 @@ pub(super) fn reference(pod: &PodInfo) -> ObjectReference {
 
 /// Writes the slices that differ, then deletes the rest of ours.
 fn writes(existing: &[Arc<SliceInfo>], Desired { withdrawals, slices }: Desired) -> Vec<Write> {
-    let is_deleted = |slice: &SliceInfo| {
-        withdrawals.iter().any(|write| matches!(write, Write::DeleteSlice(name) if *name == slice.name))
-    };
-    let is_ours = |slice: &&Arc<SliceInfo>| matches!(slice.manager, Manager::Zeroscale(_)) && !is_deleted(slice);
-    let mut ours: Vec<_> = existing.iter().filter(is_ours).collect();
-    let differing = slices.into_iter().filter(|slice| {
+    let mut surplus: Vec<_> = ours(existing).collect();
+    for withdrawal in &withdrawals {
+        if let Write::DeleteSlice(name) = withdrawal {
+            surplus.retain(|slice| slice.name != *name);
+        }
+    }
+    let mut writes = withdrawals;
+    for slice in slices {
         let name = slice.name_any();
-        let current = ours.extract_if(.., |current| *current.name.name == name).next();
-        current.is_none_or(|current| current.manager != Manager::Zeroscale(fingerprint(slice)))
-    });
-    let applied: Vec<_> = differing.map(|slice| Write::Slice(slice.into())).collect();
-    let deleted = ours.iter().map(|surplus| Write::DeleteSlice(surplus.name.clone()));
-    withdrawals.into_iter().chain(applied).chain(deleted).collect()
+        let stored = surplus.extract_if(.., |stored| *stored.name.name == name).next();
+        let is_current = stored.is_some_and(|stored| stored.manager == Manager::Zeroscale(fingerprint(&slice)));
+        if !is_current {
+            writes.push(Write::Slice(slice.into()));
+        }
+    }
+    writes.extend(surplus.iter().map(|slice| Write::DeleteSlice(slice.name.clone())));
+    writes
+}
+
+fn ours(slices: &[Arc<SliceInfo>]) -> impl Iterator<Item = &Arc<SliceInfo>> {
+    slices.iter().filter(|slice| matches!(slice.manager, Manager::Zeroscale(_)))
 }

@@ -35,7 +35,7 @@ pub fn start(
     metrics::counter!(ERRORS).increment(0);
     let ingress_options = options.ingress;
     let signals = Arc::new(signals::Sources::new(cluster.clone(), config.sink));
-    let world = publish::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks);
+    let snapshots = publish::start(cluster.clone(), Reader::Autoscaler(signals.clone()), &mut tasks);
     let reporter = Reporter { controller: names::AUTOSCALER.to_owned(), instance: Some(config.pod.clone()) };
     let injector_hash = hash(&(format!("{:?}", config.injector), &options.pull_secrets, &options.security_context));
     let setup = Setup { options, compat: config.compat, injector_hash };
@@ -74,5 +74,5 @@ pub fn start(
         tasks.shutdown().await;
         leader::resign(&context, &config.pod).await;
     });
-    (Platform { world, orders, ended }, outages)
+    (Platform { world: snapshots, orders, ended }, outages)
 }

@@ -1,7 +1,7 @@
-//! Replaces activators in the slices of all services, without a deadline.
+//! Rewrites the slices of all services when the activators change. Such a round of writes is a *sweep*.
 //!
 //! A terminating activator keeps accepting until the leader confirms that no slice lists it. So a planned
-//! change can wait for the next one and share its writes, and only a failure is urgent. A rollout of the activators
+//! change can wait for the next one and share its sweep, and only a failure is urgent. A rollout of the activators
 //! therefore usually takes two writes for each slice.
 
 use super::liveness;
@@ -26,37 +26,85 @@ const RESTART_WAIT: Duration = Duration::from_secs(15);
 const UNUSED_MIN: usize = 500;
 const UNLISTED_POLL: Duration = Duration::from_millis(500);
 
-/// How long a change may wait for the next.
-pub(super) fn settle(listed: &Activators, current: &Activators) -> Duration {
-    let awaits_unlisting = |pod: &PodInfo| pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
-    let accepts = |old: &Arc<PodInfo>| {
-        old.is_serving()
-            && current
-                .all()
-                .any(|new| (&new.uid, &new.ips) == (&old.uid, &old.ips) && (new.is_serving() || awaits_unlisting(new)))
-    };
-    let serving = |of: &Activators| Activators { ready: of.ready.clone(), departing: Vec::new() };
-    if serving(listed) == serving(current) {
-        SETTLE_MAX
-    } else if !listed.ready.is_empty() && listed.ready.iter().all(accepts) {
-        SETTLE
-    } else {
-        Duration::ZERO
+/// Starts a sweep after each change of the activators. A standby runs this too, so that as a new leader it continues a
+/// sweep with the same activators.
+pub(super) async fn follow(context: Arc<Context>) {
+    let mut changes = context.cluster.activators.subscribe();
+    context.synced().await;
+    let mut listed = list_current(&context, &mut changes, Due::Sweep);
+    context.schedule_all(Due::Sweep);
+    loop {
+        let due = next_settled_change(&listed, &mut changes).await;
+        let crashed = restarting(&listed, &context.cluster.replicas(ACTIVATOR));
+        listed = list_current(&context, &mut changes, due);
+        match crashed {
+            Some(crashed) => sweep_after_crash(&context, &crashed, changes.clone()).await,
+            None => context.schedule_all(due),
+        }
     }
 }
 
-/// The listed activators that no longer serve, if all of them have crashed and are about to restart. `pods` are the
-/// activators' pods now.
+/// Makes the current activators the ones that slices list from now on, and returns them.
+fn list_current(context: &Context, changes: &mut watch::Receiver<Activators>, due: Due) -> Activators {
+    let activators = changes.borrow_and_update().clone();
+    *context.findings.listed.lock() = Some(Listed { activators: activators.clone(), due });
+    activators
+}
+
+/// Waits for a change, and then for further ones that can share its sweep. Returns the kind of sweep that is due.
+async fn next_settled_change(listed: &Activators, changes: &mut watch::Receiver<Activators>) -> Due {
+    let _ = changes.changed().await;
+    let deadline = Instant::now() + SETTLE_MAX;
+    loop {
+        let wait = settle(listed, &changes.borrow_and_update());
+        if wait.is_zero() {
+            return Due::UrgentSweep;
+        }
+        let has_settled = timeout_at(deadline.min(Instant::now() + wait), changes.changed()).await.is_err();
+        if has_settled {
+            return Due::Sweep;
+        }
+    }
+}
+
+/// Returns how long the change from the `listed` to the `current` activators may wait for the next.
+pub(super) fn settle(listed: &Activators, current: &Activators) -> Duration {
+    let moves_no_traffic = without_departing(listed) == without_departing(current);
+    if moves_no_traffic {
+        return SETTLE_MAX;
+    }
+    let slices_still_work = !listed.ready.is_empty() && listed.ready.iter().all(|pod| still_accepts(pod, current));
+    if slices_still_work { SETTLE } else { Duration::ZERO }
+}
+
+fn without_departing(activators: &Activators) -> Activators {
+    Activators { ready: activators.ready.clone(), departing: Vec::new() }
+}
+
+/// Whether a listed activator served then and accepts connections now.
+fn still_accepts(listed: &PodInfo, current: &Activators) -> bool {
+    let Some(pod) = current.all().find(|pod| is_same_endpoint(pod, listed)) else { return false };
+    let waits_to_be_unlisted = pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
+    listed.is_serving() && (pod.is_serving() || waits_to_be_unlisted)
+}
+
+fn is_same_endpoint(pod: &PodInfo, other: &PodInfo) -> bool {
+    pod.uid == other.uid && pod.ips == other.ips
+}
+
+/// Returns the UIDs of the listed activators that have crashed and are about to restart, if that is all that has
+/// failed. `pods` are the activators' pods now.
 pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<Vec<String>> {
     let mut crashed = Vec::new();
-    for old in &listed.ready {
-        let pod = pods.iter().find(|pod| (&pod.uid, &pod.ips) == (&old.uid, &old.ips))?;
+    for listed_pod in &listed.ready {
+        let pod = pods.iter().find(|pod| is_same_endpoint(pod, listed_pod))?;
         if pod.is_serving() {
             continue;
         }
         let is_gone = pod.terminating || pod.node_is_down || pod.is_silent();
         // An activator in a crash loop is not waited for.
-        if is_gone || pod.exited.is_none() || pod.has_exited_again || pod.failure.is_some() {
+        let has_crashed_once = pod.exited.is_some() && !pod.has_exited_again && pod.failure.is_none();
+        if is_gone || !has_crashed_once {
             return None;
         }
         crashed.push(pod.uid.clone());
@@ -68,60 +116,42 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
 ///
 /// A restarted activator must list all pods first. Thousands of writes would slow that down, and be undone afterwards.
 async fn sweep_after_crash(context: &Context, crashed: &[String], mut changes: watch::Receiver<Activators>) {
-    let mut used = context.cluster.scaled.names();
-    let unused = used.extract_if(.., |name| !context.is_used(name)).count();
-    if unused >= UNUSED_MIN {
+    let services = context.cluster.scaled.names();
+    let (used, unused): (Vec<_>, Vec<_>) = services.into_iter().partition(|name| context.is_used(name));
+    if unused.len() >= UNUSED_MIN {
         for name in used {
             context.queue.scheduled.add(&(name, Due::UrgentSweep));
         }
         let _ = timeout(RESTART_WAIT, changes.changed()).await;
         let activators = changes.borrow();
-        if crashed.iter().all(|uid| activators.ready.iter().any(|pod| pod.uid == *uid && pod.is_serving())) {
+        let is_back = |uid: &String| activators.ready.iter().any(|pod| pod.uid == *uid && pod.is_serving());
+        if crashed.iter().all(is_back) {
             return;
         }
     }
     context.schedule_all(Due::UrgentSweep);
 }
 
-/// A standby follows too, so that it continues a sweep with the same activators.
-pub(super) async fn follow(context: Arc<Context>) {
-    let mut changes = context.cluster.activators.subscribe();
-    context.synced().await;
-    let mut due = Due::Sweep;
-    let mut crashed = None::<Vec<String>>;
-    loop {
-        let listed = changes.borrow_and_update().clone();
-        *context.findings.listed.lock() = Some(Listed { activators: listed.clone(), due });
-        match &crashed {
-            Some(crashed) => sweep_after_crash(&context, crashed, changes.clone()).await,
-            None => context.schedule_all(due),
-        }
-        let _ = changes.changed().await;
-        let latest = Instant::now() + SETTLE_MAX;
-        let mut pause = settle(&listed, &changes.borrow_and_update());
-        while !pause.is_zero() && timeout_at(latest.min(Instant::now() + pause), changes.changed()).await.is_ok() {
-            pause = settle(&listed, &changes.borrow_and_update());
-        }
-        due = if pause.is_zero() { Due::UrgentSweep } else { Due::Sweep };
-        crashed = restarting(&listed, &context.cluster.replicas(ACTIVATOR));
-    }
-}
-
 /// Tells each terminating activator when it may close its ports.
 pub(super) async fn release(context: Arc<Context>) {
     loop {
         sleep(UNLISTED_POLL).await;
-        let is_listed = |pod: &PodInfo| {
-            // Anybody can write a slice with our label, but only those of scaled Services are ours.
-            let mut slices = context.caches.slices.find(listed_key(&pod.uid)).into_iter();
-            context.activators().ready.iter().any(|ready| ready.uid == pod.uid)
-                || slices.any(|slice| context.cluster.holders(slice.service).next().is_some())
-        };
         for pod in context.cluster.replicas(ACTIVATOR) {
-            if context.is_leading() && pod.terminating && pod.has_gate && !pod.unlisted && !is_listed(&pod) {
+            let is_waiting = pod.terminating && pod.has_gate && !pod.unlisted;
+            if is_waiting && context.is_leading() && !is_listed(&context, &pod) {
                 let condition = liveness::condition(UNLISTED, "True", "SlicesRewritten", "");
                 liveness::set_conditions(&context, &pod, vec![condition]).await;
             }
         }
     }
+}
+
+/// Whether a slice of ours lists the activator, or the next one that is written would.
+fn is_listed(context: &Context, activator: &PodInfo) -> bool {
+    if context.activators().ready.iter().any(|ready| ready.uid == activator.uid) {
+        return true;
+    }
+    let slices = context.caches.slices.find(listed_key(&activator.uid));
+    // Anybody can write a slice with our label, but only those of scaled Services are ours.
+    slices.iter().any(|slice| context.cluster.holders(slice.service).next().is_some())
 }

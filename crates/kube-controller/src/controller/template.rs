@@ -1,7 +1,11 @@
-//! Whether the workload's current pod template works. No I/O.
+//! Finds out whether the workload's current pod template works. No I/O.
+//!
+//! A workload at zero would hide a broken release until its next request, so each new template gets a *trial*: one pod
+//! runs until it is available. A template that keeps failing is *given up*, and is tried again after growing pauses.
 
 use super::fallback::Symptoms;
 use super::plan::SLOW_POLL;
+use k8s_openapi::jiff::Timestamp;
 use kube_api::resource::status::{Status, TriedTemplate};
 use kube_api::workload::trial::{GivenUp, Trial, trial};
 use kube_api::workload::{Rollout, WorkloadInfo};
@@ -17,12 +21,14 @@ use std::time::Duration;
 pub(super) const CREATE_WAIT: Duration = Duration::from_secs(20);
 /// How long the first pod of a template may fail before it is removed. A Secret or an image often comes a little late.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The least and the most time between two attempts. The most is that of the kubelet's back-off.
-const BACKOFF: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(300));
+const PAUSE_MIN: Duration = Duration::from_secs(30);
+/// The kubelet's back-off has the same limit.
+const PAUSE_MAX: Duration = Duration::from_secs(300);
 
-/// Zero once the next attempt is due.
+/// Returns the time until the next attempt. The pause is half as long as the template had failed when it was given up.
 fn pause_left(given_up: GivenUp, latest: &Latest) -> Duration {
-    (given_up.after / 2).clamp(BACKOFF.0, BACKOFF.1).saturating_sub(latest.age(Some(given_up.at)))
+    let pause = (given_up.after / 2).clamp(PAUSE_MIN, PAUSE_MAX);
+    pause.saturating_sub(latest.age(Some(given_up.at)))
 }
 
 /// Whether a pod must run although none is ordered. `current` are the replicas.
@@ -32,8 +38,8 @@ pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> b
         Trial::Due => true,
         // An older pod serves, and after a step to zero only the failing template would come back.
         Trial::Failed { .. } if inputs.pods.all.iter().any(|pod| pod.is_serving()) => true,
-        // The workload's counts may never show that a pod has the template.
-        _ if workload.rollout == Rollout::Manual => false,
+        // With a manual rollout, the workload's counts may never show that a pod has the template.
+        Trial::Failed { .. } | Trial::Untried if workload.rollout == Rollout::Manual => false,
         Trial::Failed { given_up, .. } => given_up.is_none_or(|given_up| pause_left(given_up, latest).is_zero()),
         Trial::Untried => current > 0,
         Trial::Passed | Trial::Manual => false,
@@ -52,36 +58,43 @@ pub(super) fn recheck_after(inputs: &Inputs<'_>, latest: &Latest, status: &Statu
     }
 }
 
-/// A StatefulSet does not replace a pod that has never been ready, even if its template has been fixed.
+/// Returns the pods of a failed template that has been fixed. A StatefulSet replaces none that has never been ready.
 pub(super) fn stuck_pods<'a>(inputs: &'a Inputs<'_>) -> impl Iterator<Item = &'a Arc<PodInfo>> {
-    let workload = inputs.workload.info.as_ref().filter(|it| inputs.is_stateful() && it.rollout != Rollout::Manual);
+    let workload =
+        inputs.workload.info.as_ref().filter(|workload| inputs.is_stateful() && workload.rollout != Rollout::Manual);
     let failed = workload.and_then(|workload| earlier_failed_revision(inputs, workload));
     inputs.pods.live().filter(move |pod| failed.is_some() && pod.revision() == failed && !pod.was_ready)
 }
 
-/// For the status.
+/// Returns the state of the trial, for the next status.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Option<TriedTemplate> {
     let stored = inputs.scaled.status.template.clone();
     let Some(workload) = &inputs.workload.info else { return stored };
-    let passed = TriedTemplate { hash: workload.template.clone(), ..TriedTemplate::default() };
     let pods = current_pods(inputs, workload);
     let trial = trial(workload, stored.as_ref());
-    let is_denied = pods.is_empty() && latest.age(latest.progress.lacking_since) >= CREATE_WAIT;
+
+    let mut failure = failure(inputs, latest, &pods);
     // Neither a quota nor a full cluster counts against a template that has passed.
-    let obstacle = match trial {
-        Trial::Passed => None,
-        _ if is_denied => symptoms.replica_failure.clone(),
-        _ => overdue(inputs, latest, workload, &pods),
-    };
-    if let Some(failure) = failure(inputs, latest, &pods).or(obstacle) {
+    if failure.is_none() && !matches!(trial, Trial::Passed) {
+        let is_creation_denied = pods.is_empty() && latest.age(latest.progress.lacking_since) >= CREATE_WAIT;
+        failure = if is_creation_denied {
+            symptoms.replica_failure.clone()
+        } else {
+            overdue(inputs, latest, workload, &pods)
+        };
+    }
+    if let Some(failure) = failure {
         let earlier = stored.as_ref().filter(|tried| tried.hash == workload.template);
         return Some(failed(workload, earlier, latest, failure, &pods));
     }
-    let is_open = matches!(trial, Trial::Due | Trial::Untried);
-    if workload.rollout == Rollout::Proven && (is_open || pods.iter().any(|pod| pod.is_serving())) {
-        return Some(passed);
+
+    let hash = workload.template.clone();
+    let has_no_verdict = matches!(trial, Trial::Due | Trial::Untried);
+    let has_passed = workload.rollout == Rollout::Proven && (has_no_verdict || pods.iter().any(|pod| pod.is_serving()));
+    if has_passed {
+        return Some(TriedTemplate { hash, ..TriedTemplate::default() });
     }
-    stored.or(Some(TriedTemplate { untried: true, ..passed }))
+    stored.or(Some(TriedTemplate { hash, untried: true, ..TriedTemplate::default() }))
 }
 
 /// Adds a failure of these pods to what is known of their template from `earlier`.
@@ -92,13 +105,15 @@ fn failed(
     failure: String,
     pods: &[Arc<PodInfo>],
 ) -> TriedTemplate {
-    let stored_since = earlier.and_then(|tried| tried.failing_since.as_ref()?.parse().ok());
-    let has_worked = earlier.is_some_and(|tried| !tried.untried && tried.failure.is_none());
-    let created = if has_worked { None } else { pods.iter().filter_map(|pod| pod.created).min() };
-    let since = stored_since.or(created).unwrap_or(latest.time);
-    let given_up_at = match earlier.and_then(GivenUp::of) {
-        Some(given_up) if !pause_left(given_up, latest).is_zero() => Some(given_up.at),
-        _ => (latest.age(Some(since)) >= PATIENCE.min(workload.progress_deadline)).then_some(latest.time),
+    let since = failing_since(earlier, pods).unwrap_or(latest.time);
+    let given_up_at = if let Some(given_up) = earlier.and_then(GivenUp::of)
+        && !pause_left(given_up, latest).is_zero()
+    {
+        Some(given_up.at)
+    } else if latest.age(Some(since)) >= PATIENCE.min(workload.progress_deadline) {
+        Some(latest.time)
+    } else {
+        None
     };
     TriedTemplate {
         hash: workload.template.clone(),
@@ -108,6 +123,15 @@ fn failed(
         failing_since: Some(format!("{since:.0}")),
         given_up_at: given_up_at.map(|time| format!("{time:.0}")),
     }
+}
+
+/// Returns `None` if the failure has only just begun.
+fn failing_since(earlier: Option<&TriedTemplate>, pods: &[Arc<PodInfo>]) -> Option<Timestamp> {
+    if let Some(since) = earlier.and_then(|tried| tried.failing_since.as_ref()?.parse().ok()) {
+        return Some(since);
+    }
+    let has_worked = earlier.is_some_and(|tried| !tried.untried && tried.failure.is_none());
+    if has_worked { None } else { pods.iter().filter_map(|pod| pod.created).min() }
 }
 
 /// The failure of pods that show no error, but do not become available either.
@@ -130,16 +154,18 @@ fn earlier_failed_revision<'a>(inputs: &'a Inputs<'_>, workload: &WorkloadInfo) 
 /// The live pods that are known to have the current template.
 fn current_pods(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Vec<Arc<PodInfo>> {
     // The pod of a template that has failed can outlast that template by a moment.
-    let failed = earlier_failed_revision(inputs, workload);
-    let mut pods: Vec<_> =
-        inputs.pods.live().filter(|pod| failed.is_none() || pod.revision() != failed).cloned().collect();
+    let mut pods: Vec<_> = inputs.pods.live().cloned().collect();
+    if let Some(failed) = earlier_failed_revision(inputs, workload) {
+        pods.retain(|pod| pod.revision() != Some(failed));
+    }
     if matches!(workload.rollout, Rollout::Started | Rollout::Proven) {
         return pods;
     }
     // Pods do not name their template, but during a rollout the newest has the current one.
     let newest = pods.iter().max_by_key(|pod| pod.created).and_then(|pod| pod.revision()).cloned();
     pods.retain(|pod| pod.revision() == newest.as_ref());
-    if pods.len() as i64 == workload.updated { pods } else { Vec::new() }
+    let workload_agrees = pods.len() as i64 == workload.updated;
+    if workload_agrees { pods } else { Vec::new() }
 }
 
 /// Why none of these pods starts.
@@ -153,8 +179,8 @@ fn failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Optio
     }
     // A crash is otherwise blamed on the sidecar first, but an older pod shows that the two get along.
     let sidecar_works = inputs.pods.live().any(|pod| pod.ready && pod.sidecar.is_some());
-    let crashes = |pod: &Arc<PodInfo>| {
-        !pod.ready && pod.failure.is_some() && pod.sidecar.as_ref().is_some_and(|it| it.failure.is_none())
+    let app_crashes = |pod: &Arc<PodInfo>| {
+        !pod.ready && pod.failure.is_some() && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.failure.is_none())
     };
-    if sidecar_works && pods.iter().all(crashes) { pods.first()?.failure.clone() } else { None }
+    if sidecar_works && pods.iter().all(app_crashes) { pods.first()?.failure.clone() } else { None }
 }

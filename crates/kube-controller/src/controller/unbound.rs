@@ -1,6 +1,9 @@
-//! Routes the Services that a refused spec names and that have no selector. No I/O.
+//! Keeps a Service without a selector working while its ScaledService is refused. No I/O.
 //!
-//! They lead straight to the pods, and nothing is scaled. The status lists them first, so that none is forgotten.
+//! Kubernetes writes no endpoints for such an *unbound* Service, so we point it straight at the pods, and scale nothing.
+//! A Service is first listed in the status, so that none is forgotten. It is routed from the next pass on, and is handed
+//! back when the spec no longer names it or it gets a selector.
+//!
 //! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
 use super::handover::{has_finalizer, set_finalizer};
@@ -19,73 +22,89 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
     let stored = scaled.status.unbound.as_ref();
     let is_leaving = scaled.deleting || resolution.is_refused_for(&Reason::Uninstalling);
     let mut plan = Plan::default();
-    let mut services = Vec::new();
+    // The Services that the next status lists.
+    let mut listed = Vec::new();
     for service in &inputs.services.unbound {
         let name = service.info.name.name.to_string();
         let is_named = !is_leaving && scaled.wanted_ports.iter().any(|wanted| wanted.name == name);
-        match stored.filter(|stored| stored.services.contains(&name)) {
-            Some(_) if is_named && service.info.lacks_selector() => {
-                plan.writes.extend(route(inputs, service));
-                services.push(name);
+        let Some(stored) = stored.filter(|stored| stored.services.contains(&name)) else {
+            let is_workload_known = resolution.refused_scale().is_some();
+            if is_named && is_workload_known && is_unmaintained(service) {
+                listed.push(name);
             }
-            Some(stored) => {
-                let writes = hand_back(inputs, service, stored);
-                services.extend(writes.is_some().then_some(name));
-                plan.writes.extend(writes.into_iter().flatten());
-            }
-            None if is_named && resolution.refused_scale().is_some() && is_orphan(service) => services.push(name),
-            None => {}
+            continue;
+        };
+        if is_named && service.info.lacks_selector() {
+            plan.writes.extend(route(inputs, service));
+            listed.push(name);
+        } else if let HandBack::InProgress(writes) = hand_back(inputs, service, stored) {
+            plan.writes.extend(writes);
+            listed.push(name);
         }
     }
-    let read = resolution.refused_scale().map(|scale| (&scale.target, &scale.selector));
-    let workload = read.or(stored.map(|stored| (&stored.target, &stored.selector)));
-    let next = match workload {
-        Some((target, selector)) if !services.is_empty() => {
-            Some(Unbound { services, target: target.clone(), selector: selector.clone() })
-        }
-        _ => None,
-    };
+
+    let next = next_status(listed, resolution, stored);
     if next.as_ref() != stored {
         plan.writes.push(Write::Status(Status { unbound: next, ..inputs.stored_status() }.into()));
         plan.recheck_after = Some(FAST_POLL);
     } else if stored.is_some() && !is_leaving && !has_finalizer(object) {
+        // The finalizer precedes the first slice, so that a deletion hands the Services back.
         plan.writes.insert(0, set_finalizer(object, true));
         plan.recheck_after = Some(FAST_POLL);
     }
     plan
 }
 
-/// Whether nobody maintains its endpoints. Those that somebody else writes are left alone.
-fn is_orphan(service: &BoundService) -> bool {
-    let managers = || service.slices.iter().map(|slice| slice.manager);
-    // Kubernetes leaves its slices behind when a selector is removed, and mirrors its stale Endpoints.
-    let had_selector = managers().any(|manager| manager == Manager::Selector);
-    let is_maintained = managers().any(|it| it == Manager::Other || (it == Manager::Mirror && !had_selector));
-    service.info.lacks_selector() && !is_maintained
+fn next_status(services: Vec<String>, resolution: &Resolution, stored: Option<&Unbound>) -> Option<Unbound> {
+    if services.is_empty() {
+        return None;
+    }
+    match resolution.refused_scale() {
+        Some(scale) => Some(Unbound { services, target: scale.target.clone(), selector: scale.selector.clone() }),
+        None => Some(Unbound { services, ..stored?.clone() }),
+    }
+}
+
+/// Whether nobody writes the Service's endpoints.
+fn is_unmaintained(service: &BoundService) -> bool {
+    let has_slice_from = |manager| service.slices.iter().any(|slice| slice.manager == manager);
+    // Kubernetes leaves its slices behind when a selector is removed, and mirrors its own stale Endpoints.
+    let has_manual_endpoints = has_slice_from(Manager::Mirror) && !has_slice_from(Manager::Selector);
+    service.info.lacks_selector() && !has_manual_endpoints && !has_slice_from(Manager::Other)
 }
 
 fn route(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
     let mut pods = inputs.pods.unbound.clone();
     pods.retain(|pod| pod.is_routed_by(service.info.meant_selector.as_ref()));
-    let mut writes = slices::plain(inputs, service, &pods);
-    let stale = adopt::take_over(&service.info, &service.slices);
-    if stale.is_empty() {
+    let mut writes = slices::to_app(inputs, service, &pods);
+    // Our Endpoints object follows once the takeover has deleted that of Kubernetes.
+    let takeover = adopt::take_over(&service.info, &service.slices);
+    if takeover.is_empty() {
         writes.extend(endpoints::to_pods(service, &pods));
+    } else {
+        writes.extend(takeover);
     }
-    writes.extend(stale);
     writes
 }
 
-/// The next step in leaving the Service to Kubernetes, or `None` once that is done.
-fn hand_back(inputs: &Inputs<'_>, service: &BoundService, stored: &Unbound) -> Option<Vec<Write>> {
-    let of_workload = PodFilter::new(&inputs.scaled.name, &stored.target, &stored.selector).match_labels();
-    let selector = service.info.meant_selector.as_ref().unwrap_or(&of_workload);
+/// How far a Service has been left to Kubernetes.
+enum HandBack {
+    /// The writes of the next step. A step that only waits has none.
+    InProgress(Vec<Write>),
+    Done,
+}
+
+/// Restores the selector, waits until Kubernetes lists the pods, and then deletes our slices.
+fn hand_back(inputs: &Inputs<'_>, service: &BoundService, stored: &Unbound) -> HandBack {
+    let workload_selector = PodFilter::new(&inputs.scaled.name, &stored.target, &stored.selector).match_labels();
+    let selector = service.info.meant_selector.as_ref().unwrap_or(&workload_selector);
     if service.info.lacks_selector() && !selector.is_empty() {
-        return Some(vec![adopt::restore(&service.info, selector)]);
+        return HandBack::InProgress(vec![adopt::restore(&service.info, selector)]);
     }
-    let is_expected = inputs.pods.unbound.iter().any(|pod| pod.is_serving() && service.info.selects(&pod.labels));
-    if is_expected && !service.is_listed_by_kubernetes() {
-        return Some(Vec::new());
+    let selects_a_pod = inputs.pods.unbound.iter().any(|pod| pod.is_serving() && service.info.selects(&pod.labels));
+    if selects_a_pod && !service.is_listed_by_kubernetes() {
+        return HandBack::InProgress(Vec::new());
     }
-    Some(slices::delete(&service.slices)).filter(|deletions| !deletions.is_empty())
+    let deletions = slices::delete(&service.slices);
+    if deletions.is_empty() { HandBack::Done } else { HandBack::InProgress(deletions) }
 }

@@ -30,7 +30,8 @@ pub fn await_release() -> BoxFuture<'static, Result<(), String>> {
                 Err(error) if code(&error) == Some(404) => return Ok(()),
                 Err(error) => format!("cannot list the ScaledServices: {}", message(&error)),
                 Ok(all) => {
-                    let held: Vec<_> = all.iter().filter(|it| handover::has_finalizer(*it)).map(name_of).collect();
+                    let held: Vec<_> =
+                        all.iter().filter(|object| handover::has_finalizer(*object)).map(name_of).collect();
                     if held.is_empty() {
                         return Ok(());
                     }

@@ -12,6 +12,7 @@ use kube_api::client::errors::message;
 use kube_api::client::transport::within;
 use kube_api::name::Name;
 use kube_api::resource::condition::Reason;
+use kube_api::resource::spec::ScaledService;
 use kube_api::watch::RETRY;
 use kube_state::context::Context;
 use kube_state::queue::Due;
@@ -34,6 +35,7 @@ const PLANNED_SWEEP_WIDTH: u32 = 2;
 /// Passes at a time after a change of leader.
 const RESYNC_WIDTH: usize = 1;
 
+/// The kinds of work that one service waits for.
 type Dues = watch::Sender<BTreeSet<Due>>;
 
 /// Runs until a pass panics.
@@ -52,95 +54,156 @@ pub(super) async fn run(context: Arc<Context>) {
         let passes = context.queue.passes.take().into_iter().map(|name| (name, Due::Pass));
         let mut all: Vec<_> = passes.chain(context.queue.scheduled.take()).collect();
         // Slots are granted in this order, so services with traffic leave a failed activator first.
-        let is_busy = |name: &Name| context.progress.lock().get(name)?.order.as_ref().map(|order| order.wanted > 0);
-        all.sort_by_cached_key(|(name, due)| (*due, is_busy(name) != Some(true)));
+        all.sort_by_cached_key(|(name, due)| (*due, is_idle(&context, name)));
         for (name, due) in all {
             if context.cluster.scaled.get(&name).is_none() {
                 context.progress.lock().remove(&name);
             }
             if context.caches.objects.get(&name).is_none() {
-                workers.remove(&name).inspect(|(_, task)| task.abort());
+                if let Some((_, task)) = workers.remove(&name) {
+                    task.abort();
+                }
                 continue;
             }
             let (dues, _) = workers.entry(name.clone()).or_insert_with(|| {
                 let dues = Dues::default();
-                (dues.clone(), tasks.spawn(work(context.clone(), name, dues, slots.clone())))
+                let worker = Worker::new(context.clone(), name, dues.clone());
+                (dues, tasks.spawn(worker.run(slots.clone())))
             });
             dues.send_if_modified(|dues| dues.insert(due));
         }
     }
 }
 
-async fn work(context: Arc<Context>, name: Name, dues: Dues, slots: Arc<Slots>) {
-    let mut failing = Failing::default();
-    let mut was_slow = false;
-    let mut changes = dues.subscribe();
-    let mut next = Instant::now() + RESYNC;
-    let object_if_leading = || if context.is_leading() { context.caches.objects.get(&name) } else { None };
-    loop {
-        let due = changes.borrow_and_update().clone();
-        let is_bound = context.cluster.scaled.get(&name).is_some_and(|scaled| scaled.status.binding.is_some());
-        let weight = if due.contains(&Due::UrgentSweep) { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
-        // Whatever becomes due meanwhile ends the wait for a slower kind of slot.
-        let slot = if due.contains(&Due::Pass) || next <= Instant::now() {
-            slots.for_pass(is_bound && !was_slow).await
-        } else {
+fn is_idle(context: &Context, name: &Name) -> bool {
+    let progress = context.progress.lock();
+    let order = progress.get(name).and_then(|progress| progress.order.as_ref());
+    order.is_none_or(|order| order.wanted == 0)
+}
+
+/// The task of one ScaledService.
+struct Worker {
+    context: Arc<Context>,
+    name: Name,
+    dues: Dues,
+    failing: Failing,
+    was_slow: bool,
+    /// When a pass runs even if nothing has changed.
+    next_pass: Instant,
+}
+
+enum Job {
+    Pass,
+    /// Only the activators in the service's slices are rewritten.
+    Sweep,
+}
+
+impl Worker {
+    fn new(context: Arc<Context>, name: Name, dues: Dues) -> Worker {
+        Worker { context, name, dues, failing: Failing::default(), was_slow: false, next_pass: Instant::now() + RESYNC }
+    }
+
+    async fn run(mut self, slots: Arc<Slots>) {
+        loop {
+            match self.next_job(&slots).await {
+                (Job::Pass, slot) => self.pass(slot).await,
+                (Job::Sweep, slot) => self.sweep(slot).await,
+            }
+        }
+    }
+
+    /// Waits until a job is due and has a slot.
+    async fn next_job<'s>(&self, slots: &'s Slots) -> (Job, Slot<'s>) {
+        let mut changes = self.dues.subscribe();
+        loop {
+            let due = changes.borrow_and_update().clone();
+            if due.contains(&Due::Pass) || self.next_pass <= Instant::now() {
+                let is_proven = self.is_bound() && !self.was_slow;
+                return (Job::Pass, slots.for_pass(is_proven).await);
+            }
+            let is_urgent = due.contains(&Due::UrgentSweep);
+            let needs_sweep = is_urgent || due.contains(&Due::Sweep);
+            // A planned sweep takes several permits, so that fewer of them run at a time.
+            let permits = if is_urgent { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
             tokio::select! {
                 biased;
-                slot = slots.sweeps.acquire_many(weight), if due.iter().any(|due| *due != Due::Resync) => {
-                    dues.send_modify(|dues| dues.retain(|due| matches!(due, Due::Pass | Due::Resync)));
-                    let Some(object) = object_if_leading() else { continue };
-                    let sweeping = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &context)));
-                    if !holding(slot.ok(), sweeping).await.0.is_ok_and(|is_done| is_done) {
-                        next = Instant::now();
-                    }
-                    continue;
-                }
-                slot = slots.resyncs.acquire(), if due.contains(&Due::Resync) => slot.ok(),
-                _ = timeout_at(next, changes.changed()) => continue,
+                slot = slots.sweeps.acquire_many(permits), if needs_sweep => return (Job::Sweep, slot.ok()),
+                slot = slots.resyncs.acquire(), if due.contains(&Due::Resync) => return (Job::Pass, slot.ok()),
+                // Whatever becomes due meanwhile ends the wait for a slower kind of slot.
+                _ = timeout_at(self.next_pass, changes.changed()) => {}
             }
-        };
+        }
+    }
+
+    async fn sweep(&mut self, slot: Slot<'_>) {
+        self.dues.send_modify(|dues| dues.retain(|due| !matches!(due, Due::Sweep | Due::UrgentSweep)));
+        let Some(object) = self.object_if_leading() else { return };
+        let sweep = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &self.context)));
+        let (result, _) = holding(slot, sweep).await;
+        let was_enough = result.unwrap_or(false);
+        if !was_enough {
+            self.next_pass = Instant::now();
+        }
+    }
+
+    async fn pass(&mut self, slot: Slot<'_>) {
         // The pass sees every change that came while it waited for its slot.
-        dues.send_modify(BTreeSet::clear);
-        next = Instant::now() + RESYNC;
-        let Some(object) = object_if_leading() else { continue };
-        // Boxed, so that an idle task does not keep the memory of its requests.
-        let result;
-        (result, was_slow) =
-            holding(slot, Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &context)))).await;
+        self.dues.send_modify(BTreeSet::clear);
+        self.next_pass = Instant::now() + RESYNC;
+        let Some(object) = self.object_if_leading() else { return };
+        // It is boxed, so that an idle task does not keep the memory of its requests.
+        let pass = Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &self.context)));
+        let (result, was_slow) = holding(slot, pass).await;
+        self.was_slow = was_slow;
         if let Err(error) = &result
             && !matches!(code(error), Some(404 | 409))
         {
             metrics::counter!(ERRORS).increment(1);
-            tracing::warn!(service = %name, error = message(error), "reconcile failed");
+            tracing::warn!(service = %self.name, error = message(error), "reconcile failed");
         }
-        next = Instant::now() + failing.pause(object.metadata.generation, result.ok().as_ref());
+        self.next_pass = Instant::now() + self.failing.pause(object.metadata.generation, result.ok().as_ref());
+    }
+
+    fn is_bound(&self) -> bool {
+        self.context.cluster.scaled.get(&self.name).is_some_and(|scaled| scaled.status.binding.is_some())
+    }
+
+    fn object_if_leading(&self) -> Option<Arc<ScaledService>> {
+        if self.context.is_leading() { self.context.caches.objects.get(&self.name) } else { None }
     }
 }
 
 /// Bounds the load on the API server.
 struct Slots {
-    /// For services that are bound and whose last pass was not slow.
+    /// For the passes of services that are bound and whose last pass was not slow.
     proven: Semaphore,
-    others: Semaphore,
+    /// For the passes of all other services.
+    unproven: Semaphore,
     sweeps: Semaphore,
     resyncs: Semaphore,
 }
 
+/// It is `None` only if its semaphore is closed, which never happens.
+type Slot<'a> = Option<SemaphorePermit<'a>>;
+
 impl Slots {
     fn new() -> Slots {
-        let [proven, others, sweeps, resyncs] =
-            [CONCURRENCY, CONCURRENCY, SWEEP_WIDTH as usize, RESYNC_WIDTH].map(Semaphore::new);
-        Slots { proven, others, sweeps, resyncs }
+        Slots {
+            proven: Semaphore::new(CONCURRENCY),
+            unproven: Semaphore::new(CONCURRENCY),
+            sweeps: Semaphore::new(SWEEP_WIDTH as usize),
+            resyncs: Semaphore::new(RESYNC_WIDTH),
+        }
     }
 
-    async fn for_pass(&self, is_proven: bool) -> Option<SemaphorePermit<'_>> {
-        if is_proven { &self.proven } else { &self.others }.acquire().await.ok()
+    async fn for_pass(&self, is_proven: bool) -> Slot<'_> {
+        let slots = if is_proven { &self.proven } else { &self.unproven };
+        slots.acquire().await.ok()
     }
 }
 
-/// Also returns whether the work was slow, and so went on without its slot.
-async fn holding<T>(slot: Option<SemaphorePermit<'_>>, work: impl Future<Output = T>) -> (T, bool) {
+/// Runs `work`, and holds the slot for at most [`SLOT_TIME`]. Also returns whether the work took longer.
+async fn holding<T>(slot: Slot<'_>, work: impl Future<Output = T>) -> (T, bool) {
     let mut work = std::pin::pin!(work);
     let in_time = timeout(SLOT_TIME, &mut work).await;
     drop(slot);
@@ -150,26 +213,43 @@ async fn holding<T>(slot: Option<SemaphorePermit<'_>>, work: impl Future<Output 
     }
 }
 
-/// The generation of a spec, and the reason why it is refused or `None` for an error.
-type Cause = (Option<i64>, Option<Reason>);
+/// Why a pass has failed.
+#[derive(PartialEq)]
+struct Cause {
+    generation: Option<i64>,
+    /// `None` for an error.
+    refusal: Option<Reason>,
+}
 
 /// Since when passes have failed for the same cause.
 #[derive(Default)]
 struct Failing(Option<(Cause, Instant)>);
 
 impl Failing {
-    /// The time until the next pass, unless something changes before. `None` is a pass that ended in an error.
+    /// Returns the time until the next pass, unless something changes before. `outcome` is `None` after an error.
     fn pause(&mut self, generation: Option<i64>, outcome: Option<&Plan>) -> Duration {
-        let cause = (generation, outcome.and_then(|outcome| outcome.refusal.clone()));
-        let since = self.0.take().filter(|(old, _)| *old == cause).map_or_else(Instant::now, |(_, since)| since);
-        let pause = match outcome.map(|plan| (plan.recheck_after.unwrap_or(RESYNC), &plan.refusal)) {
-            Some((next, None)) => return next,
-            Some((next, _)) => next.min(backoff(since)),
-            // Held requests may be waiting for the API server to come back.
-            None => since.elapsed().clamp(RETRY_MIN, RETRY),
+        let Some(plan) = outcome else {
+            let since = self.since(Cause { generation, refusal: None });
+            // Held requests may be waiting for the API server to come back, so this pause stays short.
+            return since.elapsed().clamp(RETRY_MIN, RETRY);
+        };
+        let planned = plan.recheck_after.unwrap_or(RESYNC);
+        if plan.refusal.is_none() {
+            self.0 = None;
+            return planned;
+        }
+        let since = self.since(Cause { generation, refusal: plan.refusal.clone() });
+        planned.min(backoff(since))
+    }
+
+    /// Notes a failure, and returns when its cause began.
+    fn since(&mut self, cause: Cause) -> Instant {
+        let since = match &self.0 {
+            Some((previous, since)) if *previous == cause => *since,
+            _ => Instant::now(),
         };
         self.0 = Some((cause, since));
-        pause
+        since
     }
 }
 

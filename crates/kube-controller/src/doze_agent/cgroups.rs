@@ -8,15 +8,21 @@ const DEPTH_MAX: usize = 12;
 
 /// Every directory below the tree's root. Under v1 only the memory controller's count.
 pub(super) fn all(root: &Path) -> Vec<PathBuf> {
-    let of_v1 = Some(root.join("memory")).filter(|path| path.join("memory.usage_in_bytes").exists());
+    let is_v1 = root.join("memory/memory.usage_in_bytes").exists();
+    let mut level = vec![if is_v1 { root.join("memory") } else { root.to_owned() }];
     let mut all = Vec::new();
-    let mut level = vec![of_v1.unwrap_or_else(|| root.to_owned())];
     for _ in 0..DEPTH_MAX {
-        let entries = level.iter().flat_map(std::fs::read_dir).flatten().flatten();
-        level = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()).collect();
+        level = level.iter().flat_map(|directory| subdirectories(directory)).collect();
         all.extend_from_slice(&level);
     }
     all
+}
+
+/// Errors are skipped, because cgroups come and go during the search.
+fn subdirectories(directory: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = std::fs::read_dir(directory) else { return Vec::new() };
+    let directories = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    directories.map(|entry| entry.path()).collect()
 }
 
 /// The cgroup of the container with this `containerID`, in the pod with this UID.
@@ -24,15 +30,22 @@ pub(super) fn find(all: &[PathBuf], uid: &str, id: &str) -> Option<Cgroup> {
     Cgroup::open(all.iter().find(|path| is_of(path, uid, id))?.clone()).ok()
 }
 
+/// Whether `path` is the container's cgroup. Its name ends in the container's ID, and it or its parent names the pod.
 fn is_of(path: &Path, uid: &str, id: &str) -> bool {
-    fn name(path: Option<&Path>) -> &str {
-        path.and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or_default()
-    }
-    let own = name(Some(path));
+    let name = file_name(path);
+    let parent_name = path.parent().map_or("", file_name);
+    // A `containerID` begins with the runtime, as in `containerd://`.
     let id = id.rsplit("://").next().unwrap_or(id);
-    let is_container = own.trim_end_matches(".scope").rsplit(['-', ':']).next() == Some(id) && !own.contains("conmon");
-    let is_in_pod = |name: &str| name.replace('_', "-").contains(&format!("pod{uid}"));
-    is_container && !id.is_empty() && (is_in_pod(name(path.parent())) || is_in_pod(own))
+    let last_part = name.trim_end_matches(".scope").rsplit(['-', ':']).next();
+    // CRI-O's monitor has a cgroup with the same ID.
+    let names_container = !id.is_empty() && last_part == Some(id) && !name.contains("conmon");
+    // systemd writes the UID with underscores.
+    let names_pod = |name: &str| name.replace('_', "-").contains(&format!("pod{uid}"));
+    names_container && (names_pod(parent_name) || names_pod(name))
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -57,6 +57,7 @@ struct NodePod(Option<DozingPod>);
 #[derive(Clone, PartialEq)]
 struct DozingPod {
     uid: String,
+    /// When the controller asked to page the pod out.
     reclaim: Option<MicroTime>,
     /// The IDs of the containers, by name. Our sidecar is left out, since every request needs it.
     containers: BTreeMap<String, String>,
@@ -66,17 +67,29 @@ impl Entry for NodePod {
     type Object = Pod;
 
     fn new(_: Name, pod: Pod, _: Option<&NodePod>) -> NodePod {
-        let is_live = pod.metadata.deletion_timestamp.is_none();
-        NodePod(Record::read(&pod.metadata).filter(|record| is_live && record.woke.is_none()).map(|record| {
-            let all = pod.status.into_iter().flat_map(|status| status.container_statuses).flatten();
-            let apps = all.filter(|it| it.name != names::SIDECAR).filter_map(|it| Some((it.name, it.container_id?)));
-            DozingPod { uid: record.uid, reclaim: record.reclaim, containers: apps.collect() }
-        }))
+        let Some(record) = Record::read(&pod.metadata) else { return NodePod(None) };
+        if record.woke.is_some() || pod.metadata.deletion_timestamp.is_some() {
+            return NodePod(None);
+        }
+        let mut containers = BTreeMap::new();
+        for container in pod.status.and_then(|status| status.container_statuses).unwrap_or_default() {
+            if container.name != names::SIDECAR
+                && let Some(id) = container.container_id
+            {
+                containers.insert(container.name, id);
+            }
+        }
+        NodePod(Some(DozingPod { uid: record.uid, reclaim: record.reclaim, containers }))
     }
 
     fn keys(&self) -> Vec<Key> {
-        self.0.iter().map(|_| Key::new(())).collect()
+        if self.0.is_some() { vec![dozing_key()] } else { Vec::new() }
     }
+}
+
+/// The key under which the cache indexes all dozing pods.
+fn dozing_key() -> Key {
+    Key::new(())
 }
 
 /// The work on one pod. Dropping it stops a reclaim.
@@ -121,7 +134,7 @@ pub fn run(options: Options) -> BoxFuture<'static, Result<(), String>> {
         let follow = async {
             loop {
                 changed.notified().await;
-                agent.follow();
+                agent.update_work();
             }
         };
         tokio::select! {
@@ -134,29 +147,41 @@ pub fn run(options: Options) -> BoxFuture<'static, Result<(), String>> {
 }
 
 impl Agent {
-    fn follow(&self) {
-        let pods: Vec<_> = self.pods.find(Key::new(())).iter().filter_map(|pod| pod.0.clone()).collect();
+    /// Drops the work on pods that have woken or changed, and starts it on those that have none.
+    fn update_work(&self) {
+        let mut pods: Vec<_> = self.pods.find(dozing_key()).iter().filter_map(|pod| pod.0.clone()).collect();
         let mut work = self.work.lock();
         work.retain(|_, work| pods.contains(&work.pod));
-        let new: Vec<_> = pods.into_iter().filter(|pod| !work.contains_key(&pod.uid)).collect();
-        let tree = if new.is_empty() { Vec::new() } else { cgroups::all(&self.options.root) };
-        for pod in new {
-            let find = |(name, id): (&String, &String)| Some((name.clone(), cgroups::find(&tree, &pod.uid, id)?));
-            let cgroups: BTreeMap<_, _> = pod.containers.iter().filter_map(find).collect();
-            let result = Arc::<Mutex<Report>>::default();
-            let mut task = JoinSet::new();
-            if let Some(reclaimed) = pod.reclaim.clone() {
-                let all = cgroups.values().cloned().collect();
-                let turns = self.turns.clone();
-                let may_raise = self.options.overrides_no_swap;
-                let result = result.clone();
-                task.spawn(async move {
-                    let _turn = turns.acquire().await;
-                    *result.lock() = Report { reclaimed: Some(reclaimed), ..reclaim(all, may_raise).await };
-                });
-            }
-            work.insert(pod.uid.clone(), Work { pod, cgroups, result, _reclaim: task });
+        pods.retain(|pod| !work.contains_key(&pod.uid));
+        if pods.is_empty() {
+            return;
         }
+        let tree = cgroups::all(&self.options.root);
+        for pod in pods {
+            work.insert(pod.uid.clone(), self.start_work(pod, &tree));
+        }
+    }
+
+    fn start_work(&self, pod: DozingPod, tree: &[PathBuf]) -> Work {
+        let mut cgroups = BTreeMap::new();
+        for (container, id) in &pod.containers {
+            if let Some(cgroup) = cgroups::find(tree, &pod.uid, id) {
+                cgroups.insert(container.clone(), cgroup);
+            }
+        }
+        let result = Arc::<Mutex<Report>>::default();
+        let mut task = JoinSet::new();
+        if let Some(requested_at) = pod.reclaim.clone() {
+            let reclaiming = reclaim(cgroups.values().cloned().collect(), self.options.overrides_no_swap);
+            let turns = self.turns.clone();
+            let result = result.clone();
+            task.spawn(async move {
+                let _turn = turns.acquire().await;
+                let report = reclaiming.await;
+                *result.lock() = Report { reclaimed: Some(requested_at), ..report };
+            });
+        }
+        Work { pod, cgroups, result, _reclaim: task }
     }
 
     fn report(&self, uid: &str) -> Option<Report> {
@@ -184,14 +209,14 @@ impl Agent {
     }
 }
 
-async fn reclaim(cgroups: Vec<Cgroup>, may_raise: bool) -> Report {
+async fn reclaim(cgroups: Vec<Cgroup>, overrides_no_swap: bool) -> Report {
     if cgroups.is_empty() {
         let message = "the agent finds no cgroup of the pod; check the chart value doze.agent.cgroupPath".to_owned();
         return Report { problems: problem(reason::NO_CGROUP, message), ..Report::default() };
     }
     let mut report = Report { is_paged_out: true, ..Report::default() };
     for cgroup in cgroups {
-        let reclaimed = cgroup.reclaim(may_raise).await;
+        let reclaimed = cgroup.reclaim(overrides_no_swap).await;
         let path = cgroup.path().display();
         let after = cgroup.usage().unwrap_or(0);
         tracing::info!(cgroup = %path, before = reclaimed.before, after, "reclaimed");

@@ -19,14 +19,18 @@ pub(super) async fn publish(clients: &Clients, name: &str, ip: IpAddr) -> kube::
     let service = Desired::new(clients, SERVICE, bucket::service(name, namespace))?;
     let slice = Desired::new(clients, ENDPOINT_SLICE, bucket::endpoint_slice(name, namespace, ip))?;
     let endpoints = Desired::new(clients, ENDPOINTS, bucket::endpoints(name, namespace, ip))?;
-    service.create().await.or_else(|error| if code(&error) == Some(409) { Ok(()) } else { Err(error) })?;
-    let missing = match slice.replace(name).await {
+    if let Err(error) = service.create().await
+        && code(&error) != Some(409)
+    {
+        return Err(error);
+    }
+    let to_create = match slice.replace(name).await {
         Err(error) if code(&error) == Some(404) => &slice,
         Err(error) if code(&error) == Some(403) => &endpoints,
         other => return other,
     };
     match endpoints.replace(name).await {
-        Err(error) if matches!(code(&error), Some(403 | 404)) => missing.create().await,
+        Err(error) if matches!(code(&error), Some(403 | 404)) => to_create.create().await,
         other => other,
     }
 }

@@ -80,8 +80,13 @@ impl Election {
         let holders = Cache::<HolderIdentity>::default();
         let clients = &self.clients;
         let leases = Watch::of::<Lease>(clients.watch_client.clone()).in_namespace(&clients.namespace);
+        let watching = holders.follow(leases, |name, _| {
+            if let Some(signal) = signals.get(&name.name) {
+                signal.notify_one();
+            }
+        });
         tokio::select! {
-            () = holders.follow(leases, |name, _| signals.get(&name.name).into_iter().for_each(Notify::notify_one)) => {}
+            () = watching => {}
             _ = join_all(signals.iter().map(|(bucket, signal)| self.compete(bucket, signal))) => {}
             _ = join_all(signals.keys().map(|bucket| self.publish_address(bucket))) => {}
         }

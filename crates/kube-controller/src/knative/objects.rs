@@ -128,7 +128,7 @@ impl Objects {
     /// Follows the API server, and adds the PodAutoscalers that a change concerns to `changes`.
     pub(super) async fn watch(&self, clients: &Clients, changes: &Changes) {
         let client = || clients.watch_client.clone();
-        let indexed = |key| {
+        let add_autoscalers_with = |key| {
             for pa in self.autoscalers.find(key).iter().filter_map(|stored| stored.parsed.as_ref().ok()) {
                 changes.add(&Name::new(&*pa.meta.namespace, &*pa.meta.name));
             }
@@ -139,9 +139,9 @@ impl Objects {
             () = follow(&self.services, clients, changes) => {}
             () = follow(&self.metrics, clients, changes) => {}
             () = self.workloads.follow(deployments, |name, _| {
-                indexed(target_key(&name.namespace, &name.name));
+                add_autoscalers_with(target_key(&name.namespace, &name.name));
             }) => {}
-            () = self.pods.watch(client(), |pod| pod.keys().into_iter().for_each(&indexed)) => {}
+            () = self.pods.watch(client(), |pod| pod.keys().into_iter().for_each(&add_autoscalers_with)) => {}
         }
     }
 
@@ -164,7 +164,9 @@ impl Objects {
     pub(super) fn of(&self, name: &Name) -> Option<Family> {
         let stored = self.autoscalers.get(name).filter(|stored| !stored.deleting)?;
         let pa = stored.parsed.as_ref().ok()?;
-        pa.meta.annotations.get(keys::CLASS.name).filter(|class| *class == class::KPA)?;
+        if pa.meta.annotations.get(keys::CLASS.name)? != class::KPA {
+            return None;
+        }
         let target = &pa.spec.target;
         let is_deployment = target.kind == "Deployment" && target.api_version == "apps/v1";
         let workload =
@@ -208,7 +210,10 @@ impl Family {
     }
 
     pub(super) fn target(&self) -> Target {
-        self.workload.as_ref().map_or(Target::Missing, |workload| workload.replicas.map_or(Target::Unset, Target::Pods))
+        match &self.workload {
+            Some(workload) => workload.replicas.map_or(Target::Unset, Target::Pods),
+            None => Target::Missing,
+        }
     }
 
     pub(super) fn ready(&self) -> u32 {

@@ -1,6 +1,7 @@
 //! The writes that one PodAutoscaler needs now. No I/O.
 
 use super::objects::{CONFIGURATION_LABEL, Family, REVISION_LABEL};
+use super::parse::Metric;
 use super::settings::Settings;
 use super::worker::Reported;
 use knative::metric::MetricStatus;
@@ -21,8 +22,10 @@ pub(super) struct Inputs<'a> {
     pub(super) target: Target,
     /// A probe has just reached an activator.
     pub(super) probe_passed: bool,
-    /// What the autoscaler has learned, and what this worker has last stored.
-    pub(super) profiles: (Profile, Profile),
+    /// What the autoscaler has learned of the revision.
+    pub(super) learned_profile: Profile,
+    /// What this worker has last stored.
+    pub(super) written_profile: Profile,
 }
 
 pub(super) struct Plan {
@@ -41,7 +44,7 @@ pub(super) struct Plan {
 /// # Errors
 /// When the ServerlessService or the Metric is invalid.
 pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<Plan, String> {
-    let Inputs { family, settings, reported, target, probe_passed, profiles: (learned, written) } = *inputs;
+    let Inputs { family, settings, reported, target, probe_passed, .. } = *inputs;
     let pa = family.pa();
     let ready = family.ready();
     let sks = family.existing(family.sks.as_deref())?;
@@ -71,16 +74,10 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
 
     // An update of the spec changes the Metric's version, so its status follows in the next plan.
     let is_updated = outcome.writes.iter().any(|write| matches!(write, Write::UpdateMetric(_)));
-    let metric_status =
-        metric.filter(|metric| metric.owned && !is_updated).and_then(|Existing { is: metric, .. }| {
-            let is_scraped = ready > 0 && !metric.spec.scrape_target.is_empty();
-            let scrape_error = if is_scraped { reported.scrape_error } else { None };
-            let status = metric.status.after(metric.generation, &scrape_error.into(), now);
-            // A schema may prune the annotation, and pods that start need the API server more.
-            let is_due = learned.supersedes(metric.profile.or(written)) && ready as usize == family.pods.len();
-            let profile = if is_due { learned.or(metric.profile) } else { metric.profile };
-            (status != metric.status || is_due).then_some((status, profile))
-        });
+    let metric_status = match &metric {
+        Some(metric) if metric.owned && !is_updated => next_metric_status(inputs, &metric.is, now),
+        _ => None,
+    };
     Ok(Plan {
         scale,
         writes: outcome.writes,
@@ -89,4 +86,21 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
         recheck_after: outcome.recheck_after,
         fault: outcome.fault,
     })
+}
+
+/// Returns the Metric's status and profile, if either must be written.
+fn next_metric_status(inputs: &Inputs<'_>, metric: &Metric, now: Moment) -> Option<(MetricStatus, Profile)> {
+    let ready = inputs.family.ready() as usize;
+    let is_scraped = ready > 0 && !metric.spec.scrape_target.is_empty();
+    let scrape_error = if is_scraped { inputs.reported.scrape_error } else { None };
+    let status = metric.status.after(metric.generation, &scrape_error.into(), now);
+
+    // A schema may prune the annotation, which must not cause one write after another.
+    let stored_profile = metric.profile.or(inputs.written_profile);
+    // Pods that start need the API server more.
+    let are_all_ready = ready == inputs.family.pods.len();
+    if inputs.learned_profile.supersedes(stored_profile) && are_all_ready {
+        return Some((status, inputs.learned_profile.or(metric.profile)));
+    }
+    (status != metric.status).then_some((status, metric.profile))
 }

@@ -27,7 +27,7 @@ const NO_TIMEOUTS: Timeouts = Timeouts { total: NO_LIMIT, response_start: None, 
 
 struct Publisher {
     context: Arc<Context>,
-    world: Arc<Snapshot>,
+    snapshot: Arc<Snapshot>,
     workers: JoinSet<()>,
     /// Each worker, with the UID of its PodAutoscaler.
     running: HashMap<Name, (String, AbortHandle)>,
@@ -37,22 +37,28 @@ struct Publisher {
 pub(super) async fn run(
     context: Arc<Context>,
     mut buckets: watch::Receiver<Buckets>,
-    world: watch::Sender<Arc<Snapshot>>,
+    published: watch::Sender<Arc<Snapshot>>,
 ) {
     metrics::describe_counter!(ERRORS, "Reconciles that failed and will be retried.");
     metrics::counter!(ERRORS).increment(0);
     let changes = &context.changes;
     let mut settings = context.settings.clone();
     let all_changed = || context.objects.autoscalers.names().iter().for_each(|name| changes.add(name));
-    let mut publisher =
-        Publisher { context: context.clone(), world: Arc::default(), workers: JoinSet::new(), running: HashMap::new() };
+    let mut publisher = Publisher {
+        context: context.clone(),
+        snapshot: Arc::default(),
+        workers: JoinSet::new(),
+        running: HashMap::new(),
+    };
     loop {
         let held = buckets.borrow().clone();
-        changes.take().into_iter().for_each(|name| publisher.update(name, &held));
-        // A change has copied the snapshot away from the published one.
-        if !Arc::ptr_eq(&publisher.world, &world.borrow()) {
-            Arc::make_mut(&mut publisher.world).version += 1;
-            world.send_replace(publisher.world.clone());
+        for name in changes.take() {
+            publisher.update(name, &held);
+        }
+        // `Arc::make_mut` copies the snapshot at its first change, so an unchanged one is still the published one.
+        if !Arc::ptr_eq(&publisher.snapshot, &published.borrow()) {
+            Arc::make_mut(&mut publisher.snapshot).version += 1;
+            published.send_replace(publisher.snapshot.clone());
             tokio::time::sleep(PAUSE_PER_SERVICE.mul_f64(1.0 + publisher.running.len() as f64)).await;
         }
         tokio::select! {
@@ -86,20 +92,24 @@ impl Publisher {
                 context.changes.add(&name);
                 return self.remove(&name);
             }
-            Some(_) => context.inbox(&name).iter().for_each(|inbox| inbox.changed.notify_one()),
+            Some(_) => {
+                if let Some(inbox) = context.inbox(&name) {
+                    inbox.changed.notify_one();
+                }
+            }
             None => {
                 let inbox = context.inboxes.lock().entry(name.clone()).or_default().clone();
                 let task = self.workers.spawn(worker::run(context.clone(), name.clone(), inbox));
                 self.running.insert(name.clone(), (uid.clone(), task));
             }
         }
-        let previous = self.world.revisions.get(&name).map(Arc::as_ref);
+        let previous = self.snapshot.revisions.get(&name).map(Arc::as_ref);
         let view = view(&family, &context.settings.resolve(family.pa(), context.compat), previous, clock::now());
-        // Only a new decider reads it, so it is looked up once.
+        // Only a new decider reads the profile, so it is looked up once.
         let profile = previous.map_or_else(|| context.objects.profile(&family), |previous| previous.profile);
         let view = ServiceView { profile, ..view };
         if previous != Some(&view) {
-            Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
+            Arc::make_mut(&mut self.snapshot).revisions.insert(name, Arc::new(view));
         }
     }
 
@@ -107,7 +117,7 @@ impl Publisher {
         if let Some((_, task)) = self.running.remove(name) {
             task.abort();
             self.context.inboxes.lock().remove(name);
-            Arc::make_mut(&mut self.world).revisions.remove(name);
+            Arc::make_mut(&mut self.snapshot).revisions.remove(name);
         }
     }
 }
@@ -135,7 +145,7 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
         container_concurrency: pa.spec.container_concurrency,
         timeouts: NO_TIMEOUTS,
         scale: resolved.scale,
-        // An operator may have chosen one for the whole cluster.
+        // An operator may have chosen a target for the whole cluster.
         has_target: pa.meta.annotations.contains_key(TARGET.annotation)
             || resolved.scale.total != ScaleSpec::KNATIVE.total,
         // A revision's annotations and limit never change.
@@ -164,10 +174,12 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
 }
 
 fn pod_view(pod: &PodInfo, port: u16, previous: Option<&ServiceView>, now: Moment) -> Pod {
-    let state = match pod {
-        _ if pod.terminating => PodState::Terminating,
-        _ if pod.is_serving() => PodState::Ready,
-        _ => PodState::Starting,
+    let state = if pod.terminating {
+        PodState::Terminating
+    } else if pod.is_serving() {
+        PodState::Ready
+    } else {
+        PodState::Starting
     };
     let name = pod.name.name.clone();
     let since = match previous {

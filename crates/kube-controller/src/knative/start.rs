@@ -62,10 +62,10 @@ async fn connect(config: Config, stop: BoxFuture<'static, ()>) -> Result<Platfor
     tasks.spawn(async move { watching.objects.watch(&watching.clients, &watching.changes).await });
     context.objects.synced().await;
 
-    let (snapshots, world) = watch::channel(Arc::default());
+    let (publisher, snapshots) = watch::channel(Arc::default());
     let buckets = election.buckets();
     let mesh = context.settings.mesh;
-    tasks.spawn(publish::run(context.clone(), buckets.clone(), snapshots));
+    tasks.spawn(publish::run(context.clone(), buckets.clone(), publisher));
     let ended = tokio::spawn(async move {
         tokio::select! {
             () = election.campaign() => {}
@@ -75,5 +75,5 @@ async fn connect(config: Config, stop: BoxFuture<'static, ()>) -> Result<Platfor
         tasks.shutdown().await;
         election.resign().await;
     });
-    Ok(Platform { world, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
+    Ok(Platform { world: snapshots, profiles: context.profiles.clone(), reconciler: context, buckets, mesh, ended })
 }

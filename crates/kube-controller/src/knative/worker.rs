@@ -23,8 +23,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// The first pause after a failure, which doubles up to the second.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+/// The first pause after a failure. It doubles with each further one.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Failed probes are normal while a Service changes its endpoints; this many are logged.
 const PROBE_FAILURES_LOGGED: u32 = 10;
@@ -94,7 +95,9 @@ struct Worker {
 
 /// Writes that the caches do not show yet. Planning before they do would repeat them.
 struct Awaited {
+    /// The cached objects before the writes. The cache replaces an object when it sees a change.
     before: Family,
+    // Which of the objects have been written.
     pa: bool,
     sks: bool,
     metric: bool,
@@ -117,12 +120,12 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
         stored_profile: Profile::default(),
         problem: None,
     };
-    let mut retry = RETRY.0;
+    let mut retry = RETRY_MIN;
     loop {
         // Boxed, so that an idle worker does not keep the memory of its requests.
         let recheck = match Box::pin(worker.reconcile()).await {
             Ok(recheck) => {
-                retry = RETRY.0;
+                retry = RETRY_MIN;
                 recheck
             }
             Err(error) => {
@@ -131,8 +134,9 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
                     metrics::counter!(ERRORS).increment(1);
                     worker.report(Some(format!("a write failed and will be retried: {}", message(&error))));
                 }
-                let doubled = RETRY.1.min(retry * 2);
-                Some(std::mem::replace(&mut retry, doubled))
+                let pause = retry;
+                retry = RETRY_MAX.min(retry * 2);
+                Some(pause)
             }
         };
         let _ = timeout(recheck.unwrap_or(Duration::MAX), worker.inbox.changed.notified()).await;
@@ -140,6 +144,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
 }
 
 impl Worker {
+    /// Writes a scale-up at once. Every other write waits for a turn, and is planned again when that has come.
     async fn reconcile(&mut self) -> kube::Result<Recheck> {
         let context = self.context.clone();
         let inbox = self.inbox.clone();
@@ -155,7 +160,8 @@ impl Worker {
             if let Some(pause) = self.pause(&family) {
                 return Ok(Some(pause));
             }
-            if permit.is_some() || (plan.scale.is_none() && plan.writes.is_empty() && plan.metric_status.is_none()) {
+            let needs_turn = plan.scale.is_some() || !plan.writes.is_empty() || plan.metric_status.is_some();
+            if permit.is_some() || !needs_turn {
                 break (family, plan);
             }
             // The place in the queue is kept while a new decision is checked for a scale-up.
@@ -184,10 +190,15 @@ impl Worker {
         reported.decision?;
         let family = self.context.objects.of(&self.name)?;
         let settings = &self.context.settings;
-        let learned = self.context.profiles.get().map(|learned| learned(&self.name)).unwrap_or_default();
-        let profiles = (learned, self.stored_profile);
-        let inputs =
-            Inputs { family: &family, settings, reported, target: self.target(&family), probe_passed, profiles };
+        let inputs = Inputs {
+            family: &family,
+            settings,
+            reported,
+            target: self.target(&family),
+            probe_passed,
+            learned_profile: self.context.profiles.get().map(|profile_of| profile_of(&self.name)).unwrap_or_default(),
+            written_profile: self.stored_profile,
+        };
         match plan(&inputs, clock::to_wall(clock::now()), self.context.compat) {
             Ok(plan) => Some((family, plan)),
             Err(error) => {
@@ -197,6 +208,7 @@ impl Worker {
         }
     }
 
+    /// Returns the Deployment's replicas, or those of our last write while the cache does not show it.
     fn target(&self, family: &Family) -> Target {
         match (&self.scaled, &family.workload) {
             (Some((before, pods)), Some(cached)) if Arc::ptr_eq(before, cached) => Target::Pods(pods.cast_signed()),
@@ -236,7 +248,7 @@ impl Worker {
         let writer = Writer { client: &self.context.clients.client, family };
         for write in &plan.writes {
             writer.apply(write).await?;
-            let awaited = Awaited::extend(&mut self.awaited, family);
+            let awaited = Awaited::get_or_begin(&mut self.awaited, family);
             match write {
                 Write::CreateSks(_) | Write::UpdateSks(_) => awaited.sks = true,
                 Write::CreateMetric(_) | Write::UpdateMetric(_) => awaited.metric = true,
@@ -246,7 +258,7 @@ impl Worker {
         if let Some((status, profile)) = &plan.metric_status {
             writer.metric_status(status, *profile).await?;
             self.stored_profile = profile.or(self.stored_profile);
-            Awaited::extend(&mut self.awaited, family).metric = true;
+            Awaited::get_or_begin(&mut self.awaited, family).metric = true;
         }
         Ok(())
     }
@@ -288,7 +300,7 @@ impl Worker {
 }
 
 impl Awaited {
-    fn extend<'a>(awaited: &'a mut Option<Awaited>, family: &Family) -> &'a mut Awaited {
+    fn get_or_begin<'a>(awaited: &'a mut Option<Awaited>, family: &Family) -> &'a mut Awaited {
         let new = || Awaited { before: family.clone(), pa: false, sks: false, metric: false, since: Instant::now() };
         awaited.get_or_insert_with(new)
     }
@@ -298,8 +310,9 @@ impl Awaited {
             before.map(Arc::as_ptr) == now.map(Arc::as_ptr)
         }
         let before = &self.before;
-        !(self.pa && Arc::ptr_eq(&before.stored, &family.stored)
-            || self.sks && same(before.sks.as_ref(), family.sks.as_ref())
-            || self.metric && same(before.metric.as_ref(), family.metric.as_ref()))
+        let awaits_pa = self.pa && Arc::ptr_eq(&before.stored, &family.stored);
+        let awaits_sks = self.sks && same(before.sks.as_ref(), family.sks.as_ref());
+        let awaits_metric = self.metric && same(before.metric.as_ref(), family.metric.as_ref());
+        !awaits_pa && !awaits_sks && !awaits_metric
     }
 }

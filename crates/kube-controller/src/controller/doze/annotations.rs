@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 
-/// The merge patch of the annotations that gives the pod this record, or none.
+/// The merge patch of the annotations that gives the pod this record, or none. `may_protect` says whether a dozing pod
+/// is to be protected from Karpenter. The record notes whether that annotation is ours, so that a wake-up removes only ours.
 pub(super) fn patch(pod: &ObjectMeta, record: Option<&Record>, may_protect: bool) -> Value {
     let annotation = |key: &str| pod.annotations.as_ref()?.get(key);
     let was_protected = Record::read(pod).is_some_and(|old| old.do_not_disrupt);
@@ -19,6 +20,7 @@ pub(super) fn patch(pod: &ObjectMeta, record: Option<&Record>, may_protect: bool
     if do_not_disrupt != was_protected {
         patch[DO_NOT_DISRUPT] = json!(do_not_disrupt.then_some("true"));
     }
+    // A pod that cannot get its requests back must be the first to go at the next scale-in.
     if record.is_some_and(|record| record.replace) {
         patch[DELETION_COST] = SHRUNK_COST.into();
     } else if annotation(DELETION_COST).is_some_and(|cost| cost == SHRUNK_COST) {

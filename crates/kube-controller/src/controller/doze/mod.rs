@@ -24,11 +24,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// The least and the most time between two looks at all dozing pods.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The default of the chart value `doze.nodeMemoryPercentage`.
 const NODE_PERCENTAGE: f64 = 25.0;
 
 /// A step in progress. Dropping it stops the step, which is safe because each write is conditional.
 struct Task {
+    /// What the step was started for. The task goes on while this stays the same.
     inputs: (Step, Goal, Option<Box<Dozing>>),
     _running: JoinSet<()>,
 }
@@ -36,46 +39,71 @@ struct Task {
 pub(super) async fn run(context: Arc<Context>) {
     context.synced().await;
     let changes = context.cluster.subscribe();
-    let mut ordered = HashSet::<Name>::new();
-    let mut tasks = HashMap::<String, Task>::new();
+    let mut ordered_to_doze = HashSet::new();
+    let mut tasks = HashMap::new();
     loop {
-        ordered.extend(changes.take());
-        let progress = || context.progress.lock();
-        ordered.retain(|name| progress().get(name).and_then(|it| it.order.as_ref()).is_some_and(|order| order.doze));
-        let mut old = std::mem::take(&mut tasks);
-        let may_write = context.is_leading() && !context.setup.options.omits_deletion_cost;
-        for (pod, goal) in if may_write { goals(&context, &ordered) } else { Vec::new() } {
-            let Some(step) = plan::step(goal, pod.doze.as_deref(), Timestamp::now()) else { continue };
-            let inputs = (step.clone(), goal, pod.doze.clone());
-            let task = old.remove(&pod.uid).filter(|task| task.inputs == inputs).unwrap_or_else(|| Task {
-                inputs,
-                _running: JoinSet::from_iter([steps::repeat(context.clone(), pod.clone(), step, goal)]),
-            });
-            tasks.insert(pod.uid.clone(), task);
+        ordered_to_doze.extend(changes.take());
+        ordered_to_doze.retain(|service| has_order_to_doze(&context, service));
+        if context.is_leading() && !context.setup.options.omits_deletion_cost {
+            tasks = next_tasks(&context, &ordered_to_doze, tasks);
+        } else {
+            tasks.clear();
         }
-        drop(old);
-        sleep(PAUSE.0).await;
-        let _ = timeout(PAUSE.1, changes.wait()).await;
+        sleep(PAUSE_MIN).await;
+        let _ = timeout(PAUSE_MAX, changes.wait()).await;
     }
 }
 
-/// The pods that doze or should. Those that are to stay as they are, are left out.
+fn has_order_to_doze(context: &Context, service: &Name) -> bool {
+    let all = context.progress.lock();
+    all.get(service).and_then(|progress| progress.order.as_ref()).is_some_and(|order| order.doze)
+}
+
+/// Returns a task for each pod that needs a step, by the pod's UID. The `running` tasks that are outdated stop.
+fn next_tasks(
+    context: &Arc<Context>,
+    ordered: &HashSet<Name>,
+    mut running: HashMap<String, Task>,
+) -> HashMap<String, Task> {
+    let mut tasks = HashMap::new();
+    for (pod, goal) in goals(context, ordered) {
+        let Some(step) = plan::step(goal, pod.doze.as_deref(), Timestamp::now()) else { continue };
+        let inputs = (step.clone(), goal, pod.doze.clone());
+        let task = match running.remove(&pod.uid) {
+            Some(task) if task.inputs == inputs => task,
+            _ => {
+                Task { inputs, _running: JoinSet::from_iter([steps::repeat(context.clone(), pod.clone(), step, goal)]) }
+            }
+        };
+        tasks.insert(pod.uid.clone(), task);
+    }
+    tasks
+}
+
+/// Returns the goals of the pods that doze, and of the pods of the services that are `ordered` to.
 fn goals(context: &Context, ordered: &HashSet<Name>) -> Vec<(Arc<PodInfo>, Goal)> {
     let cluster = &context.cluster;
-    let fresh = ordered.iter().filter_map(|name| cluster.scaled.get(name)).flat_map(|scaled| cluster.pods_of(&scaled));
     let mut pods = cluster.pods.find(Key::new(DOZE_ANNOTATION));
     pods.retain(|pod| !pod.terminating && !pod.finished);
     let rooms = rooms(context, &pods);
-    let with_goal = |pod: Arc<PodInfo>| {
-        let goal = goal(context, &pod, rooms.get(&pod.name).copied().unwrap_or(Room::Fits))?;
-        Some((pod, goal))
-    };
-    pods.into_iter().chain(fresh.filter(|pod| pod.doze.is_none() && !pod.terminating)).filter_map(with_goal).collect()
+    for scaled in ordered.iter().filter_map(|name| cluster.scaled.get(name)) {
+        pods.extend(cluster.pods_of(&scaled).into_iter().filter(|pod| pod.doze.is_none() && !pod.terminating));
+    }
+    let mut goals = Vec::new();
+    for pod in pods {
+        let room = rooms.get(&pod.name).copied().unwrap_or(Room::Fits);
+        if let Some(goal) = goal(context, &pod, room) {
+            goals.push((pod, goal));
+        }
+    }
+    goals
 }
 
+/// Returns `None` if the pod is to stay as it is.
 fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     let Some(scaled) = context.cluster.services_of(pod).next() else { return Some(Goal::Release) };
-    let (order, is_releasing) = context.progress(&scaled.name, |it| (it.order.clone(), it.releasing_since.is_some()));
+    let (order, is_releasing) =
+        context.progress(&scaled.name, |progress| (progress.order.clone(), progress.releasing_since.is_some()));
     if scaled.deleting || is_releasing {
         return Some(Goal::Release);
     }
@@ -93,12 +121,13 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     Some(if order.doze && is_alone && pod.ready && is_old_enough { Goal::Doze(room) } else { Goal::Wake })
 }
 
+/// Returns the most bytes of memory requests that the node's pods may give back.
 fn cap(context: &Context, node: &str, swap: u64) -> u64 {
     let allocatable = context.caches.nodes.get(&Name::new("", node)).map_or(0, |node| node.allocatable_memory);
     plan::cap(allocatable, context.setup.options.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
 }
 
-/// Applies each node's cap.
+/// Returns for each dozing pod whether it fits under its node's cap.
 fn rooms(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Room> {
     let mut nodes = BTreeMap::<_, Vec<_>>::new();
     for pod in pods {
@@ -110,7 +139,9 @@ fn rooms(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Room> {
     for (node, mut pods) in nodes {
         pods.sort_by_key(|(_, record)| record.since.0);
         let swap = pods.iter().rev().find_map(|(_, record)| record.swap).unwrap_or(0);
-        let given_back = pods.iter().map(|(_, it)| it.given_back(&it.lowered, MEMORY).unsigned_abs() / 1000);
+        // The records count in thousandths of a byte.
+        let given_back =
+            pods.iter().map(|(_, record)| record.given_back(&record.lowered, MEMORY).unsigned_abs() / 1000);
         let of_node = doze::rooms(&Vec::from_iter(given_back), cap(context, node, swap));
         rooms.extend(pods.iter().map(|(name, _)| (*name).clone()).zip(of_node));
     }

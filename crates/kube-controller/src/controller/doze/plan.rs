@@ -208,7 +208,9 @@ impl Lowering<'_> {
                 let Some(original) = thousandths(&original.0) else { continue };
                 let Some(needed) = needed_while_dozing(resource, usage) else { continue };
                 let mut policies = container.resize_policy.iter().flatten();
-                if policies.any(|it| it.resource_name == *resource && it.restart_policy == "RestartContainer") {
+                if policies
+                    .any(|policy| policy.resource_name == *resource && policy.restart_policy == "RestartContainer")
+                {
                     let problem = kept(format!("a request of {name} stays, because a resize would restart it"));
                     record.problems.extend([problem]);
                     continue;

@@ -59,34 +59,46 @@ struct Steps<'a> {
 
 impl Steps<'_> {
     async fn run(&self, step: &Step, goal: Goal) -> kube::Result<()> {
-        let now = || MicroTime(Timestamp::now());
-        match (step, self.pod.doze.as_ref().map(|dozing| &dozing.record)) {
-            (Step::Begin, old) => {
-                let Some(fresh) = self.unchanged().await? else { return Ok(()) };
-                let own = || fresh.spec.as_ref().map(doze::requests).unwrap_or_default();
-                let original = old.map_or_else(own, |old| old.original.clone());
-                self.write_on(&fresh, Some(&Record::new(self.pod.uid.clone(), original, now()))).await
+        let record = self.pod.doze.as_ref().map(|dozing| &dozing.record);
+        match (step, record) {
+            (Step::Begin, old) => self.begin(old).await,
+            (Step::Write(new), _) => self.write(new.as_deref()).await,
+            (Step::MarkWoken, Some(old)) => {
+                self.write(Some(&Record { woke: Some(MicroTime(Timestamp::now())), ..old.clone() })).await
             }
-            (Step::Write(record), _) => self.write(record.as_deref()).await,
-            (_, None) => Ok(()),
-            (Step::MarkWoken, Some(old)) => self.write(Some(&Record { woke: Some(now()), ..old.clone() })).await,
             (Step::Measure, Some(old)) => self.measure(old).await,
-            (Step::Resize(requests), Some(old)) => match self.resize(requests).await {
-                // A cluster without in-place resize responds with 404.
-                Err(error) if matches!(code(&error), Some(400 | 403 | 404 | 422)) => {
-                    let new = plan::after_refusal(old, goal, &message(&error), now().0);
-                    if new == *old { Err(error) } else { self.write(Some(&new)).await }
-                }
-                result => result,
-            },
-            (Step::Watch, Some(old)) => {
-                sleep(USAGE_POLL).await;
-                match self.report().await.and_then(|report| plan::after_usage(old, report.total(), now().0)) {
-                    Some(new) => self.write(Some(&new)).await,
-                    None => Ok(()),
-                }
-            }
+            (Step::Resize(requests), Some(old)) => self.resize_or_record_refusal(requests, old, goal).await,
+            (Step::Watch, Some(old)) => self.watch(old).await,
+            (_, None) => Ok(()),
         }
+    }
+
+    async fn begin(&self, old: Option<&Record>) -> kube::Result<()> {
+        let Some(fresh) = self.unchanged().await? else { return Ok(()) };
+        // A pod that has not finished waking may still have its lowered requests.
+        let original = match old {
+            Some(old) => old.original.clone(),
+            None => fresh.spec.as_ref().map(doze::requests).unwrap_or_default(),
+        };
+        self.write_on(&fresh, Some(&Record::new(self.pod.uid.clone(), original, MicroTime(Timestamp::now())))).await
+    }
+
+    async fn resize_or_record_refusal(&self, requests: &Requests, old: &Record, goal: Goal) -> kube::Result<()> {
+        match self.resize(requests).await {
+            // A cluster without in-place resize responds with 404.
+            Err(error) if matches!(code(&error), Some(400 | 403 | 404 | 422)) => {
+                let new = plan::after_refusal(old, goal, &message(&error), Timestamp::now());
+                if new == *old { Err(error) } else { self.write(Some(&new)).await }
+            }
+            result => result,
+        }
+    }
+
+    async fn watch(&self, old: &Record) -> kube::Result<()> {
+        sleep(USAGE_POLL).await;
+        let Some(report) = self.report().await else { return Ok(()) };
+        let Some(new) = plan::after_usage(old, report.total(), Timestamp::now()) else { return Ok(()) };
+        self.write(Some(&new)).await
     }
 
     fn api(&self) -> Api<Pod> {
@@ -95,11 +107,13 @@ impl Steps<'_> {
 
     /// The pod as the API server has it, unless its doze has changed since the plan.
     async fn unchanged(&self) -> kube::Result<Option<Pod>> {
-        Ok(found(self.api().get(&self.pod.name.name).await)?.filter(|fresh| {
-            let both = fresh.spec.as_ref().zip(fresh.status.as_ref());
-            let dozing = both.and_then(|(spec, status)| Dozing::new(&fresh.metadata, spec, status));
-            fresh.uid().as_ref() == Some(&self.pod.uid) && dozing.as_ref() == self.pod.doze.as_deref()
-        }))
+        let Some(fresh) = found(self.api().get(&self.pod.name.name).await)? else { return Ok(None) };
+        let dozing = match (&fresh.spec, &fresh.status) {
+            (Some(spec), Some(status)) => Dozing::new(&fresh.metadata, spec, status),
+            _ => None,
+        };
+        let is_same = fresh.uid().as_ref() == Some(&self.pod.uid) && dozing.as_ref() == self.pod.doze.as_deref();
+        Ok(is_same.then_some(fresh))
     }
 
     async fn write(&self, record: Option<&Record>) -> kube::Result<()> {
@@ -115,7 +129,7 @@ impl Steps<'_> {
 
     async fn resize(&self, requests: &Requests) -> kube::Result<()> {
         let Some(fresh) = self.unchanged().await? else { return Ok(()) };
-        let containers = requests.iter().map(|(name, it)| json!({"name": name, "resources": {"requests": it}}));
+        let containers = requests.iter().map(|(name, own)| json!({"name": name, "resources": {"requests": own}}));
         let metadata = json!({"resourceVersion": fresh.resource_version()});
         let containers = Vec::from_iter(containers);
         let patch = Patch::Strategic(json!({"metadata": metadata, "spec": {"containers": containers}}));
@@ -126,8 +140,8 @@ impl Steps<'_> {
     async fn report(&self) -> Option<Report> {
         let namespace = self.context.setup.options.doze.agent_namespace.as_ref()?;
         let neighbours = self.context.cluster.pods.find(Key::node(self.pod.node.as_ref()?));
-        let is_agent = |it: &PodInfo| *it.name.namespace == **namespace && it.service_account == DOZE_AGENT;
-        let agent = neighbours.iter().find(|it| is_agent(it) && !it.terminating && !it.finished)?;
+        let is_agent = |pod: &PodInfo| *pod.name.namespace == **namespace && pod.service_account == DOZE_AGENT;
+        let agent = neighbours.iter().find(|pod| is_agent(pod) && !pod.terminating && !pod.finished)?;
         let exchange = async {
             let address = SocketAddr::new(*agent.ips.first()?, DOZE_AGENT_PORT).to_string();
             let mut client = SimpleClient::connect(&address).await.ok()?;
@@ -139,13 +153,9 @@ impl Steps<'_> {
 
     /// Waits for as long as the agent responds. The error is a message for users.
     async fn reclaimed(&self, record: &Record) -> Result<Report, &'static str> {
-        self.context
-            .setup
-            .options
-            .doze
-            .agent_namespace
-            .as_ref()
-            .ok_or("the chart value doze.agent.enabled is not set")?;
+        if self.context.setup.options.doze.agent_namespace.is_none() {
+            return Err("the chart value doze.agent.enabled is not set");
+        }
         let mut heard = Instant::now();
         while heard.elapsed() < AGENT_WAIT {
             sleep(AGENT_POLL).await;
@@ -197,16 +207,27 @@ impl Steps<'_> {
         let app_port = self.pod.app_port(&route.port.target_port)?;
         let mut paths = scaled.settings.revision.doze_warm.clone();
         if paths.is_empty() {
-            let probes = fresh.spec.as_ref()?.containers.iter().filter_map(|it| it.readiness_probe.clone()?.http_get);
-            let mut own = probes.filter(|get| self.pod.app_port(&PortRef::from(&get.port)) == Some(app_port));
-            paths.push(format!("/{}", own.next()?.path.unwrap_or_default().trim_start_matches('/')));
+            paths.push(self.readiness_path(fresh, app_port)?);
         }
+        let host = format!("{}.{}.svc", route.service, scaled.name.namespace);
+        let mut warm_up =
+            WarmUp { address: SocketAddr::new(*self.pod.ips.first()?, app_port), host, secret: None, paths };
         // A sidecar of a release without the secret would count the requests, and so wake the service.
-        let sidecar = self.pod.sidecar_for(&route.port.target_port);
-        let sidecar = sidecar.and_then(|it| Some((it.port, it.secret.as_ref()?.parse().ok()?)));
-        let (port, secret) = sidecar.unzip();
-        let address = SocketAddr::new(*self.pod.ips.first()?, port.unwrap_or(app_port));
-        Some(WarmUp { address, host: format!("{}.{}.svc", route.service, scaled.name.namespace), secret, paths })
+        if let Some(sidecar) = self.pod.sidecar_for(&route.port.target_port)
+            && let Some(Ok(secret)) = sidecar.secret.as_deref().map(str::parse)
+        {
+            warm_up.address.set_port(sidecar.port);
+            warm_up.secret = Some(secret);
+        }
+        Some(warm_up)
+    }
+
+    /// Returns the path of the HTTP readiness probe on the app's port.
+    fn readiness_path(&self, fresh: &Pod, app_port: u16) -> Option<String> {
+        let containers = fresh.spec.as_ref()?.containers.iter();
+        let mut probes = containers.filter_map(|container| container.readiness_probe.clone()?.http_get);
+        let probe = probes.find(|probe| self.pod.app_port(&PortRef::from(&probe.port)) == Some(app_port))?;
+        Some(format!("/{}", probe.path.unwrap_or_default().trim_start_matches('/')))
     }
 
     /// Why the pod's requests must stay. Most causes would keep it from being replaced on a full node.
@@ -223,20 +244,26 @@ impl Steps<'_> {
         } else if self.pod.has_own_deletion_cost() {
             "the pod has a deletion cost of its own"
         } else {
-            let kind = GroupVersionKind::gvk("autoscaling.k8s.io", "v1", "VerticalPodAutoscaler");
-            let client = self.context.cluster.client.clone();
-            let resource = ApiResource::from_gvk(&kind);
-            let api = Api::<DynamicObject>::namespaced_with(client, &scaled.name.namespace, &resource);
-            let manages = |vpa: DynamicObject| {
-                let spec = &vpa.data["spec"];
-                let of = &vpa.data["spec"]["targetRef"];
-                of["kind"] == *target.kind && of["name"] == *target.name && spec["updatePolicy"]["updateMode"] != "Off"
-            };
-            return match found(api.list(&Default::default()).await) {
-                Ok(all) => all?.into_iter().any(manages).then(|| "a VerticalPodAutoscaler manages them".to_owned()),
-                Err(error) => Some(format!("VerticalPodAutoscalers cannot be listed: {:.300}", message(&error))),
-            };
+            return self.vertical_autoscaler(scaled).await;
         };
         Some(cause.to_owned())
+    }
+
+    /// Returns an obstacle unless it is certain that no VerticalPodAutoscaler manages the workload's requests.
+    async fn vertical_autoscaler(&self, scaled: &Scaled) -> Option<String> {
+        let target = &scaled.status.binding.as_ref()?.target;
+        let kind = GroupVersionKind::gvk("autoscaling.k8s.io", "v1", "VerticalPodAutoscaler");
+        let client = self.context.cluster.client.clone();
+        let resource = ApiResource::from_gvk(&kind);
+        let api = Api::<DynamicObject>::namespaced_with(client, &scaled.name.namespace, &resource);
+        let manages = |vpa: DynamicObject| {
+            let spec = &vpa.data["spec"];
+            let of = &vpa.data["spec"]["targetRef"];
+            of["kind"] == *target.kind && of["name"] == *target.name && spec["updatePolicy"]["updateMode"] != "Off"
+        };
+        match found(api.list(&Default::default()).await) {
+            Ok(all) => all?.into_iter().any(manages).then(|| "a VerticalPodAutoscaler manages them".to_owned()),
+            Err(error) => Some(format!("VerticalPodAutoscalers cannot be listed: {:.300}", message(&error))),
+        }
     }
 }

@@ -9,37 +9,62 @@ const OCCASIONAL: [&str; 3] = ["Conflicted", "PartiallyInvalid", SHADOWED];
 
 /// Keeps other controllers' parents and conditions, and the time of each condition that has not changed.
 pub(super) fn status(old: &Value, mut new: Value, now: &str) -> Value {
-    let stored = |list: &str| old[list].as_array().into_iter().flatten();
-    let find = |list: &str, entry: &Value, keys: &[&str]| {
-        stored(list).find(|old| keys.iter().all(|key| old[key] == entry[key])).unwrap_or(&Value::Null)
-    };
     if let Some(Value::Array(conditions)) = new.get_mut("conditions") {
-        for condition in conditions.iter_mut() {
-            let since = find("conditions", condition, &["type", "status"])["lastTransitionTime"].as_str();
-            condition["lastTransitionTime"] = since.unwrap_or(now).into();
-        }
-        for other in stored("conditions").filter(|old| OCCASIONAL.iter().all(|ours| old["type"] != *ours)) {
-            if conditions.iter().all(|ours| ours["type"] != other["type"]) {
-                conditions.push(other.clone());
-            }
-        }
+        merge_conditions(items(&old["conditions"]), conditions, now);
     }
+    // A listener and a parent each have conditions of their own.
     if let Some(Value::Array(listeners)) = new.get_mut("listeners") {
         for listener in listeners {
-            *listener = status(find("listeners", listener, &["name"]), listener.take(), now);
+            let stored = counterpart(items(&old["listeners"]), listener, &["name"]);
+            *listener = status(stored, listener.take(), now);
         }
     }
     if let Some(Value::Array(parents)) = new.get_mut("parents") {
-        let mut ours = std::mem::take(parents)
-            .into_iter()
-            .map(|parent| status(find("parents", &parent, &["controllerName", "parentRef"]), parent, now));
-        // Entries keep their places, or two controllers could reorder them forever.
-        for old in stored("parents") {
-            parents.extend(if old["controllerName"] == GATEWAY_CONTROLLER { ours.next() } else { Some(old.clone()) });
+        for parent in parents.iter_mut() {
+            let stored = counterpart(items(&old["parents"]), parent, &["controllerName", "parentRef"]);
+            *parent = status(stored, parent.take(), now);
         }
-        parents.extend(ours);
+        *parents = among_foreign_parents(items(&old["parents"]), std::mem::take(parents));
     }
     new
+}
+
+fn merge_conditions(stored: &[Value], conditions: &mut Vec<Value>, now: &str) {
+    for condition in conditions.iter_mut() {
+        let unchanged = counterpart(stored, condition, &["type", "status"]);
+        condition["lastTransitionTime"] = unchanged["lastTransitionTime"].as_str().unwrap_or(now).into();
+    }
+    for old in stored {
+        let is_ours = OCCASIONAL.iter().any(|kind| old["type"] == *kind)
+            || conditions.iter().any(|new| new["type"] == old["type"]);
+        if !is_ours {
+            conditions.push(old.clone());
+        }
+    }
+}
+
+/// Puts our entries where our earlier ones stood. Otherwise two controllers could reorder the list forever.
+fn among_foreign_parents(stored: &[Value], ours: Vec<Value>) -> Vec<Value> {
+    let mut ours = ours.into_iter();
+    let mut parents = Vec::new();
+    for old in stored {
+        if old["controllerName"] == GATEWAY_CONTROLLER {
+            parents.extend(ours.next());
+        } else {
+            parents.push(old.clone());
+        }
+    }
+    parents.extend(ours);
+    parents
+}
+
+/// Returns the stored entry that agrees with `entry` in all `keys`, or null.
+fn counterpart<'a>(stored: &'a [Value], entry: &Value, keys: &[&str]) -> &'a Value {
+    stored.iter().find(|old| keys.iter().all(|key| old[key] == entry[key])).unwrap_or(&Value::Null)
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 #[cfg(test)]

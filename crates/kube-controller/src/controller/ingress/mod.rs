@@ -42,25 +42,29 @@ const EVENTS_MAX: usize = 8;
 pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
     sources.synced().await;
     let mut table = Table::default();
-    let mut term = None::<(Instant, Writer)>;
+    // Only the leader has a writer.
+    let mut writer = None::<Writer>;
+    let mut writer_since = Instant::now();
     let mut ticks = interval(RETRY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let has_backlog = term.as_ref().is_some_and(|(_, writer)| !writer.queue.is_empty());
+        let has_backlog = writer.as_ref().is_some_and(|writer| !writer.queue.is_empty());
         let retry = tokio::select! {
             _ = ticks.tick() => true,
             () = sources.changes.wait() => false,
             () = std::future::ready(()), if has_backlog => false,
         };
         let mut update = table.update(&sources, None);
-        term.take_if(|(began, _)| !context.is_leading() || began.elapsed() > REPEAT_EVENTS);
-        if context.is_leading() {
-            let (_, writer) = term.get_or_insert_with(|| {
-                // A change of this Service has everything checked.
-                update.touched.insert(Kind::Service.id(&shared_service(&sources)));
-                update.rerouted = true;
-                (Instant::now(), Writer::default())
-            });
+        if !context.is_leading() {
+            writer = None;
+        } else if writer.is_none() || writer_since.elapsed() > REPEAT_EVENTS {
+            // A new writer knows of no published Event, and a change of the shared Service makes it check every object.
+            writer = Some(Writer::default());
+            writer_since = Instant::now();
+            update.touched.insert(Kind::Service.id(&shared_service(&sources)));
+            update.rerouted = true;
+        }
+        if let Some(writer) = &mut writer {
             writer.enqueue(&sources, &table, update, retry);
             writer.write_batch(&context, &sources, &table).await;
         }
@@ -87,7 +91,7 @@ struct Writer {
 impl Writer {
     fn enqueue(&mut self, sources: &Sources, table: &Table, update: Update, retry: bool) {
         if retry {
-            self.queue.extend(self.failures.due());
+            self.failures.queue_due(&mut self.queue);
         }
         if update.touched.contains(&Kind::Service.id(&shared_service(sources))) {
             self.queue.extend(sources.classes.names().iter().map(|name| Kind::GatewayClass.id(name)));
@@ -106,8 +110,28 @@ impl Writer {
     }
 
     async fn write_batch(&mut self, context: &Context, sources: &Sources, table: &Table) {
-        let mut reports = Vec::new();
         // Gateways go first, because their traffic waits for their Services.
+        let mut reports = self.next_gateways(context, sources, table).await;
+        if let Err(error) = services::delete_unused(context, sources, table).await {
+            failed("the Service of a deleted Gateway", &error);
+        }
+        reports.extend(self.next_others(sources, table));
+        let writes = stream::iter(reports)
+            .map(|(id, report)| async move { (within(PASS_DEADLINE, write(context, &id, report)).await, id) });
+        let mut writes = writes.buffer_unordered(CONCURRENCY);
+        while let Some((result, id)) = writes.next().await {
+            if let Err(error) = result {
+                failed(&id.to_string(), &error);
+                self.warned.remove(&id);
+                self.failures.add(id);
+            }
+        }
+        self.failures.forget_recovered(&self.queue);
+    }
+
+    /// Takes a batch of Gateways from the queue, writes their Services, and returns the reports that are to be written.
+    async fn next_gateways(&mut self, context: &Context, sources: &Sources, table: &Table) -> Vec<(Id, Report)> {
+        let mut reports = Vec::new();
         for id in self.queue.extract_if(|id| id.kind == Kind::Gateway).take(BATCH).collect::<Vec<_>>() {
             let error = self.services.apply(context, sources, &id.name, table.gateway(&id.name)).await.err();
             if error.is_some() {
@@ -117,9 +141,11 @@ impl Writer {
                 table.gateway(&id.name).map(|gateway| status::gateway(&id.name, gateway, &self.attached, error));
             reports.extend(unpublished(&mut self.warned, id, report));
         }
-        if let Err(error) = services::delete_unused(context, sources, table).await {
-            failed("the Service of a deleted Gateway", &error);
-        }
+        reports
+    }
+
+    /// Takes objects of the other kinds from the queue, until there is a batch of reports to write.
+    fn next_others(&mut self, sources: &Sources, table: &Table) -> Vec<(Id, Report)> {
         let shared = sources.services.get(&shared_service(sources));
         let addresses = shared.and_then(|shared| Some(shared.entrance.as_ref()?.addresses.clone())).unwrap_or_default();
         let others = self.queue.extract_if(|id| id.kind != Kind::Gateway).filter_map(|id| {
@@ -131,37 +157,42 @@ impl Writer {
             };
             unpublished(&mut self.warned, id, report)
         });
-        reports.extend(others.take(BATCH));
-        let writes = stream::iter(reports)
-            .map(|(id, report)| async move { (within(PASS_DEADLINE, write(context, &id, report)).await, id) });
-        let mut writes = writes.buffer_unordered(CONCURRENCY);
-        while let Some((result, id)) = writes.next().await {
-            if let Err(error) = result {
-                failed(&id.to_string(), &error);
-                self.warned.remove(&id);
-                self.failures.add(id);
-            }
-        }
-        self.failures.0.retain(|id, (_, due)| due.is_some() || self.queue.contains(id));
+        others.take(BATCH).collect()
     }
 }
 
-/// Since when each object's writes have failed, and when to retry it, unless it is queued already.
+/// The objects whose last write has failed.
 #[derive(Default)]
-struct Failures(HashMap<Id, (Instant, Option<Instant>)>);
+struct Failures(HashMap<Id, Failure>);
+
+struct Failure {
+    since: Instant,
+    /// `None` once the object is queued again.
+    retry_at: Option<Instant>,
+}
 
 impl Failures {
     fn add(&mut self, id: Id) {
-        let (since, due) = self.0.entry(id).or_insert((Instant::now(), None));
-        *due = Some(Instant::now() + backoff(*since));
+        let failure = self.0.entry(id).or_insert(Failure { since: Instant::now(), retry_at: None });
+        failure.retry_at = Some(Instant::now() + backoff(failure.since));
     }
 
-    fn due(&mut self) -> impl Iterator<Item = Id> {
-        self.0.iter_mut().filter_map(|(id, (_, due))| due.take_if(|due| *due <= Instant::now()).map(|_| id.clone()))
+    fn queue_due(&mut self, queue: &mut HashSet<Id>) {
+        for (id, failure) in &mut self.0 {
+            if failure.retry_at.is_some_and(|at| at <= Instant::now()) {
+                failure.retry_at = None;
+                queue.insert(id.clone());
+            }
+        }
+    }
+
+    /// Forgets the objects that have left the queue without failing again.
+    fn forget_recovered(&mut self, queue: &HashSet<Id>) {
+        self.0.retain(|id, failure| failure.retry_at.is_some() || queue.contains(id));
     }
 }
 
-/// Returns the keys whose values differ.
+/// Replaces `old`, and returns the keys whose values have changed.
 fn replace<K: Clone + Eq + std::hash::Hash, V: PartialEq>(old: &mut HashMap<K, V>, new: HashMap<K, V>) -> Vec<K> {
     let changed = old.keys().chain(new.keys()).filter(|key| old.get(key) != new.get(key)).cloned().collect();
     *old = new;

@@ -71,49 +71,64 @@ pub(super) fn gateway(
     service_error: Option<Problem>,
 ) -> Report {
     let origin = &gateway.source.origin;
-    let listeners = &gateway.listeners;
-    let accepted = match (&gateway.rejected, listeners.iter().find_map(|listener| listener.rejected.as_ref())) {
-        (None, Some(problem)) => {
-            let any = listeners.iter().any(|listener| listener.rejected.is_none());
-            condition(origin, "Accepted", any, Reason::ListenersNotValid, &problem.message)
-        }
-        (rejected, _) => unless(origin, "Accepted", rejected.as_ref()),
-    };
-    let states: Vec<_> = listeners.iter().map(|listener| unprogrammed(gateway, listener)).collect();
-    let unprogrammed = if states.iter().all(|state| state.as_ref().is_some_and(|state| state.reason == Reason::Invalid))
-    {
-        states.first().cloned().flatten()
-    } else if gateway.addresses.is_empty() {
-        Some(Problem::new(Reason::AddressNotAssigned, format!("Service {} has no address yet", gateway.service)))
-    } else {
-        states.iter().flatten().find(|state| state.reason == Reason::Pending).cloned()
-    };
-    let entries = listeners.iter().zip(&states).enumerate().map(|(index, (listener, state))| {
-        let mut conditions = vec![
-            unless(origin, "Accepted", listener.rejected.as_ref()),
-            unless(origin, "Programmed", state.as_ref()),
-            unless(origin, "ResolvedRefs", listener.unresolved.first()),
-        ];
-        let conflict = listener.rejected.iter().filter(|problem| problem.reason == Reason::ProtocolConflict);
-        conditions
-            .extend(conflict.map(|problem| condition(origin, "Conflicted", true, problem.reason, &problem.message)));
-        let kinds = listener.kinds.iter().map(|kind| json!({"group": kind.group(), "kind": kind.name()}));
-        json!({
-            "name": listener.name,
-            "supportedKinds": kinds.collect::<Value>(),
-            "attachedRoutes": attached.get(&ListenerId::Gateway(name.clone(), index)).unwrap_or(&0),
-            "conditions": conditions,
-        })
-    });
+    let mut listeners = Vec::new();
+    let mut problems = Vec::new();
+    for (index, listener) in gateway.listeners.iter().enumerate() {
+        let routes = attached.get(&ListenerId::Gateway(name.clone(), index)).copied().unwrap_or(0);
+        listeners.push(listener_status(gateway, listener, routes));
+        problems.extend(listener.rejected.iter().chain(&listener.unresolved).cloned());
+    }
+    problems.extend(gateway.source.warning.clone());
+    problems.extend(service_error.clone());
+
+    let unprogrammed = service_error.or_else(|| gateway_unprogrammed(gateway));
     let address = |value: &String| json!({"type": if is_ip(value) { "IPAddress" } else { "Hostname" }, "value": value});
     let status = json!({
         "addresses": gateway.addresses.iter().take(ADDRESSES_MAX).map(address).collect::<Value>(),
-        "conditions": [accepted, unless(origin, "Programmed", service_error.as_ref().or(unprogrammed.as_ref()))],
-        "listeners": entries.collect::<Value>(),
+        "conditions": [gateway_accepted(gateway), unless(origin, "Programmed", unprogrammed.as_ref())],
+        "listeners": listeners,
     });
-    let problems = listeners.iter().flat_map(|listener| listener.rejected.iter().chain(&listener.unresolved));
-    let problems = problems.chain(&gateway.source.warning);
-    Report { origin: origin.clone(), status, problems: problems.cloned().chain(service_error).collect() }
+    Report { origin: origin.clone(), status, problems }
+}
+
+fn gateway_accepted(gateway: &Gateway) -> Value {
+    let origin = &gateway.source.origin;
+    if gateway.rejected.is_none()
+        && let Some(problem) = gateway.listeners.iter().find_map(|listener| listener.rejected.as_ref())
+    {
+        let has_valid_listener = gateway.listeners.iter().any(|listener| listener.rejected.is_none());
+        return condition(origin, "Accepted", has_valid_listener, Reason::ListenersNotValid, &problem.message);
+    }
+    unless(origin, "Accepted", gateway.rejected.as_ref())
+}
+
+/// Returns why the Gateway is not programmed. An invalid listener counts only if all are invalid.
+fn gateway_unprogrammed(gateway: &Gateway) -> Option<Problem> {
+    let problems = gateway.listeners.iter().filter_map(|listener| unprogrammed(gateway, listener));
+    let (invalid, pending): (Vec<_>, Vec<_>) = problems.partition(|problem| problem.reason == Reason::Invalid);
+    if invalid.len() == gateway.listeners.len() {
+        invalid.first().cloned()
+    } else if gateway.addresses.is_empty() {
+        Some(Problem::new(Reason::AddressNotAssigned, format!("Service {} has no address yet", gateway.service)))
+    } else {
+        pending.first().cloned()
+    }
+}
+
+fn listener_status(gateway: &Gateway, listener: &Listener, attached_routes: usize) -> Value {
+    let origin = &gateway.source.origin;
+    let mut conditions = vec![
+        unless(origin, "Accepted", listener.rejected.as_ref()),
+        unless(origin, "Programmed", unprogrammed(gateway, listener).as_ref()),
+        unless(origin, "ResolvedRefs", listener.unresolved.first()),
+    ];
+    if let Some(problem) = &listener.rejected
+        && problem.reason == Reason::ProtocolConflict
+    {
+        conditions.push(condition(origin, "Conflicted", true, problem.reason, &problem.message));
+    }
+    let kinds: Value = listener.kinds.iter().map(|kind| json!({"group": kind.group(), "kind": kind.name()})).collect();
+    json!({"name": listener.name, "supportedKinds": kinds, "attachedRoutes": attached_routes, "conditions": conditions})
 }
 
 fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
@@ -133,12 +148,19 @@ pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
             unless(origin, "Accepted", accepted.as_ref().err()),
             unless(origin, "ResolvedRefs", route.unresolved.first()),
         ];
-        // The API prescribes how the first message begins.
-        for (kind, prefix, problem) in
-            [("PartiallyInvalid", "Dropped Rule ", route.invalid.first()), (SHADOWED, "", shadowed)]
-        {
-            if let (Ok(()), Some(Problem { reason, message })) = (accepted, problem) {
-                conditions.push(condition(origin, kind, true, reason, &format!("{prefix}{message}")));
+        if accepted.is_ok() {
+            if let Some(Problem { reason, message }) = route.invalid.first() {
+                // The API prescribes how this message begins.
+                conditions.push(condition(
+                    origin,
+                    "PartiallyInvalid",
+                    true,
+                    reason,
+                    &format!("Dropped Rule {message}"),
+                ));
+            }
+            if let Some(Problem { reason, message }) = shadowed {
+                conditions.push(condition(origin, SHADOWED, true, reason, message));
             }
         }
         json!({"parentRef": parent, "controllerName": GATEWAY_CONTROLLER, "conditions": conditions})
@@ -149,15 +171,16 @@ pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
 
 /// An Ingress of another class is touched only if it still has our addresses.
 pub(super) fn ingress(ingress: &Translation, conflict: &[Problem], addresses: &[String]) -> Option<Report> {
-    let entry = |value: &String| if is_ip(value) { json!({"ip": value}) } else { json!({"hostname": value}) };
-    let with =
-        |addresses: &[String]| json!({"loadBalancer": {"ingress": addresses.iter().map(entry).collect::<Value>()}});
-    let status = match ingress.foreign {
-        false => with(addresses),
-        true if ingress.origin.status == Some(fingerprint(with(addresses))) => with(&[]),
-        true => return None,
-    };
+    if ingress.foreign && ingress.origin.status != Some(fingerprint(ingress_status(addresses))) {
+        return None;
+    }
+    let status = ingress_status(if ingress.foreign { &[] } else { addresses });
     Some(Report { origin: ingress.origin.clone(), status, problems: problems(ingress, conflict) })
+}
+
+fn ingress_status(addresses: &[String]) -> Value {
+    let entry = |value: &String| if is_ip(value) { json!({"ip": value}) } else { json!({"hostname": value}) };
+    json!({"loadBalancer": {"ingress": addresses.iter().map(entry).collect::<Value>()}})
 }
 
 fn problems(route: &Translation, conflict: &[Problem]) -> Vec<Problem> {

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval, sleep};
-use verdict::{Replica, SILENT_AFTER, Verdict};
+use verdict::{Change, Replica, SILENT_AFTER, Verdict};
 
 /// Activators and autoscalers that the leader has taken out of service.
 const SILENT: &str = "zeroscale_kubernetes_silent_replicas";
@@ -44,7 +44,9 @@ struct Heartbeat {
 impl Heartbeat {
     fn note(&mut self, at: Instant) {
         if !self.is_stale && at > self.last {
-            self.since = if at - self.last >= SILENT_AFTER { at } else { self.since };
+            if at - self.last >= SILENT_AFTER {
+                self.since = at;
+            }
             self.last = at;
         }
     }
@@ -59,9 +61,9 @@ pub(super) async fn run(context: Arc<Context>, own: String) {
 
 /// The other replicas, and whether each is an activator.
 fn others(context: &Context, own: &str) -> Vec<(Arc<PodInfo>, bool)> {
-    let all = [ACTIVATOR, AUTOSCALER]
-        .map(|account| context.cluster.replicas(account).into_iter().map(move |pod| (pod, account == ACTIVATOR)));
-    all.into_iter().flatten().filter(|(pod, _)| *pod.name.name != *own).collect()
+    let activators = context.cluster.replicas(ACTIVATOR).into_iter().map(|pod| (pod, true));
+    let autoscalers = context.cluster.replicas(AUTOSCALER).into_iter().map(|pod| (pod, false));
+    activators.chain(autoscalers).filter(|(pod, _)| *pod.name.name != *own).collect()
 }
 
 async fn probe(context: &Context, own: &str, heartbeats: &Mutex<HashMap<String, Heartbeat>>) {
@@ -70,8 +72,8 @@ async fn probe(context: &Context, own: &str, heartbeats: &Mutex<HashMap<String, 
     loop {
         ticks.tick().await;
         let probes = others(context, own).into_iter().map(|(pod, is_activator)| async move {
-            let is_current = probes::is_current(&pod, is_activator).await;
-            if let Some((heartbeat, is_current)) = heartbeats.lock().get_mut(&pod.uid).zip(is_current) {
+            let Some(is_current) = probes::is_current(&pod, is_activator).await else { return };
+            if let Some(heartbeat) = heartbeats.lock().get_mut(&pod.uid) {
                 heartbeat.is_stale = !is_current;
                 heartbeat.note(Instant::now());
             }
@@ -89,27 +91,40 @@ async fn evaluate(context: &Context, own: &str, heartbeats: &Mutex<HashMap<Strin
         let was_not_listening = before.elapsed() > STALL || !*cluster.contact.borrow();
         let replicas = observe(context, others(context, own), &mut heartbeats.lock(), was_not_listening);
         let own_pod = cluster.pods.get(&kube_api::name::Name::new(cluster.namespace.as_str(), own));
-        let silent = replicas.iter().map(|it| &it.pod).chain(&own_pod).filter(|pod| pod.is_silent());
+        let silent = replicas.iter().map(|replica| &replica.pod).chain(&own_pod).filter(|pod| pod.is_silent());
         metrics::gauge!(SILENT).set(silent.count() as f64);
-        if !context.is_leading() {
-            continue;
+        if context.is_leading() {
+            apply_verdict(context, &replicas, own_pod).await;
         }
-        let own_node = own_pod.as_ref().and_then(|pod| pod.node.as_deref());
-        let Verdict { is_cut_off, mut changes } = verdict::decide(&replicas, own_node, || reporters(context));
-        if is_cut_off {
-            context.leadership.cut_off.notify_waiters();
-        }
-        // The activators of an earlier release keep serving until the new ones' ports are open.
-        let may_admit =
-            || replicas.iter().all(|it| it.pod.has_gate || !it.is_activator) || policy_copies::are_complete(context);
-        let new = replicas.iter().filter(|it| it.pod.has_gate && it.pod.in_service.is_none() && may_admit());
-        changes.extend(new.map(|it| (it.pod.clone(), None)));
-        // A replica that has won the Lease and hears the others is no longer silent.
-        changes.extend(own_pod.filter(|pod| pod.is_silent() && !is_cut_off).map(|pod| (pod, None)));
-        join_all(changes.iter().map(|(pod, problem)| set_in_service(context, pod, *problem))).await;
     }
 }
 
+async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<Arc<PodInfo>>) {
+    let own_node = own_pod.as_ref().and_then(|pod| pod.node.as_deref());
+    let Verdict { is_cut_off, mut changes } = verdict::decide(replicas, own_node, || reporters(context));
+    if is_cut_off {
+        context.leadership.cut_off.notify_waiters();
+    }
+    for Replica { pod, .. } in replicas {
+        let awaits_first_admission = pod.has_gate && pod.in_service.is_none();
+        if awaits_first_admission && may_admit(context, replicas) {
+            changes.push((pod.clone(), Change::Admit));
+        }
+    }
+    // A replica that has won the Lease and hears the others is no longer silent.
+    if !is_cut_off && let Some(pod) = own_pod.filter(|pod| pod.is_silent()) {
+        changes.push((pod, Change::Admit));
+    }
+    join_all(changes.iter().map(|(pod, change)| set_in_service(context, pod, *change))).await;
+}
+
+/// The activators of an earlier release have no readiness gate. They keep serving until the new ones' ports are open.
+fn may_admit(context: &Context, replicas: &[Replica]) -> bool {
+    let has_old_activator = replicas.iter().any(|replica| replica.is_activator && !replica.pod.has_gate);
+    !has_old_activator || policy_copies::are_complete(context)
+}
+
+/// Brings the heartbeats up to date, and returns what they say of each pod.
 fn observe(
     context: &Context,
     pods: Vec<(Arc<PodInfo>, bool)>,
@@ -138,8 +153,9 @@ fn observe(
 fn reporters(context: &Context) -> BTreeMap<String, bool> {
     let mut nodes = BTreeMap::new();
     for entry in &context.cluster.heard {
-        if let Some(node) =
-            context.cluster.pods.get(entry.key()).filter(|it| it.is_serving()).and_then(|it| it.node.clone())
+        if let Some(pod) = context.cluster.pods.get(entry.key())
+            && pod.is_serving()
+            && let Some(node) = pod.node.clone()
         {
             *nodes.entry(node).or_default() |= entry.value().elapsed() < SILENT_AFTER;
         }
@@ -148,10 +164,10 @@ fn reporters(context: &Context) -> BTreeMap<String, bool> {
 }
 
 /// `Ready` is written too, because a lost node's kubelet would not derive it. Setting it again is left to the kubelet.
-async fn set_in_service(context: &Context, pod: &PodInfo, problem: Option<&str>) {
-    let conditions = match problem {
-        None => vec![condition(IN_SERVICE, "True", "Admitted", "")],
-        Some(problem) => {
+async fn set_in_service(context: &Context, pod: &PodInfo, change: Change) {
+    let conditions = match change {
+        Change::Admit => vec![condition(IN_SERVICE, "True", "Admitted", "")],
+        Change::Remove(problem) => {
             tracing::warn!(pod = %pod.name, node = pod.node, problem, "taking a replica out of service");
             [IN_SERVICE, "Ready"].map(|kind| condition(kind, "False", "Silent", problem)).into()
         }

@@ -23,11 +23,27 @@ pub(super) struct Replica {
 #[derive(Default)]
 pub(super) struct Verdict {
     pub(super) is_cut_off: bool,
-    /// Pods to take out of service with the cause, and without one those that return.
-    pub(super) changes: Vec<(Arc<PodInfo>, Option<&'static str>)>,
+    pub(super) changes: Vec<(Arc<PodInfo>, Change)>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Change {
+    /// Puts a replica into service.
+    Admit,
+    /// Takes it out of service, for this cause.
+    Remove(&'static str),
 }
 
 impl Replica {
+    /// Whether it is out of service, but has been heard for long enough.
+    fn returns(&self) -> bool {
+        self.pod.is_silent() && self.is_heard() && self.heard_for >= RETURNS_AFTER
+    }
+
+    fn cause_of_silence(&self) -> &'static str {
+        if self.is_stale { "it cannot reach the API server" } else { "it sends no stats and fails the leader's probe" }
+    }
+
     fn is_heard(&self) -> bool {
         self.silent_for < SILENT_AFTER
     }
@@ -39,32 +55,37 @@ pub(super) fn decide(
     own_node: Option<&str>,
     reporters: impl FnOnce() -> BTreeMap<String, bool>,
 ) -> Verdict {
-    let returns = |it: &&Replica| it.pod.is_silent() && it.is_heard() && it.heard_for >= RETURNS_AFTER;
-    let mut changes: Vec<_> = replicas.iter().filter(returns).map(|it| (it.pod.clone(), None)).collect();
-    let silent: Vec<_> = replicas.iter().filter(|it| it.pod.ready && !it.is_heard()).collect();
+    let returning = replicas.iter().filter(|replica| replica.returns());
+    let mut changes: Vec<_> = returning.map(|replica| (replica.pod.clone(), Change::Admit)).collect();
+    let silent: Vec<_> = replicas.iter().filter(|replica| replica.pod.ready && !replica.is_heard()).collect();
     if silent.is_empty() {
         return Verdict { is_cut_off: false, changes };
     }
-    let mut nodes = reporters();
-    for replica in replicas.iter().filter(|it| it.pod.ready) {
-        *nodes.entry(replica.pod.node.clone().unwrap_or_default()).or_default() |=
-            replica.is_heard() || replica.is_stale;
-    }
-    nodes.retain(|node, _| Some(node.as_str()) != own_node);
-    // One silent node is more likely lost itself. Several, with no other heard, are not.
-    if nodes.len() > 1 && !nodes.values().any(|is_heard| *is_heard) {
+    if hears_no_other_node(replicas, own_node, reporters()) {
         return Verdict { is_cut_off: true, changes };
     }
-    // The last activator is never taken out of service.
-    let one_remains = replicas.iter().any(|it| it.is_activator && it.pod.is_serving() && it.is_heard());
-    let cause = |it: &Replica| match it.is_stale {
-        true => "it cannot reach the API server",
-        false => "it sends no stats and fails the leader's probe",
-    };
-    let removed = silent.iter().filter(|it| one_remains || !it.is_activator);
-    changes.extend(removed.map(|it| (it.pod.clone(), Some(cause(it)))));
-    // With no activator heard, another replica may hear one.
-    Verdict { is_cut_off: !one_remains && silent.iter().any(|it| it.is_activator && !it.is_stale), changes }
+    let has_working_activator =
+        replicas.iter().any(|replica| replica.is_activator && replica.pod.is_serving() && replica.is_heard());
+    let mut is_cut_off = false;
+    for replica in silent {
+        if has_working_activator || !replica.is_activator {
+            changes.push((replica.pod.clone(), Change::Remove(replica.cause_of_silence())));
+        } else if !replica.is_stale {
+            // The last activators stay in service, and another leader may be able to hear them.
+            is_cut_off = true;
+        }
+    }
+    Verdict { is_cut_off, changes }
+}
+
+/// One silent node is more likely lost itself. Several, with no other heard, are not.
+fn hears_no_other_node(replicas: &[Replica], own_node: Option<&str>, mut nodes: BTreeMap<String, bool>) -> bool {
+    for replica in replicas.iter().filter(|replica| replica.pod.ready) {
+        let is_heard = nodes.entry(replica.pod.node.clone().unwrap_or_default()).or_default();
+        *is_heard |= replica.is_heard() || replica.is_stale;
+    }
+    nodes.retain(|node, _| Some(node.as_str()) != own_node);
+    nodes.len() > 1 && !nodes.values().any(|is_heard| *is_heard)
 }
 
 #[cfg(test)]
@@ -93,8 +114,9 @@ mod tests {
         let replicas: Vec<_> = replicas.split(' ').map(replica).collect();
         let nodes = || reporters.split_whitespace().map(|word| (word[..1].to_owned(), word.len() == 1)).collect();
         let Verdict { is_cut_off, changes } = decide(&replicas, Some("1"), nodes);
-        let changes =
-            changes.iter().map(|(pod, cause)| format!("{}{}", if cause.is_some() { "-" } else { "+" }, pod.name.name));
+        let changes = changes.iter().map(|(pod, cause)| {
+            format!("{}{}", if matches!(cause, Change::Remove(_)) { "-" } else { "+" }, pod.name.name)
+        });
         changes.chain(is_cut_off.then(|| "cut off".to_owned())).collect::<Vec<_>>().join(" ")
     }
 

@@ -142,9 +142,9 @@ impl Simulation {
     /// Passes an object through the webhook.
     fn admit(&self, kind: &str, object: Value, old: &Value) -> Value {
         self.webhook
-            .mutate(kind, name("web"), (&object, old), Some(self.time()))
+            .mutate(kind, name("web"), &object, old, Some(self.time()))
             .unwrap()
-            .map_or(object, |(mutated, _)| mutated)
+            .map_or(object, |mutation| mutation.object)
     }
 
     pub(super) fn update_service(&mut self, new: Value) {

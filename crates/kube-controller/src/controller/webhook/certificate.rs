@@ -60,6 +60,11 @@ impl Certificate {
         Duration::from_secs(Timestamp::now().as_second().saturating_sub(self.issued).try_into().unwrap_or(0))
     }
 
+    /// Whether the certificate is valid for `host`, where `None` stands for the Service's name.
+    fn covers(&self, host: Option<&str>) -> bool {
+        host.is_none() || self.host.as_deref() == host
+    }
+
     fn acceptor(&self) -> Result<TlsAcceptor, BoxError> {
         let chain = vec![CertificateDer::from_pem_slice(self.certificate.as_bytes())?];
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes())?;
@@ -70,8 +75,11 @@ impl Certificate {
 /// Keeps the Secret and the `caBundle` current, and passes on what to serve with.
 pub(super) async fn maintain(cluster: &Cluster, serve_with: impl Fn(TlsAcceptor)) {
     loop {
-        let pause = match sync(cluster).await.map(&serve_with) {
-            Ok(()) => CHECK_EVERY,
+        let pause = match sync(cluster).await {
+            Ok(acceptor) => {
+                serve_with(acceptor);
+                CHECK_EVERY
+            }
             Err(error) => {
                 let error = error.downcast_ref().map_or_else(|| error.to_string(), message);
                 tracing::warn!(error, "cannot update the webhook certificate");
@@ -82,32 +90,46 @@ pub(super) async fn maintain(cluster: &Cluster, serve_with: impl Fn(TlsAcceptor)
     }
 }
 
-/// Both writes carry a resource version, so of two replicas only one succeeds.
+/// Updates the Secret and the `caBundle`, and returns what to serve with. Both writes carry a resource version, so of
+/// two replicas only one succeeds.
 async fn sync(cluster: &Cluster) -> Result<TlsAcceptor, BoxError> {
     let configurations = Api::<MutatingWebhookConfiguration>::all(cluster.client.clone());
     let current = configurations.get_opt(WEBHOOK).await?.unwrap_or_default();
-    let secrets = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
-    let mut secret = secrets.get(WEBHOOK).await?;
-    let data = secret.data.get_or_insert_default();
-    let mut all: Vec<Certificate> =
-        data.get(KEY).and_then(|json| serde_json::from_slice(&json.0).ok()).unwrap_or_default();
-    all.retain(|certificate| certificate.age() < DAY * VALID_DAYS);
     let host = host(&current);
-    let is_valid = |certificate: &Certificate| host.is_none() || certificate.host == host;
-    if all.first().is_none_or(|newest| newest.age() > DAY * ROTATE_AFTER_DAYS || !is_valid(newest)) {
-        all.truncate(1);
-        all.insert(0, Certificate::issue(&cluster.namespace, host.clone())?);
-        data.insert(KEY.to_owned(), ByteString(serde_json::to_vec(&all)?));
-        secrets.replace(WEBHOOK, &post_params(), &secret).await?;
-        tracing::info!("issued a webhook certificate");
-    }
-    let bundle = ByteString(all.iter().flat_map(|certificate| certificate.certificate.bytes()).collect());
+    let certificates = read_or_rotate(cluster, host.as_deref()).await?;
+
+    let bundle = ByteString(certificates.iter().flat_map(|stored| stored.certificate.bytes()).collect());
     let mut wanted = current.clone();
-    wanted.webhooks.iter_mut().flatten().for_each(|webhook| webhook.client_config.ca_bundle = Some(bundle.clone()));
+    for webhook in wanted.webhooks.iter_mut().flatten() {
+        webhook.client_config.ca_bundle = Some(bundle.clone());
+    }
     if wanted != current {
         configurations.replace(WEBHOOK, &post_params(), &wanted).await?;
     }
-    all.iter().find(|certificate| certificate.age() > OVERLAP && is_valid(certificate)).unwrap_or(&all[0]).acceptor()
+
+    let trusted = certificates.iter().find(|stored| stored.age() > OVERLAP && stored.covers(host.as_deref()));
+    trusted.unwrap_or(&certificates[0]).acceptor()
+}
+
+/// Returns at least one certificate, newest first.
+async fn read_or_rotate(cluster: &Cluster, host: Option<&str>) -> Result<Vec<Certificate>, BoxError> {
+    let secrets = Api::<Secret>::namespaced(cluster.client.clone(), &cluster.namespace);
+    let mut secret = secrets.get(WEBHOOK).await?;
+    let data = secret.data.get_or_insert_default();
+    let stored = data.get(KEY).and_then(|json| serde_json::from_slice(&json.0).ok());
+    let mut certificates: Vec<Certificate> = stored.unwrap_or_default();
+    certificates.retain(|certificate| certificate.age() < DAY * VALID_DAYS);
+
+    let is_fresh =
+        certificates.first().is_some_and(|newest| newest.age() <= DAY * ROTATE_AFTER_DAYS && newest.covers(host));
+    if !is_fresh {
+        certificates.truncate(1);
+        certificates.insert(0, Certificate::issue(&cluster.namespace, host.map(str::to_owned))?);
+        data.insert(KEY.to_owned(), ByteString(serde_json::to_vec(&certificates)?));
+        secrets.replace(WEBHOOK, &post_params(), &secret).await?;
+        tracing::info!("issued a webhook certificate");
+    }
+    Ok(certificates)
 }
 
 /// What the API server connects to, if that is not the Service.

@@ -1,0 +1,95 @@
+//! Keeps an applied manifest from changing replicas that we have set.
+//!
+//! A manifest may raise the replicas. It may not lower them, as it does to 1 by leaving them out. Neither may it start a
+//! second copy of an app that runs once, beside the one that we are stopping.
+
+use super::Mutation;
+use k8s_openapi::jiff::Timestamp;
+use kube_api::cache::Key;
+use kube_api::name::Name;
+use kube_api::names::OVERRULED_ANNOTATION;
+use kube_api::workload::Overruled;
+use kube_api::workload::storage::Storage;
+use kube_state::context::Context;
+use kube_watch::cluster::scaled::Scaled;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// How long the note of overruled replicas also stands for further attempts with the same number.
+const NOTE_LASTS: Duration = Duration::from_secs(10);
+
+/// `old` is the stored workload, and `time` is `None` in a dry run.
+pub(super) fn mutate(
+    context: &Context,
+    kind: &str,
+    name: &Name,
+    object: &Value,
+    old: &Value,
+    time: Option<Timestamp>,
+) -> Option<Mutation> {
+    let running = old["spec"]["replicas"].as_i64()?;
+    let asked_for = object["spec"]["replicas"].as_i64()?;
+    let mut holders = context.cluster.holders(Key::workload(&name.namespace, kind, &name.name));
+    let scaled = holders.find(|scaled| sets_replicas(context, scaled))?;
+
+    let is_stopping = kind == "Deployment" && running == 0 && has_old_copy(context, &scaled);
+    let kept = if is_stopping {
+        0
+    } else if Storage::of(&object["spec"]).deletes_claims {
+        // A new retention policy would also take the claims of the pods that still stop after a scale-down of ours.
+        asked_for.max(running).max(replicas_with_every_pod(context, &scaled, &object["spec"]))
+    } else {
+        asked_for.max(running)
+    };
+    if kept == asked_for {
+        return None;
+    }
+
+    let mut mutated = object.clone();
+    mutated["spec"]["replicas"] = kept.into();
+    if (asked_for < running || is_stopping)
+        && let Some(time) = time
+    {
+        let overruled = Overruled { replicas: asked_for.try_into().ok()?, time };
+        mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = note(overruled, old).into();
+    }
+    let cause = format!("spec.replicas stays {kept}, because ScaledService {} sets it", scaled.name.name);
+    let warning = Some(format!("{cause}; to choose the number, set pausedReplicas or paused there"));
+    Some(Mutation { object: mutated, warning })
+}
+
+fn sets_replicas(context: &Context, scaled: &Scaled) -> bool {
+    let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
+    let is_left_to_others = scaled.pause.is_some() || scaled.spec.is_scaled_by_keda() || context.caches.has_hpa(scaled);
+    !is_leaving && !is_left_to_others
+}
+
+/// Whether an app that runs once still has a pod that will stop.
+fn has_old_copy(context: &Context, scaled: &Scaled) -> bool {
+    let pods = context.cluster.pods_of(scaled);
+    scaled.runs_once() && pods.iter().any(|pod| pod.workload.is_some() && !pod.node_is_down)
+}
+
+/// Returns the replicas that include every pod of a StatefulSet, also those that are stopping.
+fn replicas_with_every_pod(context: &Context, scaled: &Scaled, spec: &Value) -> i64 {
+    let first = spec["ordinals"]["start"].as_i64().unwrap_or(0);
+    let pods = context.cluster.pods_of(scaled);
+    let ordinals = pods.iter().filter_map(|pod| {
+        let (_, ordinal) = pod.name.name.rsplit_once('-')?;
+        ordinal.parse::<u32>().ok()
+    });
+    ordinals.max().map_or(0, |last| i64::from(last) - first + 1)
+}
+
+/// Returns the annotation for overruled replicas. A recent one for the same number stays as it is in `old`, because an
+/// operator would react to each change of its workload with another attempt.
+fn note(overruled: Overruled, old: &Value) -> String {
+    let text = old["metadata"]["annotations"][OVERRULED_ANNOTATION].as_str().unwrap_or_default();
+    if let Ok(last) = serde_json::from_str::<Overruled>(text)
+        && last.replicas == overruled.replicas
+        && overruled.time.duration_since(last.time).unsigned_abs() < NOTE_LASTS
+    {
+        return json!(last).to_string();
+    }
+    json!(overruled).to_string()
+}
