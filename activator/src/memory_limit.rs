@@ -36,8 +36,11 @@ mod tests {
     #[test]
     fn the_default_follows_the_cgroup_and_a_raised_limit_on_held_bytes() {
         let mut config = Config::new("a", Trust::nobody(), AuthServers::Nowhere);
-        let mib = |config: &Config, available: Option<usize>| default(config, available.map(|it| it << 20)) >> 20;
-        assert_eq!([None, Some(256), Some(1024), Some(64)].map(|it| mib(&config, it)), [176, 176, 704, 44]);
+        let mib = |config: &Config, available: Option<usize>| default(config, available.map(|mib| mib << 20)) >> 20;
+        assert_eq!(
+            [None, Some(256), Some(1024), Some(64)].map(|available| mib(&config, available)),
+            [176, 176, 704, 44]
+        );
         config.held_bytes_max = 512 << 20;
         assert_eq!(mib(&config, None), 1024);
     }

@@ -31,9 +31,11 @@ pub(crate) fn check(files: &[PathBuf]) -> Option<ExitCode> {
         }
     }
     let is_for_up = |object: &Value| {
-        object["apiVersion"].as_str().map_or(["apps", "ingress"].iter().any(|key| object.get(key).is_some()), |it| {
-            it.starts_with("serving.knative.dev/")
-        })
+        object["apiVersion"]
+            .as_str()
+            .map_or(["apps", "ingress"].iter().any(|key| object.get(key).is_some()), |version| {
+                version.starts_with("serving.knative.dev/")
+            })
     };
     if !is_piped && (objects.iter().any(is_for_up) || !objects.iter().any(is_judged)) {
         return None;

@@ -46,7 +46,7 @@ pub struct Condition {
 impl Condition {
     /// Compares everything but the transition time.
     fn same_state(&self, other: &Condition) -> bool {
-        let status = |it: &Condition| (it.truth, it.info);
+        let status = |condition: &Condition| (condition.truth, condition.info);
         status(self) == status(other)
             && (&self.kind, &self.reason, &self.message) == (&other.kind, &other.reason, &other.message)
     }

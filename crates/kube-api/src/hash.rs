@@ -8,6 +8,6 @@ pub fn hash(value: &impl Serialize) -> String {
     digest.as_ref()[..8]
         .iter()
         .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|it| char::from_digit(it.into(), 16))
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
         .collect()
 }

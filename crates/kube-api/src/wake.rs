@@ -58,7 +58,7 @@ fn obstacle(object: &ScaledService) -> Option<String> {
 fn progress(object: &ScaledService) -> Result<Option<&str>, String> {
     obstacle(object).map_or(Ok(()), Err)?;
     let status = object.status.as_ref();
-    let Some((status, active)) = status.zip(status.and_then(|it| it.condition(&ConditionType::Active))) else {
+    let Some((status, active)) = status.zip(status.and_then(|status| status.condition(&ConditionType::Active))) else {
         return Ok(Some("Zeroscale has not adopted the workload yet"));
     };
     // Until then the condition is about the time before the hold.

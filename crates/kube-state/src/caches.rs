@@ -67,13 +67,14 @@ impl Caches {
     pub fn services_selecting(&self, beside: &Name, labels: &Labels) -> Vec<Arc<ServiceInfo>> {
         let keys = labels.iter().map(|(key, value)| Key::label(&beside.namespace, Some((key, value))));
         let mut services: Vec<_> =
-            keys.flat_map(|key| self.services.find(key)).filter(|it| it.selects(labels)).collect();
+            keys.flat_map(|key| self.services.find(key)).filter(|service| service.selects(labels)).collect();
         services.sort_by(|one, other| one.name.cmp(&other.name));
         services
     }
 
     pub fn workload(&self, beside: &Name, target: &TargetRef) -> Option<Arc<WorkloadInfo>> {
-        let is_kind = |it: &ApiResource| (&it.api_version, &it.kind) == (&target.api_version, &target.kind);
+        let is_kind =
+            |resource: &ApiResource| (&resource.api_version, &resource.kind) == (&target.api_version, &target.kind);
         let (_, cache) = self.workloads.iter().find(|(resource, _)| is_kind(resource))?;
         cache.get(&Name::new(beside.namespace.clone(), target.name.as_str()))
     }

@@ -42,7 +42,9 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
         let routes = inputs.scaled.routes().filter(|route| *route.service == *service.name.name);
         // A binding that is older than these checks, or than the cause, stays.
         let protocols = routes.filter_map(|route| other_protocol(service, &route.port));
-        warnings.extend(foreign_manager(service).into_iter().chain(protocols).map(|it| (it.reason, it.problem)));
+        warnings.extend(
+            foreign_manager(service).into_iter().chain(protocols).map(|invalid| (invalid.reason, invalid.problem)),
+        );
         warnings.extend(of_service(inputs.scaled, service));
     }
     let name = inputs.scaled.route().map_or("", |route| &route.service);
@@ -86,10 +88,10 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
 pub fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
     let cause = |setting| inputs.services.bound.iter().find_map(|service| service.cause_of(setting));
     let policy = inputs.network.access.pins_path.then_some("a NetworkPolicy");
-    let pinned = policy.or(cause(Setting::PinnedPath)).map(|it| format!("{it} keeps the activators in the path"));
+    let pinned = policy.or(cause(Setting::PinnedPath)).map(|cause| format!("{cause} keeps the activators in the path"));
     let reader = if inputs.scaled.spec.endpoints.is_none() { cause(Setting::EndpointsLeadToActivators) } else { None };
-    let endpoints = reader.map(|it| format!("the Endpoints object leads to the activators, for {it}"));
-    let unnamed = cause(Setting::SlicesNameNoPods).map(|it| format!("the EndpointSlices name no pods, for {it}"));
+    let endpoints = reader.map(|reader| format!("the Endpoints object leads to the activators, for {reader}"));
+    let unnamed = cause(Setting::SlicesNameNoPods).map(|cause| format!("the EndpointSlices name no pods, for {cause}"));
     [pinned, endpoints, unnamed].into_iter().flatten().collect()
 }
 

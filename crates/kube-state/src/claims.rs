@@ -71,11 +71,11 @@ pub(crate) fn claim(context: &Context, scaled: &Scaled, wanted: Ports) -> Result
         };
         let is_free = |number: u16| {
             rival(context, scaled, &claims, Key::new(number)).is_none()
-                && routes.iter().all(|it| it.activator_port != number)
+                && routes.iter().all(|route| route.activator_port != number)
         };
         let activator_port = if let Some(route) = earlier.or(kept.filter(|route| is_free(route.activator_port))) {
             route.activator_port
-        } else if let Some(number) = usable.iter().find(|it| !scaled.holds(Key::new(it)) && is_free(**it)) {
+        } else if let Some(number) = usable.iter().find(|port| !scaled.holds(Key::new(port)) && is_free(**port)) {
             *number
         } else {
             let problem = format!("all {} activator ports that it could have are in use", usable.len());

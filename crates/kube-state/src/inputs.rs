@@ -144,7 +144,8 @@ impl Inputs<'_> {
 
     /// Whether requests must pass the activators while any serves.
     pub fn pins_path(&self) -> bool {
-        self.network.access.pins_path || self.services.bound.iter().any(|it| it.cause_of(Setting::PinnedPath).is_some())
+        self.network.access.pins_path
+            || self.services.bound.iter().any(|service| service.cause_of(Setting::PinnedPath).is_some())
     }
 
     pub fn is_stateful(&self) -> bool {

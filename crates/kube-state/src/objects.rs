@@ -272,7 +272,7 @@ impl Entry for NodeInfo {
             node.status.as_ref().and_then(|status| thousandths(&status.allocatable.as_ref()?.get("memory")?.0));
         let allocatable_memory = memory.unwrap_or(0).unsigned_abs() / 1000;
         let mut conditions = node.status.into_iter().flat_map(|status| status.conditions).flatten();
-        let is_unreachable = conditions.any(|it| it.type_ == "Ready" && it.status == "Unknown");
+        let is_unreachable = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "Unknown");
         NodeInfo { name, is_unreachable, allocatable_memory }
     }
 

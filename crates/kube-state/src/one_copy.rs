@@ -151,6 +151,7 @@ fn field_with_several(scaled: &Scaled) -> Option<&'static str> {
 
 /// Nothing stops a pod that has no owner, and one on a lost node stays until that node is removed.
 fn will_stop(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
-    let is_lost = inputs.pods.stranded.iter().any(|it| it.pod.uid == pod.uid && it.cause == Cause::Unreachable);
+    let is_lost =
+        inputs.pods.stranded.iter().any(|stranded| stranded.pod.uid == pod.uid && stranded.cause == Cause::Unreachable);
     pod.workload.is_some() && !is_lost
 }

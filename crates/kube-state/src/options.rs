@@ -27,7 +27,12 @@ impl Options {
     pub fn read(env: &mut Env) -> Options {
         let secrets = env.text("ZEROSCALE_SIDECAR_PULL_SECRETS");
         Options {
-            pull_secrets: secrets.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect(),
+            pull_secrets: secrets
+                .split(',')
+                .map(str::trim)
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned)
+                .collect(),
             security_context: env.own("ZEROSCALE_SIDECAR_SECURITY_CONTEXT", json::<Map<_, _>>).map(Value::Object),
             callers: env.own("ZEROSCALE_DEFAULT_CALLERS", json),
             omits_port_ranges: env.own("ZEROSCALE_PORT_RANGES", json) == Some(false),

@@ -39,7 +39,8 @@ pub fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &'a Scal
 
 fn pods(context: &Context, scaled: &Scaled) -> Pods {
     let all = context.cluster.pods_of(scaled);
-    let unbound = scaled.status.unbound.as_ref().map(|it| PodFilter::new(&scaled.name, &it.target, &it.selector));
+    let unbound =
+        scaled.status.unbound.as_ref().map(|unbound| PodFilter::new(&scaled.name, &unbound.target, &unbound.selector));
     let names = all.iter().map(|pod| &pod.name);
     Pods {
         stranded: stranded::among(context, &all),
@@ -55,7 +56,8 @@ fn workload(context: &Context, scaled: &Scaled) -> Workload {
     let info = binding.and_then(|binding| context.caches.workload(&scaled.name, &binding.target));
     let namespace = context.caches.namespaces.get(&Name::new("", scaled.name.namespace.clone()));
     let labels = info.as_ref().map_or_else(|| scaled.match_labels(), |info| info.labels.clone());
-    let rivals = binding.map(|it| context.cluster.scaled.find(scaled.target_key(&it.target))).unwrap_or_default();
+    let rivals =
+        binding.map(|binding| context.cluster.scaled.find(scaled.target_key(&binding.target))).unwrap_or_default();
     Workload {
         info,
         pinning_budgets: pinning_budgets(context, scaled, &labels),
@@ -97,7 +99,9 @@ fn unbound_services(context: &Context, scaled: &Scaled) -> Vec<BoundService> {
     let named = scaled.wanted_ports.iter().map(|wanted| &wanted.name).chain(stored);
     let is_free = |name: &&str| {
         let key = scaled.service_key(name);
-        let routes = |it: &Scaled| it.status.unbound.iter().any(|it| it.services.iter().any(|own| own == name));
+        let routes = |holder: &Scaled| {
+            holder.status.unbound.iter().any(|unbound| unbound.services.iter().any(|own| own == name))
+        };
         // Of two refused ScaledServices, the one that routes it keeps it, or else the first by name.
         let is_ahead = |other: &Scaled| routes(other) && (!routes(scaled) || other.name < scaled.name);
         !scaled.holds(key) && !context.cluster.scaled.find(key).iter().any(|other| other.holds(key) || is_ahead(other))

@@ -61,7 +61,7 @@ fn check_service(
         return (None, vec![Invalid::new(Reason::ServiceNotFound, SERVICE, problem)]);
     };
     let routes = || scaled.routes().filter(|route| route.service == wanted.name);
-    let earlier = routes().nth(scaled.wanted_ports[..index].iter().filter(|it| it.name == wanted.name).count());
+    let earlier = routes().nth(scaled.wanted_ports[..index].iter().filter(|other| other.name == wanted.name).count());
     let port = resource::scaled_port(wanted, &service.spec, earlier.map(|route| &route.port));
     let mut causes = Vec::from_iter(port.clone().err());
     let port = port.ok();

@@ -41,7 +41,7 @@ pub(crate) fn find<'a>(
     let mut pod_facts = of_template.or_else(|| live().next().map(of_pod)).unwrap_or_default();
     pod_facts.meshes.extend(live().filter_map(|pod| pod.mesh));
     let namespace = caches.namespaces.get(&Name::new("", scaled.name.namespace.clone()));
-    let namespace = namespace.map(|it| Marks { labels: it.labels.clone(), annotations: it.annotations.clone() });
+    let namespace = namespace.map(|info| Marks { labels: info.labels.clone(), annotations: info.annotations.clone() });
     let controllers = context.cluster.pods.find(tracked_image_key());
     let facts = Facts {
         service: &service.name,

@@ -39,7 +39,7 @@ impl Context {
             _ = join_all(workloads) => {}
             _ = join_all(routers) => {}
             () = caches.ingress_classes.follow(classes, |_, _| this.cluster.notify_all()) => {}
-            () = caches.endpoints.watch(client(), |it| this.pass(Key::service(&it.name.namespace, &it.name.name))) => {}
+            () = caches.endpoints.watch(client(), |endpoints| this.pass(Key::service(&endpoints.name.namespace, &endpoints.name.name))) => {}
             () = caches.limit_ranges.watch(client(), |_| {}) => {}
             () = caches.quotas.watch(client(), |_| {}) => {}
             () = caches.budgets.watch(client(), |budget| this.pass(Key::namespace(&budget.name.namespace))) => {}

@@ -131,11 +131,13 @@ impl Dozing {
     pub fn new(meta: &ObjectMeta, spec: &PodSpec, status: &PodStatus) -> Option<Dozing> {
         let record = Record::read(meta)?;
         let requests = requests(spec);
-        let condition = |kind| status.conditions.iter().flatten().find(|it| it.type_ == kind && it.status == "True");
+        let condition = |kind| {
+            status.conditions.iter().flatten().find(|condition| condition.type_ == kind && condition.status == "True")
+        };
         // The kubelet's allocation is exact, whereas the runtime rounds the CPU request.
-        let allocated = status.container_statuses.iter().flatten().filter_map(|it| {
-            let requests = it.allocated_resources.clone().or_else(|| it.resources.clone()?.requests)?;
-            Some((it.name.clone(), requests))
+        let allocated = status.container_statuses.iter().flatten().filter_map(|container| {
+            let requests = container.allocated_resources.clone().or_else(|| container.resources.clone()?.requests)?;
+            Some((container.name.clone(), requests))
         });
         let resize = match condition("PodResizePending").map(|pending| pending.reason.as_deref()) {
             Some(Some("Infeasible")) => Resize::Infeasible,

@@ -24,7 +24,7 @@ pub struct Hold {
 pub fn of(cluster: &Cluster, scaled: &Scaled, is_scaled: impl Fn(&Name) -> bool, now: Timestamp) -> Option<Hold> {
     let links = cluster.links(&scaled.name);
     let unscaled = links.dependants.iter().filter(|name| !is_scaled(name));
-    if let Some(dependant) = unscaled.filter_map(|name| cluster.scaled.get(name)).find(|it| runs(cluster, it)) {
+    if let Some(dependant) = unscaled.filter_map(|name| cluster.scaled.get(name)).find(|scaled| runs(cluster, scaled)) {
         return Some(Hold { by: dependant.name.name.clone(), may_expire: false });
     }
     let pods = cluster.pods.find(Key::needing(&scaled.name.namespace, &scaled.name.name));

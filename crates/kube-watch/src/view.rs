@@ -71,10 +71,9 @@ pub(crate) fn rejection(scaled: &Scaled, pods: &[Arc<PodInfo>], stall: Option<St
     if let Some(Stall::Failed(kind, text)) = stall {
         return Some((kind, text));
     }
-    let is_final = scaled
-        .failure
-        .as_ref()
-        .is_some_and(|it| it.reason == Reason::ReplicaFailure && it.status == ConditionStatus::False);
+    let is_final = scaled.failure.as_ref().is_some_and(|condition| {
+        condition.reason == Reason::ReplicaFailure && condition.status == ConditionStatus::False
+    });
     (is_final && pods.iter().all(|pod| pod.terminating))
         .then(|| (TroubleKind::StartFailed, "no pod can be created; the ScaledService's status says why".to_owned()))
 }

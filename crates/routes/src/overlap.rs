@@ -124,7 +124,10 @@ mod tests {
         let parsed: Vec<_> = rules.iter().map(parse).collect();
         let placed: Vec<_> =
             parsed.iter().map(|(port, host, route)| Placed { port, host, route, source: () }).collect();
-        overlaps(&placed).iter().map(|it| format!("{} {}{}", it.open.port, it.open.host, it.path)).collect()
+        overlaps(&placed)
+            .iter()
+            .map(|overlap| format!("{} {}{}", overlap.open.port, overlap.open.host, overlap.path))
+            .collect()
     }
 
     #[test]

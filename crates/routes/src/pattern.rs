@@ -132,7 +132,7 @@ mod tests {
         };
         assert_eq!(matches(Pattern::whole), [true, false, false, false]);
         assert_eq!(matches(Pattern::anywhere), [true, false, true, true]);
-        assert!(Pattern::start("/a").is_ok_and(|it| it.is_match(b"/A/x") && !it.is_match(b"/x/a")));
+        assert!(Pattern::start("/a").is_ok_and(|pattern| pattern.is_match(b"/A/x") && !pattern.is_match(b"/x/a")));
     }
 
     #[test]

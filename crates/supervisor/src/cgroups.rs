@@ -124,7 +124,7 @@ mod tests {
         let raised = cgroup.reclaim(true).await;
         let after = read(&limit);
         app.kill().and_then(|()| app.wait()).unwrap();
-        assert_eq!(denied.problems.values().any(|it| it.contains("memory.swap.max is 0")), has_limit, "{denied:?}");
+        assert_eq!(denied.problems.values().any(|text| text.contains("memory.swap.max is 0")), has_limit, "{denied:?}");
         assert!(raised.is_paged_out && (!has_limit || after == "0\n"), "{raised:?} {after}");
     }
 

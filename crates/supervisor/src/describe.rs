@@ -111,7 +111,7 @@ pub(super) fn port_hint(app: &App, port: u16, listeners: &BTreeSet<SocketAddr>) 
         return format!("; raise {start_timeout}, or publish the container's port, as in -p 127.0.0.1:{{port}}:8000");
     }
     let advice = match app.form {
-        _ if listeners.iter().any(|it| it.port() == port || Some(it.port()) == app.container_port) => {
+        _ if listeners.iter().any(|address| address.port() == port || Some(address.port()) == app.container_port) => {
             "make it listen on 127.0.0.1 or ::1"
         }
         Form::Knative => "make it use $PORT, or declare its port as containerPort",

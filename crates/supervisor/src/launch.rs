@@ -104,7 +104,8 @@ impl Launched {
         };
         let number = port.as_ref().map(Port::number);
         let lease = (shared.config.lease_ports && !app.worker).then(lease_listener).transpose()?;
-        let lease_port = lease.as_ref().map(|listener| listener.local_addr()).transpose()?.map(|it| it.port());
+        let lease_port =
+            lease.as_ref().map(|listener| listener.local_addr()).transpose()?.map(|address| address.port());
         let env = environment(shared, app, number, lease_port);
         let line = CommandLine { port: number, expand: app.expand };
         let (program, args) = line.fill(&app.command, &env);

@@ -311,7 +311,8 @@ impl Reconciler {
             Some(Limit::MaxScale | Limit::ContainerPort(_) | Limit::PreviousPod) => vec![revision],
             Some(Limit::Predecessor) => self.revisions.values().filter(|old| old.blocks(revision)).collect(),
             Some(Limit::MaxPods) => {
-                let leaving = self.revisions.values().filter_map(|it| Some((it.leaving_since()?, it)));
+                let leaving =
+                    self.revisions.values().filter_map(|revision| Some((revision.leaving_since()?, revision)));
                 leaving.min_by_key(|(since, _)| *since).map(|(_, it)| it).into_iter().collect()
             }
         };

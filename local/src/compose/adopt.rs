@@ -44,12 +44,15 @@ impl Adopter {
         let bystanders = self.shared.bystanders.borrow().clone();
         let coming_up = self.projects_coming_up(listing);
         let due = self.starter.due(listing, &bystanders);
-        for listed in listing.all.iter().filter(|it| it.is_up() || due.iter().any(|due| due.container == it.container))
+        for listed in listing
+            .all
+            .iter()
+            .filter(|listed| listed.is_up() || due.iter().any(|due| due.container == listed.container))
         {
             let Container { id, project, service, is_one_off, .. } = &*listed.container;
             let app = if *is_one_off { None } else { self.actions.container_app(project, service) };
             // A job ends by itself, and a pod might run it a second time.
-            let Some(app) = app.filter(|app| app.container.as_ref().is_some_and(|it| !it.is_job)) else {
+            let Some(app) = app.filter(|app| app.container.as_ref().is_some_and(|container| !container.is_job)) else {
                 if *is_one_off || self.shared.claims.is_free_since(project, service, listing.at) {
                     self.adopted.extend(listed.is_up().then(|| id.clone()));
                     for dependency in listed.keeps(&bystanders) {
@@ -77,11 +80,16 @@ impl Adopter {
     /// started stops meanwhile.
     fn projects_coming_up(&self, listing: &Listing) -> BTreeSet<String> {
         let is_awaited = |started: &Listed| {
-            let waiting = listing.all.iter().filter(|it| !it.is_up() && it.state.started_at < started.state.started_at);
-            waiting.filter_map(|it| it.container.condition_on(&started.container)).any(|condition| match condition {
-                Condition::Started => false,
-                Condition::Healthy => started.awaits_check(),
-                Condition::Completed => true,
+            let waiting = listing
+                .all
+                .iter()
+                .filter(|listed| !listed.is_up() && listed.state.started_at < started.state.started_at);
+            waiting.filter_map(|listed| listed.container.condition_on(&started.container)).any(|condition| {
+                match condition {
+                    Condition::Started => false,
+                    Condition::Healthy => started.awaits_check(),
+                    Condition::Completed => true,
+                }
             })
         };
         let adopted = listing.all.iter().filter(|listed| self.adopted.contains(&listed.container.id));

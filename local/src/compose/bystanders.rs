@@ -20,8 +20,11 @@ pub(super) struct Starter {
 impl Starter {
     pub(super) fn new(first: &Listing) -> Starter {
         let containers = || first.all.iter().map(|listed| &listed.container);
-        let ours = BTreeSet::from_iter(containers().filter(|it| it.is_zeroscale).map(|it| &it.project));
-        let found = containers().filter(|it| it.found == Phase::Created && !ours.contains(&it.project));
+        let ours = BTreeSet::from_iter(
+            containers().filter(|container| container.is_zeroscale).map(|container| &container.project),
+        );
+        let found =
+            containers().filter(|container| container.found == Phase::Created && !ours.contains(&container.project));
         Starter { found: found.map(|container| container.id.clone()).collect(), tried: BTreeSet::new() }
     }
 
@@ -31,12 +34,16 @@ impl Starter {
         let is_due = |Listed { container, state }: &Listed| {
             let Container { id, project, service, .. } = &**container;
             // While Compose replaces a container, the old one is there too.
-            let is_replacement =
-                listing.all.iter().any(|it| it.container.is_of(project, service) && it.state.phase != Phase::Created);
+            let is_replacement = listing
+                .all
+                .iter()
+                .any(|listed| listed.container.is_of(project, service) && listed.state.phase != Phase::Created);
             state.phase == Phase::Created
                 && (self.found.contains(id) || container.restart == Restart::Always && !is_replacement)
                 && !self.tried.contains(id)
-                && bystanders.iter().any(|it| it.may_start && container.is_of(&it.project, &it.service))
+                && bystanders
+                    .iter()
+                    .any(|bystander| bystander.may_start && container.is_of(&bystander.project, &bystander.service))
         };
         listing.all.iter().filter(|listed| is_due(listed)).collect()
     }

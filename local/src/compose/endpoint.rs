@@ -40,7 +40,8 @@ impl Network {
             }
             None if engine.is_rootless() => None,
             None => {
-                let reachable = state.addresses.values().filter_map(|it| Some((distance(it, is_visible)?, it.ip)));
+                let reachable =
+                    state.addresses.values().filter_map(|address| Some((distance(address, is_visible)?, address.ip)));
                 reachable.min().map(|(_, ip)| ip)
             }
         };
@@ -54,7 +55,7 @@ impl Network {
             let owner = if self.is_host { pid } else { None };
             return Some(Endpoint { address: SocketAddr::new(ip, port), is_published: false, owner });
         }
-        let published = self.published.iter().find(|it| it.port == port)?;
+        let published = self.published.iter().find(|published| published.port == port)?;
         let ip = published.host_ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
         Some(Endpoint { address: SocketAddr::new(ip, published.host_port?), is_published: true, owner: None })
     }

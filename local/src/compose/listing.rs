@@ -160,9 +160,13 @@ impl Listing {
 
     /// The newest container of each service and replica.
     pub(super) fn newest(&self) -> impl Iterator<Item = &Arc<Container>> {
-        let mut all = Vec::from_iter(self.all.iter().map(|listed| &listed.container).filter(|it| !it.is_one_off));
+        let mut all =
+            Vec::from_iter(self.all.iter().map(|listed| &listed.container).filter(|container| !container.is_one_off));
         all.sort_by_key(|container| container.created);
-        BTreeMap::from_iter(all.into_iter().map(|it| ((&it.project, &it.service, &it.number), it))).into_values()
+        BTreeMap::from_iter(
+            all.into_iter().map(|container| ((&container.project, &container.service, &container.number), container)),
+        )
+        .into_values()
     }
 
     /// The containers that require this one, directly or through others.
@@ -170,7 +174,9 @@ impl Listing {
         let mut services = BTreeSet::from([&container.service]);
         loop {
             let own = self.all.iter().filter(|listed| listed.container.project == container.project);
-            let found = Vec::from_iter(own.filter(|it| it.keeps(bystanders).any(|service| services.contains(service))));
+            let found = Vec::from_iter(
+                own.filter(|container| container.keeps(bystanders).any(|service| services.contains(service))),
+            );
             let before = services.len();
             services.extend(found.iter().map(|listed| &listed.container.service));
             if services.len() == before {
@@ -194,7 +200,7 @@ impl Listed {
     /// The services that must run while it does.
     pub(super) fn keeps<'a>(&'a self, bystanders: &'a [Bystander]) -> impl Iterator<Item = &'a String> {
         let container = &self.container;
-        let bystander = bystanders.iter().find(|it| container.is_of(&it.project, &it.service));
+        let bystander = bystanders.iter().find(|bystander| container.is_of(&bystander.project, &bystander.service));
         let required = container.depends_on.keys().filter(|service| !container.optional.contains(*service));
         required.filter(move |service| bystander.is_none_or(|bystander| bystander.keeps.contains(*service)))
     }

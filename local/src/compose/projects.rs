@@ -151,7 +151,11 @@ impl Watcher {
         let mut outages = BTreeSet::from_iter(errors.iter().map(Error::to_string));
         let is_total = errors.len() == self.projects.len();
         self.outage = if is_total { errors.pop() } else { None };
-        for name in self.projects.keys().filter(|name| !is_total && !containers.iter().any(|it| it.project == **name)) {
+        for name in self
+            .projects
+            .keys()
+            .filter(|name| !is_total && !containers.iter().any(|container| container.project == **name))
+        {
             outages.insert(no_containers(engine, name).await);
         }
         (fresh, Described { containers, outages: outages.into_iter().collect() })
@@ -181,7 +185,7 @@ fn lock(engine: &Engine, project: &str) -> Result<UnixDatagram, Error> {
 }
 
 fn services(described: &Described) -> BTreeSet<(String, String)> {
-    described.containers.iter().map(|it| (it.project.clone(), it.service.clone())).collect()
+    described.containers.iter().map(|container| (container.project.clone(), container.service.clone())).collect()
 }
 
 async fn no_containers(engine: &Engine, project: &str) -> String {

@@ -16,7 +16,7 @@ pub(super) fn choose(flag: Option<&str>) -> Result<PathBuf, String> {
     if chosen.is_empty() {
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
         let rootless =
-            runtime.iter().flat_map(|folder| ["docker.sock", "podman/podman.sock"].map(|it| folder.join(it)));
+            runtime.iter().flat_map(|folder| ["docker.sock", "podman/podman.sock"].map(|socket| folder.join(socket)));
         let mut usual = [DOCKER.into()].into_iter().chain(rootless).chain([PODMAN.into()]);
         return Ok(usual.find(|socket| socket.exists()).unwrap_or_else(|| DOCKER.into()));
     }
@@ -47,7 +47,8 @@ fn of_context(folder: &Path, chosen: Option<String>) -> Result<String, String> {
         return Ok(String::new());
     };
     let entries = std::fs::read_dir(folder.join("contexts/meta")).into_iter().flatten().flatten();
-    let context = entries.map(|entry| read_json(&entry.path().join("meta.json"))).find(|it| it["Name"] == *name);
+    let context =
+        entries.map(|entry| read_json(&entry.path().join("meta.json"))).find(|context| context["Name"] == *name);
     let host = context.and_then(|context| context["Endpoints"]["docker"]["Host"].as_str().map(str::to_owned));
     host.ok_or_else(|| format!("Docker has no context {name:?}; set --engine"))
 }

@@ -177,7 +177,7 @@ impl Lifecycle {
         }
         let Some(port) = self.named.port else { return Ok(()) };
         let addresses = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
-        if addresses.into_iter().any(|it| listener(it).is_some())
+        if addresses.into_iter().any(|address| listener(address).is_some())
             && endpoint::shares_host_network(self.engine()).await?
         {
             return Err(Error::Refused(format!("it is on the host's network, where another program has port {port}")));

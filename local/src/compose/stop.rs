@@ -62,7 +62,7 @@ impl Lifecycle {
         }
         let began = Instant::now();
         self.engine().stop(id, grace).await?;
-        if began.elapsed() >= grace && self.engine().state(id).await.is_ok_and(|it| it.exit_code == KILLED) {
+        if began.elapsed() >= grace && self.engine().state(id).await.is_ok_and(|state| state.exit_code == KILLED) {
             self.report(ContainerState::Killed);
         }
         Ok(true)
@@ -100,7 +100,9 @@ impl Lifecycle {
         let is_coming_up =
             run.origin == Origin::Adopted && run.state.age() < PATIENCE && !self.actions.shutdown.is_cancelled();
         let is_next = |dependant: &Listed| is_coming_up && dependant.state.started_at < run.state.started_at;
-        let user = dependants.into_iter().find(|it| it.is_up() || is_next(it) || self.is_being_replaced(it));
+        let user = dependants
+            .into_iter()
+            .find(|dependant| dependant.is_up() || is_next(dependant) || self.is_being_replaced(dependant));
         Ok(user.map(|user| format!("{} depends on it", user.container.service)))
     }
 

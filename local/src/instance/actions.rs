@@ -89,7 +89,7 @@ impl Actions {
         let mut revisions = self.named(name);
         if let Some(route) = self.overview.borrow().services.get(name) {
             let has_traffic =
-                |id: &RevisionId| route.traffic.iter().any(|it| it.percent > 0 && it.revision == *id.name);
+                |id: &RevisionId| route.traffic.iter().any(|target| target.percent > 0 && target.revision == *id.name);
             revisions.retain(|id| has_traffic(id) || route.waiting_for.iter().any(|awaited| *awaited == *id.name));
         }
         revisions.retain(|id| self.pods.app(id).is_some_and(|app| !app.standby));

@@ -65,7 +65,10 @@ impl Actions {
         let snapshot = self.world.borrow().clone();
         let mut apps = snapshot.revisions.keys().rev().filter_map(|id| self.pods.app(id));
         apps.find(|app| {
-            let is_its = app.container.as_ref().is_some_and(|it| it.project == project && it.service == service);
+            let is_its = app
+                .container
+                .as_ref()
+                .is_some_and(|container| container.project == project && container.service == service);
             is_its && !self.is_superseded(&app.revision)
         })
     }

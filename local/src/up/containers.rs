@@ -217,7 +217,7 @@ impl<'a> Containers<'a> {
         }
         if template.worker {
             let fields = [CONTAINER_PORT, "readiness-path", "app-protocol"].map(|key| own.get(key));
-            fields.iter().filter(|it| it.exists()).for_each(|field| field.error("a worker serves no requests"));
+            fields.iter().filter(|field| field.exists()).for_each(|field| field.error("a worker serves no requests"));
         }
         let draft = Draft {
             name: name::checked(&name, labels, NAME_MAX),

@@ -50,7 +50,8 @@ pub(super) fn of_metadata(metadata: &Field<'_>) -> Vec<String> {
     let labels = metadata.get("labels");
     let annotations = metadata.get("annotations");
     let noted = labels.entries().chain(annotations.entries()).filter_map(|(key, field)| {
-        let (_, effect) = METADATA.iter().find(|(start, _)| key.starts_with(start)).filter(|it| !it.1.is_empty())?;
+        let (_, effect) =
+            METADATA.iter().find(|(start, _)| key.starts_with(start)).filter(|entry| !entry.1.is_empty())?;
         let is_open = *effect == NO_ISOLATION && matches!(field.text(), Some("all" | "false"));
         if is_open { None } else { note(&field, effect) }
     });

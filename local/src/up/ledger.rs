@@ -128,7 +128,7 @@ impl Lineage {
         for (given, template) in &service.templates {
             // A revision that the files name has the scaling of its own document.
             let is_named =
-                |name: &String| service.templates.iter().flat_map(|(given, _)| given).any(|it| it.0 == *name);
+                |name: &String| service.templates.iter().flat_map(|(given, _)| given).any(|entry| entry.0 == *name);
             let same = self
                 .revisions
                 .iter()

@@ -405,7 +405,9 @@ impl Manifest {
         needs::check(&all.collect(), defaults, errors);
         for entry in self.services.values().flat_map(|service| &service.needs).filter(|entry| entry.is_awaited) {
             let Some(dependency) = self.services.get(&entry.service) else { continue };
-            let is_unprobed = |it: &Template| it.worker && it.container.is_none() && it.worker_probe().is_none();
+            let is_unprobed = |template: &Template| {
+                template.worker && template.container.is_none() && template.worker_probe().is_none()
+            };
             if dependency.templates.last().is_some_and(|(_, template)| is_unprobed(template)) {
                 let key = if dependency.form == Form::Knative { "readinessProbe" } else { "readiness-command" };
                 let effect = "so it counts as ready as soon as its process has started";

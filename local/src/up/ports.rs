@@ -59,8 +59,9 @@ impl Ports {
                 errors.add_about(name, format_args!("{place}: {port} is the port of --listen"));
             }
         }
-        let claimed =
-            BTreeSet::from_iter(wanted.keys().copied().chain(manifest.broken.values().filter_map(|it| it.port)));
+        let claimed = BTreeSet::from_iter(
+            wanted.keys().copied().chain(manifest.broken.values().filter_map(|broken| broken.port)),
+        );
         for port in self.sockets.passed_ports() {
             wanted.entry(port).or_insert((false, "socket activation", None));
         }

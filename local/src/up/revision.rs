@@ -231,11 +231,11 @@ pub(super) fn resolve(
     App {
         cwd: Some(template.directory.clone()),
         env: template.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
-        container: template.container.clone().map(|it| Container {
-            project: it.project,
-            service: it.service,
-            port: it.port,
-            is_job: it.is_job,
+        container: template.container.clone().map(|container| Container {
+            project: container.project,
+            service: container.service,
+            port: container.port,
+            is_job: container.is_job,
         }),
         fixed_port: template.fixed_port,
         stops_first: !scales,

@@ -180,7 +180,7 @@ impl Rollout {
             BTreeSet::from_iter(manifest.broken.iter().filter(|(_, it)| it.is_kept).map(|(name, _)| name.clone()));
         self.latest = manifest.access().with_services_of(&self.latest, &kept);
         self.access = manifest.access().with_services_of(&self.access, &kept);
-        self.bystanders.send_replace(manifest.left_alone.values().map(|it| it.bystander.clone()).collect());
+        self.bystanders.send_replace(manifest.left_alone.values().map(|entry| entry.bystander.clone()).collect());
         self.manifest = manifest;
         self.has_started = true;
         if !kept.is_empty() {

@@ -38,11 +38,13 @@ fn lines(script: &str) -> Option<Vec<Line>> {
         let starts_word = line.bare.chars().next_back().is_none_or(char::is_whitespace);
         match (quote, letter) {
             (None, '\n') => all.push(std::mem::take(&mut line)),
-            (None, '#') if starts_word => line.comment.extend(std::iter::from_fn(|| letters.next_if(|it| *it != '\n'))),
+            (None, '#') if starts_word => {
+                line.comment.extend(std::iter::from_fn(|| letters.next_if(|letter| *letter != '\n')))
+            }
             // The line goes on.
             (None, '\\') if letters.next_if_eq(&'\n').is_some() => {}
             // That was meant, where a space or a comment follows the backslash.
-            (None, '\\') if letters.clone().take_while(|it| !"\n#".contains(*it)).all(char::is_whitespace) => {}
+            (None, '\\') if letters.clone().take_while(|letter| !"\n#".contains(*letter)).all(char::is_whitespace) => {}
             (None | Some('"'), '\\') => {
                 line.code.extend([letter].into_iter().chain(letters.next()));
                 line.bare.push('_');
@@ -120,7 +122,7 @@ mod tests {
         ] {
             let words = with_flags_joined(script);
             assert_eq!(
-                Vec::from_iter(words.split(' ').filter(|it| !it.is_empty())),
+                Vec::from_iter(words.split(' ').filter(|word| !word.is_empty())),
                 ["app", "--key", "'a\n-b'", "--port", "1"]
             );
             assert_eq!(doubt(&words), None, "{script}");

@@ -55,7 +55,7 @@ pub(super) fn summary(managed_fields: &str) -> Cow<'static, str> {
 pub fn of<'a>(meta: &'a ObjectMeta, field: &str) -> Option<&'a str> {
     let mut entries = meta.managed_fields.iter().flatten();
     entries
-        .find(|entry| entry.fields_v1.as_ref().is_some_and(|it| it.0["f:spec"][field].is_object()))?
+        .find(|entry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"][field].is_object()))?
         .manager
         .as_deref()
 }

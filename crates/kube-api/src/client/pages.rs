@@ -59,7 +59,7 @@ mod tests {
         let service = tower::service_fn(move |_: Request<Body>| {
             let status = if calls.fetch_add(1, Ordering::Relaxed) < count { status } else { Some(200) };
             let response = status.map(|status| Response::builder().status(status).header(RETRY_AFTER, retry_after));
-            std::future::ready(response.map(|it| it.body(Body::empty()).unwrap()).ok_or("connection reset"))
+            std::future::ready(response.map(|builder| builder.body(Body::empty()).unwrap()).ok_or("connection reset"))
         });
         Client::new(service, "system")
     }

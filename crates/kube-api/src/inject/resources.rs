@@ -101,7 +101,8 @@ pub fn fit(
 ) -> Result<Value, String> {
     let list = |key: &str| pod[key].as_array().into_iter().flatten();
     let helpers = list("initContainers").filter(|container| container["restartPolicy"] == "Always");
-    let containers: Vec<_> = list("containers").filter(|it| it["name"] != SIDECAR).chain(helpers).collect();
+    let containers: Vec<_> =
+        list("containers").filter(|container| container["name"] != SIDECAR).chain(helpers).collect();
     let mut fitted = wanted.clone();
     for Resource { name, usual, least } in RESOURCES {
         let items = || ranges.iter().flat_map(|range| &range.1);
@@ -111,7 +112,7 @@ pub fn fit(
         let ratio = ratios.min().filter(|ratio| *ratio > 0);
         // The namespace's defaults are meant for apps, so ours must be explicit wherever it has a rule.
         let has_limit_rule =
-            ratio.is_some() || items().any(|it| amount(&it.max, name).or(amount(&it.default, name)).is_some());
+            ratio.is_some() || items().any(|item| amount(&item.max, name).or(amount(&item.default, name)).is_some());
         let has_rule = has_limit_rule || min > 0 || items().any(|item| amount(&item.default_request, name).is_some());
         let shared = KINDS.map(|kind| given(&pod["resources"][kind][name]));
         if shared.iter().any(Option::is_some) && !has_rule {

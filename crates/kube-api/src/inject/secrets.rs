@@ -25,11 +25,11 @@ impl Secrets {
     /// Those that a template has, or else digests of it: output that differed each time would cause a rollout.
     pub(super) fn of_template(template: &Value) -> Secrets {
         let list = |list: &'_ Value| list.as_array().cloned().unwrap_or_default();
-        let sidecar = list(&template["spec"]["containers"]).into_iter().find(|it| it["name"] == SIDECAR);
+        let sidecar = list(&template["spec"]["containers"]).into_iter().find(|container| container["name"] == SIDECAR);
         let variables = list(&sidecar.unwrap_or_default()["env"]);
         let secret = |name: &str| {
             let given = variables.iter().find(|variable| variable["name"] == name);
-            given.and_then(|it| it["value"].as_str()).map_or_else(|| hash(&(name, template)), str::to_owned)
+            given.and_then(|variable| variable["value"].as_str()).map_or_else(|| hash(&(name, template)), str::to_owned)
         };
         Secrets { drain: secret(DRAIN_SECRET), peer: Some(secret(PEER_SECRET)) }
     }

@@ -64,7 +64,10 @@ mod tests {
         ] {
             spec["scaleTargetRef"] = json!({"name": "web"});
             let pause = from_value::<Spec>(spec).unwrap().pause(&from_value(annotations).unwrap());
-            assert_eq!(pause.map_err(|it| it.field), expected.map_err(|key| format!("metadata.annotations[{key}]")));
+            assert_eq!(
+                pause.map_err(|invalid| invalid.field),
+                expected.map_err(|key| format!("metadata.annotations[{key}]"))
+            );
         }
     }
 }

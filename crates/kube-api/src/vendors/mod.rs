@@ -113,7 +113,7 @@ impl Entry for Router {
         // Only the items of a list of a built-in kind lack their type.
         let resource = object.types.as_ref().and_then(|types| {
             let group = types.api_version.split('/').next();
-            resources().into_iter().find(|it| Some(it.group) == group && it.kind == types.kind)
+            resources().into_iter().find(|resource| Some(resource.group) == group && resource.kind == types.kind)
         });
         Router::read(resource.unwrap_or(table::INGRESS), name, &object)
     }

@@ -53,9 +53,11 @@ impl Router {
                 continue;
             }
             let Some(service) = reference["name"].as_str() else { continue };
-            let namespace = reference["namespace"].as_str().filter(|it| !it.is_empty()).unwrap_or(&name.namespace);
+            let namespace =
+                reference["namespace"].as_str().filter(|given| !given.is_empty()).unwrap_or(&name.namespace);
             let port = &reference["port"];
-            let port = [&port["number"], &port["name"], port].into_iter().find(|it| it.is_number() || it.is_string());
+            let port =
+                [&port["number"], &port["name"], port].into_iter().find(|value| value.is_number() || value.is_string());
             let backend = (Name::new(namespace, service), port.cloned().unwrap_or_default());
             if !backends.contains(&backend) {
                 backends.push(backend);
@@ -78,7 +80,7 @@ impl Router {
     pub(super) fn leads_to(&self, service: &Name, ports: &[Port]) -> bool {
         let is_named = |given: &Value, port: &Port| match given {
             Value::Number(number) => port.number.is_none() || port.number == number.as_i64(),
-            Value::String(text) => *text == port.name || port.number.is_some_and(|it| it.to_string() == *text),
+            Value::String(text) => *text == port.name || port.number.is_some_and(|number| number.to_string() == *text),
             _ => true,
         };
         let mut own = self.backends.iter().filter(|(name, _)| name == service);

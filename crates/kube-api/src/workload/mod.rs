@@ -110,10 +110,11 @@ impl Entry for WorkloadInfo {
         let previous = previous.filter(|old| old.template == template);
         let was_proven = previous.is_some_and(|old| old.rollout == Rollout::Proven);
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        let failure = conditions.find(|it| it["type"] == "ReplicaFailure" && it["reason"] == "FailedCreate");
+        let failure =
+            conditions.find(|condition| condition["type"] == "ReplicaFailure" && condition["reason"] == "FailedCreate");
         let containers = ["containers", "initContainers"].map(|list| spec["template"]["spec"][list].as_array());
         let containers = || containers.into_iter().flatten().flatten();
-        let ports = containers().filter_map(|it| it["ports"].as_array()).flatten();
+        let ports = containers().filter_map(|container| container["ports"].as_array()).flatten();
         let metadata: ObjectMeta = serde_json::from_value(spec["template"]["metadata"].clone()).unwrap_or_default();
         let annotations = short_annotations(&metadata);
         let labels = metadata.labels.unwrap_or_default();
@@ -121,7 +122,7 @@ impl Entry for WorkloadInfo {
         WorkloadInfo {
             name,
             ports: ports
-                .filter_map(|it| Some((it["name"].as_str()?.to_owned(), it["containerPort"].as_i64()?)))
+                .filter_map(|port| Some((port["name"].as_str()?.to_owned(), port["containerPort"].as_i64()?)))
                 .collect(),
             template,
             updated: if is_observed && !is_started && !was_proven { count("updatedReplicas") } else { 0 },
@@ -133,7 +134,7 @@ impl Entry for WorkloadInfo {
             has_several_replicas: has_several_replicas(spec),
             pod_facts: PodFacts {
                 marks: Marks { labels: labels.clone(), annotations },
-                meshes: containers().filter_map(|it| vendors::mesh_of(it["name"].as_str()?)).collect(),
+                meshes: containers().filter_map(|container| vendors::mesh_of(container["name"].as_str()?)).collect(),
                 use_host_network: spec["template"]["spec"]["hostNetwork"] == true,
             },
             labels,

@@ -47,7 +47,8 @@ fn shared_claim(spec: &Value, volume: &Value) -> Option<String> {
 
 fn is_mounted_for_writing(pod: &Value, volume: &Value) -> bool {
     let containers = elements(&pod["containers"]).chain(elements(&pod["initContainers"]));
-    let mut mounts = containers.flat_map(|it| elements(&it["volumeMounts"]).chain(elements(&it["volumeDevices"])));
+    let mut mounts = containers
+        .flat_map(|container| elements(&container["volumeMounts"]).chain(elements(&container["volumeDevices"])));
     mounts.any(|mount| mount["name"] == *volume && mount["readOnly"] != true)
 }
 

@@ -97,8 +97,8 @@ impl Reader {
         let mut next = 0;
         while let Some(name) = names.get(next).cloned() {
             next += 1;
-            let Some(dependency) = api.get_opt(&name).await?.filter(|it| !is_refused(it)) else { continue };
-            let further: Vec<_> = awaited(&dependency).into_iter().filter(|it| !names.contains(it)).collect();
+            let Some(dependency) = api.get_opt(&name).await?.filter(|object| !is_refused(object)) else { continue };
+            let further: Vec<_> = awaited(&dependency).into_iter().filter(|needed| !names.contains(needed)).collect();
             names.extend(further);
             let own = match dependency.spec.pause(dependency.annotations()) {
                 Ok(Some(Pause::At(0))) => Verdict::Failed("it is paused at zero".to_owned()),
@@ -112,7 +112,8 @@ impl Reader {
     async fn alone(&mut self, object: &ScaledService) -> kube::Result<Verdict> {
         let target = &object.spec.scale_target_ref;
         let kinds = workload::kinds();
-        let Some(kind) = kinds.iter().find(|it| (&it.api_version, &it.kind) == (&target.api_version, &target.kind))
+        let Some(kind) =
+            kinds.iter().find(|kind| (&kind.api_version, &kind.kind) == (&target.api_version, &target.kind))
         else {
             let cause = format!("only the templates of Deployments and StatefulSets are tried, not of {target}");
             return Ok(Verdict::NotTried(cause));
@@ -137,7 +138,9 @@ fn awaited(object: &ScaledService) -> Vec<String> {
 /// Nothing waits for such a dependency.
 fn is_refused(object: &ScaledService) -> bool {
     let unbound = object.status.as_ref().filter(|status| status.binding.is_none());
-    unbound.and_then(|it| it.condition(&ConditionType::Ready)).is_some_and(|it| it.status == ConditionStatus::False)
+    unbound
+        .and_then(|status| status.condition(&ConditionType::Ready))
+        .is_some_and(|ready| ready.status == ConditionStatus::False)
 }
 
 /// The worse of the two. A dependency that is still awaited explains more than a dependant that waits for it.
@@ -186,7 +189,9 @@ pub fn judge(object: &ScaledService, workload: DynamicObject) -> Verdict {
             Verdict::NotTried(format!("a pause or KEDA holds {target} at zero, so its template is not tried"))
         }
         Trial::Passed if is_at_zero || is_complete || is_manual => Verdict::Passed(Success::Proven),
-        Trial::Untried if is_at_zero && status.binding.as_ref().is_some_and(|it| it.original_replicas == 0) => {
+        Trial::Untried
+            if is_at_zero && status.binding.as_ref().is_some_and(|binding| binding.original_replicas == 0) =>
+        {
             Verdict::Passed(Success::Untried)
         }
         Trial::Untried if is_at_zero => {

@@ -22,8 +22,9 @@ const CHANGE: &str = "change";
 /// The files' ScaledServices, in their order.
 pub(super) async fn of_files(context: &Context, files: &Files) -> Result<Vec<Section>, String> {
     files.assume(context)?;
-    let objects =
-        Vec::from_iter(files.scaled_services().map(|(name, it)| (name, it.map(|it| as_applied(context, it)))));
+    let objects = Vec::from_iter(
+        files.scaled_services().map(|(name, parsed)| (name, parsed.map(|object| as_applied(context, object)))),
+    );
     if objects.is_empty() {
         return Err("the files have no ScaledService; without files, the namespace's workloads are checked".to_owned());
     }
@@ -79,8 +80,9 @@ pub(super) async fn of_namespace(context: &Context, namespace: &str) -> Result<V
 fn propose(context: &Context, kind: &str, workload: &WorkloadInfo) -> Option<ScaledService> {
     let Name { namespace, name } = &workload.name;
     let services = context.caches.services_selecting(&workload.name, &workload.labels);
-    let service =
-        services.iter().min_by_key(|it| (it.spec.cluster_ip.as_deref() == Some("None"), it.name.name != *name))?;
+    let service = services
+        .iter()
+        .min_by_key(|service| (service.spec.cluster_ip.as_deref() == Some("None"), service.name.name != *name))?;
     let spec = json!({"scaleTargetRef": {"kind": kind, "name": name}, "service": {"name": service.name.name}});
     let is_taken = context.cluster.scaled.get(&workload.name).is_some();
     let name = if is_taken { format!("{name}-{}", kind.to_ascii_lowercase()) } else { name.to_string() };

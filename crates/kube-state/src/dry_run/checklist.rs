@@ -55,8 +55,10 @@ fn node_count(nodes: &[Value]) -> Item {
 }
 
 fn replicas(pods: &[Value], program: &str) -> Item {
-    let is_ready =
-        |pod: &Value| elements(&pod["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True");
+    let is_ready = |pod: &Value| {
+        elements(&pod["status"]["conditions"])
+            .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    };
     let ready = pods.iter().filter(|pod| pod["metadata"]["labels"][names::COMPONENT_LABEL] == program && is_ready(pod));
     match BTreeSet::from_iter(ready.map(|pod| pod["spec"]["nodeName"].as_str())).len() {
         0 => Err(format!("no {program} is ready")),
@@ -83,7 +85,9 @@ fn range(text: &Value) -> Option<IpNet> {
 }
 
 fn priority(installation: &Installation, classes: &[Value]) -> Item {
-    let name = installation.deployment(names::ACTIVATOR).map(|it| &it["spec"]["template"]["spec"]["priorityClassName"]);
+    let name = installation
+        .deployment(names::ACTIVATOR)
+        .map(|deployment| &deployment["spec"]["template"]["spec"]["priorityClassName"]);
     let own = classes.iter().find(|class| Some(&class["metadata"]["name"]) == name);
     let own = own.ok_or("the activators have no PriorityClass, so other pods can evict them")?;
     let higher = classes.iter().filter(|class| class["value"].as_i64() > own["value"].as_i64());
@@ -97,7 +101,10 @@ fn priority(installation: &Installation, classes: &[Value]) -> Item {
 fn network_policies(policies: &[Value]) -> [Item; 2] {
     [("Ingress", "who can reach Zeroscale's ports"), ("Egress", "the addresses that routes and triggers can reach")]
         .map(|(direction, what)| {
-            match policies.iter().flat_map(|policy| elements(&policy["spec"]["policyTypes"])).any(|it| it == direction)
+            match policies
+                .iter()
+                .flat_map(|policy| elements(&policy["spec"]["policyTypes"]))
+                .any(|kind| kind == direction)
             {
                 true => Ok(format!("a NetworkPolicy limits {what}")),
                 false => Err(format!("no NetworkPolicy limits {what}")),

@@ -64,7 +64,7 @@ impl Files {
     pub(super) fn scale(&self, context: &Context, scaled: &Scaled) -> Option<Scale> {
         let target = &scaled.spec.scale_target_ref;
         let mut kinds = context.caches.workloads.iter().map(|(resource, _)| resource);
-        let resource = kinds.find(|it| it.kind == target.kind && it.api_version == target.api_version)?;
+        let resource = kinds.find(|kind| kind.kind == target.kind && kind.api_version == target.api_version)?;
         let wanted = Name::new(scaled.name.namespace.clone(), target.name.as_str());
         let (_, workload) = self.of_kind(&target.kind).find(|(name, _)| **name == wanted)?;
         let selector: LabelSelector = decode(&workload["spec"]["selector"]).ok()?;

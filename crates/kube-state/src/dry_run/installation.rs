@@ -27,7 +27,10 @@ impl Installation {
     pub(super) fn env(&self) -> Env {
         let pod = self.deployment(names::AUTOSCALER).map(|deployment| &deployment["spec"]["template"]["spec"]);
         let variables = pod.and_then(|pod| pod["containers"][0]["env"].as_array()).into_iter().flatten();
-        Env::new(variables.filter_map(|it| Some((it["name"].as_str()?.into(), it["value"].as_str()?.into()))))
+        Env::new(
+            variables
+                .filter_map(|variable| Some((variable["name"].as_str()?.into(), variable["value"].as_str()?.into()))),
+        )
     }
 
     pub(super) fn options(&self) -> Options {

@@ -72,7 +72,7 @@ pub(super) fn decide(
                     rules
                         .iter()
                         .copied()
-                        .filter(|rule| numbers.iter().flatten().any(|it| rule.covers(*it, &ports.named))),
+                        .filter(|rule| numbers.iter().flatten().any(|number| rule.covers(*number, &ports.named))),
                 )
             };
             let is_open =
@@ -84,10 +84,11 @@ pub(super) fn decide(
             let all = peers_at(&[ports.app, ports.sidecar]);
             // Whoever admits only the activators leaves the choice of callers to the installation.
             let is_delegated =
-                all.as_ref().is_some_and(|all| !all.is_empty() && all.iter().all(|it| activator.is_named_by(it)));
+                all.as_ref().is_some_and(|all| !all.is_empty() && all.iter().all(|peer| activator.is_named_by(peer)));
             let direct = ports.sidecar.and_then(|number| peers_at(&[Some(number)]));
-            let is_kept_out =
-                |peer: &Peer| direct.as_ref().is_some_and(|it| !it.contains(peer)) && !activator.is_named_by(peer);
+            let is_kept_out = |peer: &Peer| {
+                direct.as_ref().is_some_and(|peers| !peers.contains(peer)) && !activator.is_named_by(peer)
+            };
             access.pins_path |=
                 is_delegated || all.as_ref().map_or(direct.is_some(), |all| all.iter().any(is_kept_out));
             // While pods differ, as in a rollout, a caller of any restricted pod may call.
@@ -170,7 +171,7 @@ fn blocked_egress(policies: &[Arc<PolicyInfo>], workload: &Workload<'_>, activat
     let to_activators = |rule: &Rule| {
         let is_ours = |number: i32| u16::try_from(number).is_ok_and(|number| SERVICE_PORTS.contains(&number));
         let names_one =
-            rule.ports.iter().any(|it| matches!(it.port, Some(IntOrString::Int(number)) if is_ours(number)));
+            rule.ports.iter().any(|entry| matches!(entry.port, Some(IntOrString::Int(number)) if is_ours(number)));
         rule.admits(activator) && (names_one || rule.covers((*SERVICE_PORTS.start()).into(), &BTreeMap::new()))
     };
     let calling =

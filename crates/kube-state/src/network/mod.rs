@@ -88,7 +88,8 @@ fn evaluate(
     let is_running = !known.is_empty();
     let last_pod = known.first().or(scaled.status.last_pod.as_ref()).cloned();
     let template = context.caches.workload(&scaled.name, &scaled.spec.scale_target_ref);
-    let template = template.map(|it| PodTraits { labels: it.labels.clone(), ports: it.ports.clone() });
+    let template =
+        template.map(|template| PodTraits { labels: template.labels.clone(), ports: template.ports.clone() });
     let needs_pod = last_pod.is_none() && template.is_none();
     if !is_running {
         known.push(
@@ -113,7 +114,7 @@ fn evaluate(
 }
 
 fn in_namespace(context: &Context, namespace: &str) -> Subject {
-    let known = context.caches.namespaces.get(&Name::new("", namespace)).map(|it| it.labels.clone());
+    let known = context.caches.namespaces.get(&Name::new("", namespace)).map(|info| info.labels.clone());
     let mut namespace_labels = known.unwrap_or_default();
     namespace_labels.insert(rules::NAMESPACE_LABEL.to_owned(), namespace.to_owned());
     Subject { namespace: namespace.to_owned(), namespace_labels, ..Subject::default() }

@@ -55,8 +55,8 @@ impl Entry for PolicyInfo {
         };
         // The API server fills in the types.
         let restricts = |kind: &str| spec.policy_types.iter().flatten().any(|own| own == kind);
-        let ingress = spec.ingress.into_iter().flatten().map(|it| rule(it.from, it.ports));
-        let egress = spec.egress.into_iter().flatten().map(|it| rule(it.to, it.ports));
+        let ingress = spec.ingress.into_iter().flatten().map(|given| rule(given.from, given.ports));
+        let egress = spec.egress.into_iter().flatten().map(|given| rule(given.to, given.ports));
         PolicyInfo {
             uid: policy.metadata.uid.unwrap_or_default(),
             pods: spec.pod_selector.unwrap_or_default(),
@@ -109,7 +109,7 @@ impl Subject {
             let is_in = |ip| has(&block.cidr, ip) && !block.except.iter().flatten().any(|range| has(range, ip));
             return !self.ips.is_empty() && self.ips.iter().all(is_in);
         }
-        let matches = |selector: &Option<_>, labels| selector.as_ref().is_none_or(|it| selects(it, labels));
+        let matches = |selector: &Option<_>, labels| selector.as_ref().is_none_or(|selector| selects(selector, labels));
         matches(&peer.namespace_selector, &self.namespace_labels) && matches(&peer.pod_selector, &self.labels)
     }
 
@@ -119,7 +119,8 @@ impl Subject {
             selector.iter().any(|selector| {
                 let mut expressions = selector.match_expressions.iter().flatten();
                 selector.match_labels.iter().flatten().any(|(_, own)| own == value)
-                    || expressions.any(|it| it.operator == "In" && it.values.iter().flatten().eq([value]))
+                    || expressions
+                        .any(|expression| expression.operator == "In" && expression.values.iter().flatten().eq([value]))
             })
         };
         self.is(peer)

@@ -108,7 +108,10 @@ impl Entry for PodInfo {
         let sidecar = SidecarInfo::new(&meta, &spec, &status).map(Box::new);
         let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
         let mesh = containers.clone().find_map(|container| vendors::mesh_of(&container.name));
-        let tracked_image = containers.clone().filter_map(|it| it.image.as_deref()).find(|it| vendors::is_tracked(it));
+        let tracked_image = containers
+            .clone()
+            .filter_map(|container| container.image.as_deref())
+            .find(|image| vendors::is_tracked(image));
         let ports = containers.flat_map(|container| container.ports.iter().flatten());
         let statuses = || status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
         PodInfo {
@@ -241,7 +244,7 @@ pub fn tracked_image_key() -> Key {
 
 /// Every pod gets a toleration of 300 s unless it has one of its own.
 fn tolerates_lost_node(toleration: &Toleration) -> bool {
-    let is = |given: &Option<String>, wanted| given.as_deref().is_none_or(|it| it.is_empty() || it == wanted);
+    let is = |given: &Option<String>, wanted| given.as_deref().is_none_or(|text| text.is_empty() || text == wanted);
     is(&toleration.key, "node.kubernetes.io/unreachable")
         && is(&toleration.effect, "NoExecute")
         && toleration.toleration_seconds.is_none_or(|seconds| seconds > 300)
@@ -259,7 +262,7 @@ fn workload(meta: &ObjectMeta) -> Option<(String, String)> {
 
 /// Takes `db, cache`, one name a line, and a list in YAML or JSON.
 fn needed_names(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|it: char| it.is_whitespace() || ",[]\"'".contains(it));
+    let words = text.split(|letter: char| letter.is_whitespace() || ",[]\"'".contains(letter));
     words.filter(|word| !["", "-"].contains(word))
 }
 

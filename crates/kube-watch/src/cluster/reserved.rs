@@ -94,7 +94,9 @@ impl Entry for OwnService {
 
     fn new(_: Name, service: Service, _: Option<&OwnService>) -> OwnService {
         let spec = service.spec.unwrap_or_default();
-        let selects = |key: &str, value: &str| spec.selector.iter().any(|it| it.get(key).is_some_and(|it| it == value));
+        let selects = |key: &str, value: &str| {
+            spec.selector.iter().any(|selector| selector.get(key).is_some_and(|selected| selected == value))
+        };
         if !selects(names::NAME_LABEL.0, names::NAME_LABEL.1) {
             return OwnService(Vec::new());
         }

@@ -131,7 +131,7 @@ impl Entry for Scaled {
     fn keys(&self) -> Vec<Key> {
         (self.wanted_ports.iter().map(|wanted| self.service_key(&wanted.name)))
             .chain([self.target_key(&self.spec.scale_target_ref)])
-            .chain(self.status.unbound.iter().flat_map(|it| &it.services).map(|name| self.service_key(name)))
+            .chain(self.status.unbound.iter().flat_map(|unbound| &unbound.services).map(|name| self.service_key(name)))
             .chain(self.held_keys())
             .chain(self.pods.as_ref().map(PodFilter::key))
             .chain([Key::namespace(&self.name.namespace)])

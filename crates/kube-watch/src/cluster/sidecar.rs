@@ -57,7 +57,8 @@ impl SidecarInfo {
             app_is_ready: apps().all(|app| app.ready),
             app_has_probe: spec.containers.iter().any(|container| container.readiness_probe.is_some()),
         };
-        let variable = |name: &str| container.env.iter().flatten().rfind(|it| it.name == name)?.value.as_deref();
+        let variable =
+            |name: &str| container.env.iter().flatten().rfind(|variable| variable.name == name)?.value.as_deref();
         Some(SidecarInfo {
             app_port: variable("USER_PORT").and_then(|port| port.parse().ok()),
             service: variable("SERVING_REVISION").map(Box::from),

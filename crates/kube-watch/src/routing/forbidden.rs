@@ -11,7 +11,9 @@ use std::sync::Arc;
 /// Says why a route of a namespace must not call an auth server at an address.
 pub fn auth_server_refusal(cluster: Arc<Cluster>) -> impl Fn(&str, IpAddr) -> Option<&'static str> {
     move |namespace, ip| match super::dns::is_allowed(&ip) {
-        true => owner_against(&cluster, namespace, ip).filter(|it| *it != Owner::Ingress).map(|it| it.refusal()),
+        true => {
+            owner_against(&cluster, namespace, ip).filter(|owner| *owner != Owner::Ingress).map(|owner| owner.refusal())
+        }
         false => Some("the address is loopback or link-local"),
     }
 }

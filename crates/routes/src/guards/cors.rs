@@ -94,7 +94,7 @@ impl Cors {
     /// literally if credentials are sent.
     pub fn exposes_all_by_name(&self) -> bool {
         let has_star =
-            |names: &HeaderValue| names.as_bytes().split(|byte| *byte == b',').any(|it| it.trim_ascii() == b"*");
+            |names: &HeaderValue| names.as_bytes().split(|byte| *byte == b',').any(|name| name.trim_ascii() == b"*");
         self.credentials && self.origins != AllowedOrigins::Star && self.expose_headers.as_ref().is_some_and(has_star)
     }
 

@@ -228,13 +228,14 @@ impl ExternalAuth {
     /// Adds the request's URL as `parameter`, unless `url` has that already.
     pub fn set_sign_in(&mut self, url: &str, parameter: &str) -> Result<(), String> {
         let query = url.split_once('?').map(|(_, query)| query);
-        let url = match query.is_some_and(|query| query.split('&').any(|it| it.split('=').next() == Some(parameter))) {
-            true => url.to_owned(),
-            false => {
-                let separator = if query.is_some() { '&' } else { '?' };
-                format!("{url}{separator}{parameter}=$scheme://$http_host$escaped_request_uri")
-            }
-        };
+        let url =
+            match query.is_some_and(|query| query.split('&').any(|pair| pair.split('=').next() == Some(parameter))) {
+                true => url.to_owned(),
+                false => {
+                    let separator = if query.is_some() { '&' } else { '?' };
+                    format!("{url}{separator}{parameter}=$scheme://$http_host$escaped_request_uri")
+                }
+            };
         self.sign_in = Some(url.parse()?);
         Ok(())
     }
@@ -277,7 +278,7 @@ mod tests {
             for client in (0..20).map(|_| address(&mut random)) {
                 assert_eq!(
                     merged.contains(client),
-                    ranges.iter().any(|it| it.contains(&client)),
+                    ranges.iter().any(|range| range.contains(&client)),
                     "{client} {ranges:?}"
                 );
                 inside += usize::from(merged.contains(client));

@@ -127,8 +127,9 @@ impl GuardsSpec {
     pub fn resolve(self) -> Result<Guards, String> {
         let responses = self.responses.unwrap_or_default();
         bounded("responses", responses.len())?;
-        let response =
-            |(index, spec): (usize, ResponseSpec)| spec.resolve().map_err(|it| format!("responses[{index}].{it}"));
+        let response = |(index, spec): (usize, ResponseSpec)| {
+            spec.resolve().map_err(|error| format!("responses[{index}].{error}"))
+        };
         Ok(Guards {
             allow: at("allow", self.allow.as_ref().map(Ranges::new).transpose())?,
             deny: at("deny", self.deny.filter(|list| !list.0.is_empty()).as_ref().map(Ranges::new).transpose())?,

@@ -59,10 +59,10 @@ pub fn install() -> Result<PrometheusHandle, String> {
     }
     let longest = SECONDS_BUCKETS[SECONDS_BUCKETS.len() - 1];
     let of_starts =
-        Vec::from_iter(SECONDS_BUCKETS.into_iter().chain(START_BUCKETS.into_iter().filter(|it| *it > longest)));
+        Vec::from_iter(SECONDS_BUCKETS.into_iter().chain(START_BUCKETS.into_iter().filter(|bound| *bound > longest)));
     let builder = PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS_BUCKETS)
-        .and_then(|it| it.set_buckets_for_metric(Matcher::Full(COLD_START.to_owned()), &of_starts))
+        .and_then(|builder| builder.set_buckets_for_metric(Matcher::Full(COLD_START.to_owned()), &of_starts))
         .map_err(|error| error.to_string())?;
     let handle = builder.install_recorder().map_err(|error| error.to_string())?;
     for &(name, help) in HELP {

@@ -45,7 +45,7 @@ impl Curves {
             wanted: count(|state| state.wanted),
             // With maxima, a night of short wake-ups would look like a pod that never stops.
             ready: points(timeline, interval, |chunk| {
-                chunk.iter().map(|it| f64::from(it.ready)).sum::<f64>() / chunk.len() as f64
+                chunk.iter().map(|sample| f64::from(sample.ready)).sum::<f64>() / chunk.len() as f64
             }),
             pending: count(|state| state.pending),
             waiting: maxima(timeline, interval, |state| state.waiting),

@@ -3,7 +3,8 @@
 use model::settings::{ALL, Setting};
 use std::sync::LazyLock;
 
-static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| settings().map(|it| it.name).chain(OWN.iter().copied()).collect());
+static KEYS: LazyLock<Vec<&str>> =
+    LazyLock::new(|| settings().map(|setting| setting.name).chain(OWN.iter().copied()).collect());
 
 /// The settings of a service that the model has a use for.
 pub(super) fn settings() -> impl Iterator<Item = &'static &'static Setting> {

@@ -52,7 +52,7 @@ pub(crate) fn read(file: &Path, roots: &[Node], wanted: Option<&str>) -> Result<
 }
 
 fn is_service(object: &Field<'_>) -> bool {
-    let is_knative = object.get("apiVersion").text().is_some_and(|it| it.starts_with("serving.knative.dev/"));
+    let is_knative = object.get("apiVersion").text().is_some_and(|version| version.starts_with("serving.knative.dev/"));
     object.get("kind").text().is_some_and(|kind| kind == "ScaledService" || kind == "Service" && is_knative)
 }
 

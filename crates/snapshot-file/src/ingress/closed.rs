@@ -20,7 +20,7 @@ pub(super) fn stand_in(name: &str, entry: &Value, last: Option<&Attached>) -> Op
     // What cannot be read of its hosts, ports and matches counts as all.
     let mut hosts = Hosts::deserialize(&entry["hosts"]).unwrap_or_default();
     let mut ports: Vec<_> =
-        Vec::<Text<u16>>::deserialize(&entry["ports"]).into_iter().flatten().map(|it| it.0).collect();
+        Vec::<Text<u16>>::deserialize(&entry["ports"]).into_iter().flatten().map(|port| port.0).collect();
     let close = |rule: &Value| Rule::closed(route::matches(&rule["matches"]).unwrap_or_default());
     let mut rules: Vec<_> = rules(entry).iter().map(close).collect();
     // The mistake may be in the hosts or matches, so what was guarded stays covered too.

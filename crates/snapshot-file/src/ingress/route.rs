@@ -234,7 +234,9 @@ impl MatchSpec {
             |name: String| name.to_ascii_uppercase().parse().map_err(|_| format!("method: {name:?} is not a method"));
         let pattern = |text: &String| match self.path.is_some() || self.path_prefix.is_some() {
             true => Err("pathRegex: set only one of path, pathPrefix and pathRegex".to_owned()),
-            false => Pattern::whole(text).map(|it| (Subject::Path, it)).map_err(|error| format!("pathRegex: {error}")),
+            false => Pattern::whole(text)
+                .map(|pattern| (Subject::Path, pattern))
+                .map_err(|error| format!("pathRegex: {error}")),
         };
         Ok(Match {
             patterns: self.path_regex.iter().map(pattern).collect::<Result<_, _>>()?,

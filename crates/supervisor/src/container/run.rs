@@ -156,7 +156,9 @@ impl Run {
             if let Some((pid, command)) = RunCommand::find(&tree) {
                 let client = Client { words: command.client, exec: exec.with_variables(engine_variables(pid)) };
                 let all = client.list(&[]).await.unwrap_or_default();
-                if let Some(listed) = all.into_iter().find(|listed| listed.published().any(|it| it.port() == port)) {
+                if let Some(listed) =
+                    all.into_iter().find(|listed| listed.published().any(|address| address.port() == port))
+                {
                     let cleanup = Cleanup::start(&client.words, &format!("id={}", listed.id), client.exec.spawn());
                     return Some(cleanup.map_err(|error| error.to_string()).map(|cleanup| {
                         *self.cleanup.lock() = Some(cleanup);

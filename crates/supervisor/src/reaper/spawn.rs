@@ -27,7 +27,8 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> io::Resu
     if let Some(cwd) = &spawn.cwd {
         command.current_dir(cwd);
     }
-    let members = spawn.cgroup.as_ref().and_then(|it| File::options().write(true).open(it.join("cgroup.procs")).ok());
+    let members =
+        spawn.cgroup.as_ref().and_then(|cgroup| File::options().write(true).open(cgroup.join("cgroup.procs")).ok());
     raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile, members.map(OwnedFd::from));
     // Dropping the child neither kills nor reaps it; `Children` does both.
     let child = command.spawn()?;

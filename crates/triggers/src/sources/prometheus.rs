@@ -116,7 +116,7 @@ mod tests {
         for result in ["[]", "null"].into_iter().chain(samples.iter().map(String::as_str)) {
             let data = serde_json::from_str(&format!(r#"{{"resultType": "vector", "result": {result}}}"#)).unwrap();
             let value = |ignore_null_values| Query { expression: String::new(), ignore_null_values }.value(&data).ok();
-            assert_eq!((value(true), value(false).filter(|it| it.is_finite())), (Some(0.0), None), "{result}");
+            assert_eq!((value(true), value(false).filter(|value| value.is_finite())), (Some(0.0), None), "{result}");
         }
     }
 }

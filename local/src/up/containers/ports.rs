@@ -66,7 +66,7 @@ pub(super) fn check(container: &Container, labels: &Field<'_>, service: &Service
 pub(super) fn bypasses(container: &Container) -> Vec<String> {
     let mut ways = Vec::new();
     // A port on loopback that the engine chooses is there for us.
-    for published in container.published.iter().filter(|it| it.host_port.is_some() || !it.is_on_loopback()) {
+    for published in container.published.iter().filter(|port| port.host_port.is_some() || !port.is_on_loopback()) {
         let number = published.host_port.map_or_else(|| "a port".to_owned(), |port| format!("port {port}"));
         ways.push(format!("it publishes {number}"));
     }

@@ -55,13 +55,15 @@ pub(super) fn exclusion(container: &Container, wishes: Wishes, replicas: usize) 
 
 pub(super) fn is_front_proxy(container: &Container) -> bool {
     let image = container.image.rsplit('/').next().unwrap_or_default();
-    let ends_tls = container.published.iter().any(|it| it.port == HTTPS || it.host_port == Some(HTTPS));
+    let ends_tls =
+        container.published.iter().any(|published| published.port == HTTPS || published.host_port == Some(HTTPS));
     ends_tls || PROXY_IMAGES.iter().any(|start| image.starts_with(start))
 }
 
 /// A port that other machines use for something other than HTTP.
 fn other_protocol(container: &Container) -> Option<u16> {
-    let tcp = container.published.iter().filter(|it| !it.is_on_loopback()).map(|published| published.port);
+    let tcp =
+        container.published.iter().filter(|published| !published.is_on_loopback()).map(|published| published.port);
     let tcp = tcp.filter(|port| NOT_HTTP.contains(port) && !SIDE_PORTS.contains(port));
     let udp = container.published_udp.iter().copied().filter(|port| !DISCOVERY_PORTS.contains(port));
     tcp.chain(udp).next()

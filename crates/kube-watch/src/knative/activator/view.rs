@@ -66,7 +66,8 @@ impl Inputs<'_> {
     /// replica, also through those that the public Endpoints leave out.
     fn activators(&self) -> BTreeSet<IpAddr> {
         let subsets = self.public.iter().flat_map(|endpoints| &endpoints.subsets);
-        let pods = subsets.filter(|subset| subset.ports.get(self.revision.port).is_some()).flat_map(|it| &it.pods);
+        let pods =
+            subsets.filter(|subset| subset.ports.get(self.revision.port).is_some()).flat_map(|subset| &subset.pods);
         let listed: BTreeSet<IpAddr> = pods.filter(|(.., ready)| *ready).map(|(_, ip, _)| *ip).collect();
         match self.ingress {
             Some(replicas) if !listed.contains(&self.own) => replicas.clone(),

@@ -26,8 +26,8 @@ pub(super) fn read(stream: Stream<'_>, services: &mut Services) -> Result<Profil
         let names: Vec<&str> = cells.by_ref().take(NAMES.len()).collect();
         if names[0] == NAMES[0] {
             let numbers: Option<Vec<usize>> = cells.map(|cell| cell.parse().ok()).collect();
-            let numbers = numbers.filter(|it| names == NAMES && it.is_sorted_by(|a, b| a + 1 == *b));
-            let count = numbers.map(|it| it.len()).filter(|count| (1..=SECONDS_MAX / 60).contains(count));
+            let numbers = numbers.filter(|numbers| names == NAMES && numbers.is_sorted_by(|a, b| a + 1 == *b));
+            let count = numbers.map(|numbers| numbers.len()).filter(|count| (1..=SECONDS_MAX / 60).contains(count));
             let problem = match count {
                 None => "expected a table of invocations, with a column for each minute after Trigger",
                 Some(_) if !minutes.is_empty() => "a second header; give one day's file",

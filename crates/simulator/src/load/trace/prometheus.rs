@@ -81,7 +81,7 @@ fn rows(series: &Series) -> Result<Vec<Row>, Error> {
     let row = |(at, text): &(f64, Box<str>)| match text.parse::<f64>() {
         _ if !(0.0..1e11).contains(at) => Err(Error::new(format!("{at} is not a Unix time in seconds"))),
         Ok(value) if value.is_nan() || (0.0..=series::NUMBER_MAX).contains(&value) => {
-            Ok(Row { at: (at * 1e3).round() as i64, value: Some(value).filter(|it| !it.is_nan()), line: None })
+            Ok(Row { at: (at * 1e3).round() as i64, value: Some(value).filter(|value| !value.is_nan()), line: None })
         }
         _ => Err(Error::new(format!("{} at {at} is not a load", quote(text)))),
     };

@@ -206,7 +206,8 @@ impl Relay {
         if let Some(Poll::Ready(reason)) = expired {
             self.fail(Ended::Limit(Reason::from_timeout(reason)));
         } else {
-            let unsent = self.chunks.as_ref().map_or(self.body[0].len() + self.body[1].len(), |it| it.out.len());
+            let unsent =
+                self.chunks.as_ref().map_or(self.body[0].len() + self.body[1].len(), |chunks| chunks.out.len());
             let client = self.busy.as_ref().map(|busy| &*busy.0);
             ready!(self.write.poll_stalled(client, &mut || link.state().write_progress(unsent as u64), cx));
             self.meter.stalled();
