@@ -217,7 +217,7 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
             on_knative::join(settings, knative.ok_or("not connected to Knative")?, stats, &stages).await
         }
     };
-    let Joined { world, serving, stats_task, membership, on_created } = joined?;
+    let Joined { snapshots, serving, stats_task, membership, on_created } = joined?;
 
     let (holding, _) = watch::channel(Arc::new(Holding::default()));
     let activator = Activator::with_config(settings.config.clone(), sink, holding);
@@ -227,7 +227,8 @@ async fn start(settings: &mut ProgramSettings, memory_limit: usize, mode: Mode) 
     }
     tokio::spawn(metrics::upkeep(recorder.clone(), stages.workers.clone()));
     metrics_port::spawn(settings, recorder, &activator, membership.as_ref(), &stages.side_ports);
-    let serving_task = spawn_serving(&activator, Sockets { serving }, Links { world, workers }, &stages.requests);
+    let serving_task =
+        spawn_serving(&activator, Sockets { serving }, Links { world: snapshots, workers }, &stages.requests);
     Ok((Running { activator, serving_task, stats_task, membership, stages }, telemetry))
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn join(
     critical::spawn("snapshot file", snapshots.ended);
     settings.config.routes = Some(Routes::new(routes, options.ingress_bind));
     settings.config.auth_servers = AuthServers::Anywhere;
-    Ok(Joined { world: snapshots.world, serving, stats_task, membership: None, on_created: None })
+    Ok(Joined { snapshots: snapshots.world, serving, stats_task, membership: None, on_created: None })
 }
 
 fn open_request_port(name: &str, setting: &str, address: SocketAddr) -> Result<TcpListener, String> {

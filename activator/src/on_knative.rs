@@ -117,7 +117,7 @@ pub(crate) async fn join(
         network: network.clone(),
         routes_applied: settings.config.routes_applied.subscribe(),
     };
-    let Platform { world, routes, certificates, replicas } = start(&installation, config, &mut tasks).await;
+    let Platform { world: snapshots, routes, certificates, replicas } = start(&installation, config, &mut tasks).await;
     settings.config.pod_roots = Some(certificates.roots.clone());
     settings.config.routes = Some(Routes::new(routes, ports.bind));
     // A KIngress cannot name an auth server.
@@ -147,7 +147,7 @@ pub(crate) async fn join(
     critical::spawn("replica port", replica_port);
 
     let stats_task = wiring::spawn_stats_task(settings, stats, &stages.link);
-    Ok(Joined { world, serving, stats_task, membership: None, on_created: Some(on_created) })
+    Ok(Joined { snapshots, serving, stats_task, membership: None, on_created: Some(on_created) })
 }
 
 /// Applies changes to the request log. Other changes need a restart, as in Knative, so they only cause a warning.

@@ -74,10 +74,10 @@ pub(crate) fn join(
     let mut tasks = JoinSet::new();
     let cluster = Cluster::connect(&mut tasks)?;
     let announcements = Arc::new(Announcements::default());
-    let world = publish_snapshots(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
+    let snapshots = publish_snapshots(cluster.clone(), Reader::Activator(announcements.clone()), &mut tasks);
     let authenticator = Authenticator::start(cluster.clone(), &mut tasks);
     tasks.spawn(announce::serve(listener, authenticator, announcements));
-    let routes = publish_routes(cluster.clone(), world.clone(), ingress, &mut tasks);
+    let routes = publish_routes(cluster.clone(), snapshots.clone(), ingress, &mut tasks);
     // The program fails as soon as any of the tasks ends.
     critical::spawn("Kubernetes", async move { tasks.join_next().await });
     settings.config.own_ports = Some(settings.ports.bind);
@@ -88,7 +88,7 @@ pub(crate) fn join(
     let api_server_responds = cluster.contact();
     let unlisted = Box::pin(await_unlisted(cluster, settings.config.pod_name.to_string()));
     Ok(Joined {
-        world,
+        snapshots,
         serving: Vec::new(),
         stats_task: critical::spawn("stats link", sending),
         membership: Some(Membership { api_server_responds, unlisted }),

@@ -31,7 +31,7 @@ pub(crate) async fn run_reconfigurable(
     shutdown: Shutdown,
 ) {
     let activator = current_activator();
-    let Links { world, workers } = links;
+    let Links { world: snapshots, workers } = links;
     let routes = match &activator.shared.config.routes {
         Some(routes) => routes.config.clone(),
         // The activator counts as synced only once its routes have a version above 0.
@@ -40,10 +40,11 @@ pub(crate) async fn run_reconfigurable(
 
     let mut background_tasks = Vec::new();
     if activator.shared.behavior.repeat_pokes {
-        background_tasks.push(critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), world.clone())));
+        background_tasks
+            .push(critical::spawn("wake-up retry", stats::repeat::run(activator.clone(), snapshots.clone())));
     }
     background_tasks.extend([
-        critical::spawn("snapshot", sync::run(current_activator, world, routes, workers.clone(), shutdown.clone())),
+        critical::spawn("snapshot", sync::run(current_activator, snapshots, routes, workers.clone(), shutdown.clone())),
         critical::spawn("report", stats::report::run(activator.clone())),
         critical::spawn("first request", stats::report::send_pending_pokes(activator.clone())),
     ]);

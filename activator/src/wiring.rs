@@ -42,7 +42,7 @@ pub(crate) struct StatsChannels {
 /// the platform's part of the settings.
 pub(crate) struct Joined {
     /// The platform's snapshots.
-    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
     /// The request ports that all revisions share.
     pub(crate) serving: Vec<Port>,
     /// The task that sends stats.

@@ -33,7 +33,7 @@ const FILE_GOOD: &str = "zeroscale_file_good";
 pub(crate) struct Source {
     pub(crate) autoscaler: Autoscaler,
     /// The platform's latest snapshot. Its version is 0 until the first snapshot arrives.
-    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
     /// The snapshot file's health, on the file platform.
     pub(crate) file: Option<watch::Receiver<Health>>,
     /// Cancelled once the platform is ready. If this is `None`, the first snapshot alone makes the program ready.
@@ -108,7 +108,7 @@ impl Source {
         {
             return response;
         }
-        admin::plain(StatusCode::NOT_FOUND, "404 page not found\n").map(Either::Left)
+        admin::text_page(StatusCode::NOT_FOUND, "404 page not found\n").map(Either::Left)
     }
 
     fn file_health(&self) -> Option<Health> {
@@ -117,7 +117,7 @@ impl Source {
 
     fn report(&self, query: &str) -> Status {
         let Health { fault, good, bad } = self.file_health().unwrap_or_default();
-        let version = self.world.borrow().version;
+        let version = self.snapshots.borrow().version;
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             snapshot: Some(SnapshotStatus { version, fault, good, bad }),
@@ -161,7 +161,7 @@ impl Reports for Source {
     }
 
     fn health(&self) -> Page {
-        let has_snapshot = self.world.borrow().version > 0;
+        let has_snapshot = self.snapshots.borrow().version > 0;
         let ok = has_snapshot && self.ready.as_ref().is_none_or(CancellationToken::is_cancelled);
         let code = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         admin::json(code, &HealthBody { ok, fault: self.file_health().and_then(|health| health.fault) })
@@ -169,5 +169,5 @@ impl Reports for Source {
 }
 
 fn liveness(method: &Method) -> Page {
-    if method == Method::GET { admin::plain(StatusCode::OK, "alive\n") } else { admin::get_only() }
+    if method == Method::GET { admin::text_page(StatusCode::OK, "alive\n") } else { admin::get_only() }
 }

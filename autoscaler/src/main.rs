@@ -99,7 +99,7 @@ fn startup_failed(error: &str) -> ExitCode {
 struct Running {
     autoscaler: Autoscaler,
     /// The platform's latest snapshot of revisions and pods.
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     /// The platform's task, which ends after its last write.
     platform: JoinHandle<()>,
 }
@@ -119,7 +119,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let platform_stop = CancellationToken::new();
     let stop = platform_stop.clone();
     tokio::spawn(metrics::upkeep(recorder.clone(), shutdown.clone()));
-    let Running { autoscaler, world, platform } = match &settings.platform {
+    let Running { autoscaler, snapshots, platform } = match &settings.platform {
         Platform::Files(options) => on_files::start(&settings, options, recorder, fd_budget, &shutdown, stop)?,
         #[cfg(feature = "kube")]
         Platform::Kubernetes(options) => on_kubernetes::start(&settings, options, recorder, &shutdown, stop)?,
@@ -132,7 +132,7 @@ async fn serve(settings: Settings) -> Result<ExitCode, String> {
     let platform_task = critical::spawn("platform", platform);
     if let Some(keda) = settings.keda {
         let listener = open("KEDA", flags::KEDA, keda.address)?;
-        let server = keda::server::serve(listener, autoscaler.clone(), world, keda.settings, shutdown.clone());
+        let server = keda::server::serve(listener, autoscaler.clone(), snapshots, keda.settings, shutdown.clone());
         critical::spawn("KEDA port", server);
     }
     let mut state_task = None;

@@ -79,14 +79,14 @@ pub(crate) fn start(
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        world: snapshots.world.clone(),
+        snapshots: snapshots.world.clone(),
         file: Some(snapshots.health),
         ready: None,
         recorder,
         platform_metrics: None,
     };
     source.serve(admin_port, diagnostics_port, settings, shutdown);
-    Ok(Running { autoscaler, world: snapshots.world, platform: order_writer })
+    Ok(Running { autoscaler, snapshots: snapshots.world, platform: order_writer })
 }
 
 fn warn_of_public_ports(settings: &Settings) {

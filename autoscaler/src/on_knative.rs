@@ -112,14 +112,14 @@ pub(crate) async fn start(
     tokio::spawn(side::serve(profiling_port, shutdown.clone(), |_| async { side::not_found() }));
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        world: platform.world.clone(),
+        snapshots: platform.world.clone(),
         file: None,
         ready: None,
         recorder,
         platform_metrics: None,
     };
     source.serve(admin_port, Some(diagnostics_port), settings, shutdown);
-    Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
+    Ok(Running { autoscaler, snapshots: platform.world, platform: platform.ended })
 }
 
 /// Returns a channel that follows the holders of the buckets' Leases, converted to [`Owners`].

@@ -131,7 +131,7 @@ pub(crate) fn start(
 
     let source = admin::Source {
         autoscaler: autoscaler.clone(),
-        world: platform.world.clone(),
+        snapshots: platform.world.clone(),
         file: None,
         ready: Some(ready),
         recorder,
@@ -150,5 +150,5 @@ pub(crate) fn start(
         let _stat_sink = stat_sink;
         decision_loop.await;
     });
-    Ok(Running { autoscaler, world: platform.world, platform: platform.ended })
+    Ok(Running { autoscaler, snapshots: platform.world, platform: platform.ended })
 }

@@ -189,9 +189,9 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
             let is_recording = request.method() == Method::GET && uri.path() == recording::PATH;
             is_long.store(is_recording || request.method() == Method::POST, Ordering::Relaxed);
             if let Some(actions) = actions
-                && let Some(answer) = services::answer(actions, request.method(), uri).await
+                && let Some(response) = services::respond(actions, request.method(), uri).await
             {
-                return Ok(answer.map(Either::Left));
+                return Ok(response.map(Either::Left));
             }
             let response = admin::respond(&*source, request.method(), uri).await;
             Ok::<_, Infallible>(response.unwrap_or_else(|| not_found().map(Either::Left)))
@@ -213,7 +213,7 @@ async fn connection(stream: UnixStream, source: Arc<Source>, actions: Option<&Ac
 }
 
 fn not_found() -> Page {
-    admin::plain(StatusCode::NOT_FOUND, "not found; try /status, /why/NAME, /metrics, /healthz or /record\n")
+    admin::text_page(StatusCode::NOT_FOUND, "not found; try /status, /why/NAME, /metrics, /healthz or /record\n")
 }
 
 impl Reports for Source {

@@ -52,7 +52,7 @@ pub(crate) struct Components {
     pub(crate) address: SocketAddr,
     pub(crate) activator: Activator,
     pub(crate) autoscaler: Autoscaler,
-    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
     /// Changes the revisions, and knows their processes.
     pub(crate) pods: Control,
     /// What `up` has made of its files.
@@ -130,7 +130,7 @@ pub(crate) fn start(
     let logs = Arc::<Mutex<Logs>>::default();
     let known = Arc::<OnceLock<Control>>::default();
     config.output.sink = keeping(config.output.sink, logs.clone(), known.clone());
-    let (Platform { world, orders, ended }, pods) =
+    let (Platform { world: snapshots, orders, ended }, pods) =
         supervisor::setup::start(config, links, platform_stop.clone()).context("cannot start the process platform")?;
     let _ = known.set(pods.clone());
     let activities = Activities::default();
@@ -150,7 +150,7 @@ pub(crate) fn start(
         silence: Silence::Idle,
         ..autoscaler::Config::default()
     });
-    let links = autoscaler::scaler::task::Links { world: world.clone(), orders, stats: source };
+    let links = autoscaler::scaler::task::Links { world: snapshots.clone(), orders, stats: source };
     let autoscaler_task =
         critical::spawn("autoscaler", autoscaler::scaler::task::run(autoscaler.clone(), links, control.clone()))
             .abort_handle();
@@ -163,7 +163,7 @@ pub(crate) fn start(
     config.on_first_request = Some(naming_wakers(autoscaler.clone()));
     http_proxy::admission::memory::set_limit(settings.memory_limit.unwrap_or_else(|| default_memory_limit(&config)));
     let activator = Activator::with_config(config, sink.clone(), holding);
-    let links = activator::serve::Links { world: world.clone(), workers };
+    let links = activator::serve::Links { world: snapshots.clone(), workers };
     let sockets = activator::Sockets { serving: listeners.into_iter().map(Into::into).collect() };
     let served = critical::spawn("activator", activator::serve::run(activator.clone(), sockets, links, front.clone()));
 
@@ -171,7 +171,7 @@ pub(crate) fn start(
     let actions = Actions {
         activator: activator.clone(),
         autoscaler: autoscaler.clone(),
-        world: world.clone(),
+        snapshots: snapshots.clone(),
         overview: overview.subscribe(),
         pods: pods.clone(),
         activities,
@@ -192,7 +192,7 @@ pub(crate) fn start(
         address,
         activator,
         autoscaler,
-        world,
+        snapshots,
         pods,
         overview,
         actions,
@@ -287,7 +287,7 @@ impl Components {
             self.front.stop();
             let _ = served.await;
         }
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let longest = snapshot.revisions.values().map(|view| view.spec.stop_timeout).max().unwrap_or_default();
         self.actions.shutdown.cancel();
         // The workers stop after the servers, and each dependency that is awaited after its dependants.

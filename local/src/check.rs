@@ -80,7 +80,7 @@ fn is_snapshot_file(file: &Path) -> bool {
     if !text.contains("revisions") && !text.contains("routes") {
         return false;
     }
-    match input::dialect::Dialect::Plain.typed::<serde_json::Value>(&text) {
+    match input::dialect::Dialect::Standard.typed::<serde_json::Value>(&text) {
         Ok(root) if root.get("apps").or(root.get("kind")).is_some() => false,
         Ok(root) => root.get("revisions").or(root["ingress"].get("routes")).is_some(),
         Err(_) => text.lines().any(|line| line.starts_with("revisions:")),

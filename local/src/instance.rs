@@ -88,7 +88,7 @@ impl Instance {
         });
         let components = assemble::start(settings, listeners, ingress, reaper, budget)?;
         state.restore_history(&components.autoscaler);
-        let revisions = components.world.borrow().revisions.keys().cloned().collect();
+        let revisions = components.snapshots.borrow().revisions.keys().cloned().collect();
         Ok(Instance { components, socket: socket.ok(), metrics_port, state, revisions })
     }
 

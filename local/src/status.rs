@@ -79,11 +79,11 @@ fn of_autoscalers(
 pub(crate) async fn running(sockets: Vec<PathBuf>) -> Vec<(PathBuf, Instance)> {
     let ports = sockets.iter().cloned().map(Port::Socket).collect();
     let replies = client::get_all(ports, "/status", TIMEOUT).await;
-    let answered = sockets.into_iter().zip(replies).filter_map(|(socket, reply)| match reply {
+    let reachable = sockets.into_iter().zip(replies).filter_map(|(socket, reply)| match reply {
         Reply::Response(StatusCode::OK, body) => Some((socket, serde_json::from_slice(&body).ok()?)),
         Reply::Response(..) | Reply::Gone | Reply::Error(_) => None,
     });
-    answered.collect()
+    reachable.collect()
 }
 
 /// Whether an instance has a service or revision of that name.

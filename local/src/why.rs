@@ -37,7 +37,7 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
         };
         Ok(Ok(client::get_all(ports, &api::path(&flags.cluster.qualify(&flags.service), at), TIMEOUT).await))
     });
-    let (answers, errors) = match asked {
+    let (explanations, errors) = match asked {
         Ok(Ok(replies)) => partition(replies),
         Ok(Err(error)) => {
             report!("--at: {error}");
@@ -48,9 +48,9 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
     let is_socket = |admin: &String| matches!(Port::parse(admin), Port::Socket(_));
     let is_local = !flags.cluster.kube && flags.admin.as_ref().is_none_or(is_socket);
     let text = match flags.json {
-        true => serde_json::to_string_pretty(&answers).map(|text| text + "\n").unwrap_or_default(),
-        false if is_local => words::explain_local(&answers, &zone),
-        false => words::explain(&answers, &zone),
+        true => serde_json::to_string_pretty(&explanations).map(|text| text + "\n").unwrap_or_default(),
+        false if is_local => words::explain_local(&explanations, &zone),
+        false => words::explain(&explanations, &zone),
     };
     // Ignore a closed pipe, as in `why | head`.
     let _ = std::io::stdout().write_all(text.as_bytes());
@@ -60,13 +60,13 @@ pub(crate) fn main(flags: &WhyFlags) -> ExitCode {
 
 /// Splits replies into explanations and errors. An unknown service is an error only if no instance has it.
 fn partition(replies: Vec<Reply>) -> (Vec<Explanation>, Vec<String>) {
-    let mut answers = Vec::new();
+    let mut explanations = Vec::new();
     let mut errors = Vec::new();
     let mut unknown = Vec::new();
     for reply in replies {
         match reply {
             Reply::Response(code, body) if code.is_success() => match serde_json::from_slice::<Explanations>(&body) {
-                Ok(found) => answers.extend(found.revisions),
+                Ok(found) => explanations.extend(found.revisions),
                 Err(error) => errors.push(format!("invalid response from the admin port: {error}")),
             },
             Reply::Response(code, body) => match serde_json::from_slice::<Fault>(&body) {
@@ -78,7 +78,7 @@ fn partition(replies: Vec<Reply>) -> (Vec<Explanation>, Vec<String>) {
             Reply::Error(words) => errors.push(words),
         }
     }
-    if answers.is_empty() && errors.is_empty() {
+    if explanations.is_empty() && errors.is_empty() {
         // Prefer an error that suggests a name.
         unknown.sort_by_key(|fault| fault.near.is_empty());
         let fault = unknown.into_iter().next().map(|fault| fault.error);
@@ -86,7 +86,7 @@ fn partition(replies: Vec<Reply>) -> (Vec<Explanation>, Vec<String>) {
             fault.unwrap_or_else(|| "no instance is running; use --admin or --kube for a remote autoscaler".to_owned()),
         );
     }
-    (answers, errors)
+    (explanations, errors)
 }
 
 #[cfg(test)]

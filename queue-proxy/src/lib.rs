@@ -223,7 +223,7 @@ fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets
 /// Serves the main port, with and without TLS, until a drain's quiet period is over.
 async fn serve_main(
     sidecar: &Arc<Sidecar>,
-    plain: TcpListener,
+    plaintext: TcpListener,
     tls: Option<(TcpListener, Acceptor)>,
     worker: Worker,
     shutdown: &Shutdown,
@@ -235,13 +235,13 @@ async fn serve_main(
     let workers = Workers::only(worker);
     let drain_started = CancellationToken::new();
 
-    let mut plain = Port::from(plain);
+    let mut plaintext = Port::from(plaintext);
     if sidecar.options.is_injected() {
         // Clients connect directly, so an idle connection may still send one last request after the port has closed.
-        plain = plain.lingering(LINGER);
+        plaintext = plaintext.lingering(LINGER);
     }
-    let plain = with_drain_rules(plain, sidecar, &drain_started);
-    let serving_plain = ProxyService::new(sidecar.clone()).serve(plain, workers.clone(), settings.clone());
+    let plaintext = with_drain_rules(plaintext, sidecar, &drain_started);
+    let serving_plaintext = ProxyService::new(sidecar.clone()).serve(plaintext, workers.clone(), settings.clone());
     let serving_tls = async {
         let Some((listener, acceptor)) = tls else { return };
         let port = with_drain_rules(Port::with_tls(listener, acceptor), sidecar, &drain_started);
@@ -251,7 +251,7 @@ async fn serve_main(
         drain::wait_for_quiet_period(sidecar, shutdown, &drain_started).await;
         sidecar.connections.drain();
     };
-    tokio::join!(serving_plain, serving_tls, closing_when_quiet);
+    tokio::join!(serving_plaintext, serving_tls, closing_when_quiet);
 }
 
 /// Makes the port respond with `Connection: close` once `drain_started` is cancelled. A strict or embedded sidecar

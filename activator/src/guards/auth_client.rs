@@ -38,7 +38,7 @@ pub(crate) struct AuthClient {
 }
 
 enum Pool {
-    Plain(Client<Connector, Empty<Bytes>>),
+    Plaintext(Client<Connector, Empty<Bytes>>),
     Tls(Client<HttpsConnector<Connector>, Empty<Bytes>>),
 }
 
@@ -93,7 +93,7 @@ impl Pool {
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
         if !is_tls {
-            return Ok(Box::new(Pool::Plain(builder.build(connector))));
+            return Ok(Box::new(Pool::Plaintext(builder.build(connector))));
         }
         let loading = tokio::task::spawn_blocking(|| InMemory::default().config());
         let tls_config = loading.await.map_err(|error| error.to_string())??;
@@ -102,7 +102,7 @@ impl Pool {
 
     fn send(&self, request: Request<Empty<Bytes>>) -> ResponseFuture {
         match self {
-            Pool::Plain(client) => client.request(request),
+            Pool::Plaintext(client) => client.request(request),
             Pool::Tls(client) => client.request(request),
         }
     }

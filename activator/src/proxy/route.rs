@@ -41,8 +41,8 @@ pub(super) struct Unverified {
 /// Why a request has no destination.
 enum Stop {
     Refused(Box<Refusal>),
-    /// A guard has responded, or has to wait.
-    Guard(Routed),
+    GuardResponded(Box<Response<Body>>),
+    GuardWaits(Box<Unverified>),
 }
 
 impl From<Box<Refusal>> for Stop {
@@ -57,9 +57,13 @@ pub(super) fn route(session: &mut Session, head: &mut impl RequestHead) -> Route
     let destination = match find_destination(session, head, &mut earlier_passes) {
         Ok(destination) => Ok(destination),
         Err(Stop::Refused(refusal)) => Err(refusal),
-        Err(Stop::Guard(routed)) => {
+        Err(Stop::GuardResponded(response)) => {
             session.telemetry.asks_for(head.host_bytes());
-            return routed;
+            return Routed::Done(Err(response));
+        }
+        Err(Stop::GuardWaits(unverified)) => {
+            session.telemetry.asks_for(head.host_bytes());
+            return Routed::Unverified(unverified);
         }
     };
     Routed::Done(finish_routing(session, head, destination, earlier_passes))
@@ -193,9 +197,9 @@ fn find_rule<'t>(
         Ok(Next::Admit) => Ok((rule, prefix)),
         Ok(Next::Authenticate) => {
             let unverified = Unverified { port: port.clone(), rule: rule.clone(), prefix };
-            Err(Stop::Guard(Routed::Unverified(Box::new(unverified))))
+            Err(Stop::GuardWaits(Box::new(unverified)))
         }
-        Err(response) => Err(Stop::Guard(Routed::Done(Err(response)))),
+        Err(response) => Err(Stop::GuardResponded(response)),
     }
 }
 

@@ -3,6 +3,9 @@
 //! As in the Gateway API, a port has *listeners*, each with a host pattern and with routes that have host patterns of
 //! their own. A request belongs to the most specific listener that covers its host. The listener's routes that cover
 //! the host are then tried, from the most specific pattern to the least.
+//!
+//! [`PortTable::find`] is the lookup for a client's request. The other `find` methods serve the activator's own requests,
+//! and requests that need a second lookup.
 
 use super::certificates::Certificates;
 use super::hosts::HostMap;
@@ -20,6 +23,7 @@ use routes::Host;
 use routes::config::{Listener, Port};
 use routes::rule::Audience;
 use runtime::tls::CertifiedKey;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -88,8 +92,7 @@ impl PortTable {
         if !path.starts_with('/') {
             return Err(no_route());
         }
-        let host = bare_host(head.host());
-        let host = host.trim_end_matches('.');
+        let host = &*lookup_name(head.host());
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         // Browsers reuse a connection for all hosts in its certificate. Status 421 makes them open another.
         // A connection without SNI was opened for no particular host.
@@ -101,7 +104,7 @@ impl PortTable {
         }
         // Most requests can be matched as they are, without allocating. The others first get a normalized path, and
         // lose headers such as `X_Team` that an app could take for a rule's `X-Team`.
-        if path::is_plain(path) && !self.has_ambiguous_headers(listener, host) {
+        if path::is_canonical(path) && !self.has_ambiguous_headers(listener, host) {
             return matching::find(listener, host, head, path).ok_or_else(no_route);
         }
         let host = host.to_owned();
@@ -144,8 +147,7 @@ impl PortTable {
         if rule.spec().is_default {
             return None;
         }
-        let host = bare_host(head.host());
-        let host = host.trim_end_matches('.');
+        let host = &*lookup_name(head.host());
         let listener = self.listeners.covering(host).next()?;
         let rule_position = listener.covering(host).position(|rules| rules.contains(rule))?;
         let guarded_position = listener.covering(host).position(|rules| rules.contains(guarded))?;
@@ -159,8 +161,7 @@ impl PortTable {
     /// Finds the next rule that is not only for clients on this machine. [`PortTable::find`] must have checked and
     /// normalized the request.
     pub(crate) fn find_public(&self, head: &impl RequestHead) -> Result<Found<'_>, Box<Refusal>> {
-        let host = bare_host(head.host());
-        let host = host.trim_end_matches('.');
+        let host = &*lookup_name(head.host());
         let listener = self.listeners.covering(host).next().ok_or_else(no_route)?;
         let (path, _) = head.path_and_query();
         let mut candidates = listener.covering(host).filter_map(|rules| rules.find(head, path));
@@ -178,9 +179,18 @@ impl PortTable {
         if !head.target().starts_with('/') {
             return Ok(None);
         }
-        let host = bare_host(host.unwrap_or(head.host())).trim_end_matches('.').to_owned();
+        let host = lookup_name(host.unwrap_or(head.host())).into_owned();
         let Some(listener) = self.listeners.covering(&host).next() else { return Ok(None) };
         matching::normalize_and_find(listener, &host, head, table)
+    }
+}
+
+/// Returns a request's host as the tables have it: in lower case, and without a port or a final dot.
+#[inline(always)]
+fn lookup_name(host: &str) -> Cow<'_, str> {
+    match bare_host(host) {
+        Cow::Borrowed(host) => Cow::Borrowed(host.trim_end_matches('.')),
+        Cow::Owned(host) => Cow::Owned(host.trim_end_matches('.').to_owned()),
     }
 }
 

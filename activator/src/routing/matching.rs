@@ -2,7 +2,7 @@
 //!
 //! The app must resolve the same path as the rule matched, or a client could get around a rule's guards. So the app
 //! receives the normalized path, and a request is refused if an app could read its path as that of another rule.
-//! [`path`] defines the terms *normal form*, *key*, *other readings* and *plain*.
+//! [`path`] defines the terms *normal form*, *key*, *other readings* and *canonical*.
 
 use super::hosts::HostMap;
 use super::path;
@@ -20,7 +20,7 @@ const TARGET_BYTES_MAX: usize = u16::MAX as usize - 1;
 /// A rule, and how many bytes of the request's path it matched.
 pub(crate) type Found<'t> = (&'t Arc<LiveRule>, usize);
 
-/// Finds the rule for a path's [`path::key`]. A plain path is its own key.
+/// Finds the rule for a path's [`path::key`]. A canonical path is its own key.
 #[inline]
 pub(super) fn find<'t>(
     listener: &'t HostMap<RuleIndex>,

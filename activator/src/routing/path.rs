@@ -4,7 +4,7 @@
 //! - The *key* of a path has one spelling for each character, and no repeated slashes. Rules are matched against it.
 //! - The *other readings* of a path are the keys that some apps would resolve instead, as by decoding `%2F`.
 //!
-//! Most paths are *plain*: they equal their normal form and their key, and have no other readings.
+//! Most paths are *canonical*: they equal their normal form and their key, and have no other readings.
 
 use routes::{PathMatch, PathRewrite};
 use std::borrow::Cow;
@@ -33,7 +33,7 @@ const IS_LITERAL: [bool; 256] = {
 const ESCAPED_SLASHES: [&str; 2] = ["%2F", "%5C"];
 
 /// Returns true only if the path is its own normal form and its own [`key`], and has no [`other_readings`].
-pub(super) fn is_plain(path: &str) -> bool {
+pub(super) fn is_canonical(path: &str) -> bool {
     let mut previous = 0;
     for byte in path.bytes() {
         if previous == b'/' && matches!(byte, b'/' | b'.') {
@@ -203,7 +203,7 @@ pub(crate) fn may_match(condition: &PathMatch, path: &str) -> bool {
     let text = condition.text();
     let needs_key = text.contains('%') || text.contains("//");
     let condition_key = if needs_key { Cow::Owned(key(text)) } else { Cow::Borrowed(text) };
-    if is_plain(path) {
+    if is_canonical(path) {
         return key_matches(condition, &condition_key, path);
     }
     let path_key = key(path);
@@ -277,19 +277,19 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_path_needs_no_work() {
+    fn a_canonical_path_needs_no_work() {
         let mut random = fastrand::Rng::with_seed(1);
-        let mut plain = 0;
+        let mut canonical = 0;
         for _ in 0..20_000 {
             let pieces = (0..4).map(|_| random.choice(["/", ".", "a", "@", "%", "%2F", ";", "\\", "é"]).unwrap());
             let path: String = ["/"].into_iter().chain(pieces).collect();
-            if is_plain(&path) {
+            if is_canonical(&path) {
                 assert!(normalize(&path) == path && key(&path) == path && !hides_dot_segment(&path), "{path}");
                 assert!(other_readings(&path, &path).is_empty(), "{path}");
-                plain += 1;
+                canonical += 1;
             }
         }
-        assert!(plain > 100, "{plain}");
+        assert!(canonical > 100, "{canonical}");
     }
 
     #[test]

@@ -76,11 +76,11 @@ pub async fn respond(reports: &impl Reports, method: &Method, uri: &Uri) -> Opti
 async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
     let now = clock::now();
     in_background(move || {
-        let Some(answer) = why_api::answer(&autoscaler, uri.path(), uri.query(), now) else {
-            return plain(StatusCode::NOT_FOUND, "not found\n");
+        let Some(response) = why_api::answer(&autoscaler, uri.path(), uri.query(), now) else {
+            return text_page(StatusCode::NOT_FOUND, "not found\n");
         };
-        let code = StatusCode::from_u16(answer.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        if answer.json { page(code, "application/json", answer.body) } else { plain(code, answer.body) }
+        let code = StatusCode::from_u16(response.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        if response.json { page(code, "application/json", response.body) } else { text_page(code, response.body) }
     })
     .await
 }
@@ -89,12 +89,12 @@ async fn why(autoscaler: Autoscaler, uri: Uri) -> Page {
 pub async fn in_background(render: impl FnOnce() -> Page + Send + 'static) -> Page {
     static THREADS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(8);
     let rendered = runtime::executor::on_share(&THREADS, render).await;
-    rendered.unwrap_or_else(|error| plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
+    rendered.unwrap_or_else(|error| text_page(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
 /// Returns the 405 response to a method other than GET.
 pub fn get_only() -> Page {
-    let mut refusal = plain(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
+    let mut refusal = text_page(StatusCode::METHOD_NOT_ALLOWED, "GET only\n");
     refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
     refusal
 }
@@ -102,11 +102,11 @@ pub fn get_only() -> Page {
 pub fn json(code: StatusCode, value: &impl Serialize) -> Page {
     match serde_json::to_string(value) {
         Ok(body) => page(code, "application/json", body + "\n"),
-        Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+        Err(error) => text_page(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
     }
 }
 
-pub fn plain(code: StatusCode, text: impl Into<String>) -> Page {
+pub fn text_page(code: StatusCode, text: impl Into<String>) -> Page {
     page(code, "text/plain; charset=utf-8", text.into())
 }
 

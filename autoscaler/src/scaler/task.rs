@@ -29,24 +29,24 @@ pub async fn run(autoscaler: Autoscaler, links: Links<impl From<Order>>, shutdow
 }
 
 async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
-    let Links { mut world, orders, mut stats } = links;
+    let Links { world: mut snapshots, orders, mut stats } = links;
     let mut owners = autoscaler.owners.clone();
     let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
     // A slice reserves room for all its orders in advance, so it must fit in the channel.
     let slice = SLICE_MAX.min(orders.max_capacity());
     // The first turn of the loop applies the snapshot that is already there.
-    world.mark_changed();
+    snapshots.mark_changed();
     loop {
         tokio::select! {
-            changed = world.changed() => {
+            changed = snapshots.changed() => {
                 if changed.is_err() {
                     return;
                 }
-                let snapshot = world.borrow_and_update().clone();
+                let snapshot = snapshots.borrow_and_update().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
             () = owners_changed(&mut owners) => {
-                let snapshot = world.borrow().clone();
+                let snapshot = snapshots.borrow().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
             report = stats.next_report() => {

@@ -16,7 +16,7 @@ const SCALAR_BYTES_MAX: usize = 8 << 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     /// No difference.
-    Plain,
+    Standard,
     /// `on` and `yes` are text, also where no type is expected.
     StrictBooleans,
     /// `0644` is octal, a document may be large, and of a repeated key the last counts.
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_type_error_names_the_file_the_line_and_the_field() {
-        let error = Dialect::Plain.typed::<BTreeMap<String, Vec<u8>>>("a: [1]\nb: [2, x]\n").unwrap_err();
+        let error = Dialect::Standard.typed::<BTreeMap<String, Vec<u8>>>("a: [1]\nb: [2, x]\n").unwrap_err();
         assert_eq!(error.to_string(), "line 2: b[1]: invalid u8 (column 8)");
         assert_eq!(Error { file: "f.yaml".into(), ..error }.to_string(), "f.yaml:2: b[1]: invalid u8 (column 8)");
     }
@@ -123,7 +123,7 @@ mod tests {
             let trees = Dialect::Secret.trees(&text).unwrap();
             let errors = Errors::default();
             let texts = Field::root(&trees[0], "".as_ref(), &errors).typed::<Texts>(|_, _| None);
-            assert_eq!(texts, Some(Dialect::Plain.typed(&text).unwrap()), "{text}");
+            assert_eq!(texts, Some(Dialect::Standard.typed(&text).unwrap()), "{text}");
         }
     }
 

@@ -25,8 +25,8 @@ pub fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
     }
     let known = scaled.status.members.unwrap_or(scaled.status.binding.as_ref()?.original_replicas);
     let has_no_signals = |signals: &Signals| signals.triggers.is_empty() && signals.spec.resources.is_empty();
-    let is_plain_worker = matches!(&scaled.settings.signals, Ok(Some(signals)) if has_no_signals(signals));
-    let scales_by_load = !is_plain_worker || inputs.workload.has_hpa;
+    let is_worker_without_signals = matches!(&scaled.settings.signals, Ok(Some(signals)) if has_no_signals(signals));
+    let scales_by_load = !is_worker_without_signals || inputs.workload.has_hpa;
     let members = match scaled.pause {
         Some(Pause::Current) if current > 0 && !scales_by_load => current,
         // Nothing but its owner adds pods to such a workload.

@@ -26,18 +26,18 @@ pub type Requests = BTreeMap<String, BTreeMap<String, Quantity>>;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
-    /// The pod's, so that a copy in a template is ignored.
+    /// The pod's UID, so that a copy of the annotation in a template is ignored.
     pub uid: String,
     pub since: MicroTime,
     /// The requests to restore.
     pub original: Requests,
-    /// Those to have while it dozes, where they differ.
+    /// The requests while the pod dozes, where they differ from the original ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lowered: Requests,
-    /// Set, to its start, while the agent is to page the pod out.
+    /// When the agent was asked to page the pod out. It is `None` once that has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reclaim: Option<MicroTime>,
-    /// When that was last repeated.
+    /// When the reclaim was last repeated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated: Option<MicroTime>,
     /// Bytes in memory before the reclaim and after the warm-up.
@@ -48,13 +48,13 @@ pub struct Record {
     pub swap: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub problems: Problems,
-    /// The node's cap sends it to zero.
+    /// The node has too many dozing pods, so this pod's service goes to zero.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evicted: bool,
-    /// Set while the original requests are not in force yet.
+    /// When the pod woke. The record stays until the original requests are in force.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub woke: Option<MicroTime>,
-    /// They cannot be restored, so another pod is to take its place.
+    /// The requests cannot be restored, so another pod is to replace this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
     /// The pod's annotation against Karpenter's consolidation is ours, and goes with this record.
@@ -92,14 +92,20 @@ impl Record {
     /// How far `requests` are below the original ones, in thousandths.
     pub fn given_back(&self, requests: &Requests, resource: &str) -> i64 {
         let amount = |of: &Requests, container| thousandths(&of.get(container)?.get(resource)?.0);
-        let difference =
-            |container| Some(amount(&self.original, container)?.saturating_sub(amount(requests, container)?));
-        self.original.keys().filter_map(difference).fold(0, i64::saturating_add).max(0)
+        let mut total = 0_i64;
+        for container in self.original.keys() {
+            if let (Some(original), Some(current)) = (amount(&self.original, container), amount(requests, container)) {
+                total = total.saturating_add(original.saturating_sub(current));
+            }
+        }
+        total.max(0)
     }
 
     /// Leaves the memory requests at their original values.
     pub fn keep_memory(&mut self, (reason, message): (String, String)) {
-        self.lowered.values_mut().for_each(|requests| _ = requests.remove(MEMORY));
+        for requests in self.lowered.values_mut() {
+            requests.remove(MEMORY);
+        }
         self.problems.insert(reason, message);
     }
 
@@ -127,26 +133,35 @@ pub enum Resize {
     Infeasible,
 }
 
+impl Resize {
+    fn of(requests: &Requests, status: &PodStatus) -> Resize {
+        let mut conditions = status.conditions.iter().flatten().filter(|condition| condition.status == "True");
+        if let Some(pending) = conditions.clone().find(|condition| condition.type_ == "PodResizePending") {
+            return if pending.reason.as_deref() == Some("Infeasible") { Resize::Infeasible } else { Resize::Deferred };
+        }
+        let is_in_progress = conditions.any(|condition| condition.type_ == "PodResizeInProgress");
+        if is_in_progress || differ(requests, &allocated(status)) { Resize::InProgress } else { Resize::Done }
+    }
+}
+
+/// Returns the requests that are in force.
+fn allocated(status: &PodStatus) -> Requests {
+    let mut allocated = Requests::new();
+    for container in status.container_statuses.iter().flatten() {
+        // The kubelet's allocation is exact, whereas the runtime rounds the CPU request.
+        if let Some(requests) = container.allocated_resources.clone().or_else(|| container.resources.clone()?.requests)
+        {
+            allocated.insert(container.name.clone(), requests);
+        }
+    }
+    allocated
+}
+
 impl Dozing {
     pub fn new(meta: &ObjectMeta, spec: &PodSpec, status: &PodStatus) -> Option<Dozing> {
         let record = Record::read(meta)?;
         let requests = requests(spec);
-        let condition = |kind| {
-            status.conditions.iter().flatten().find(|condition| condition.type_ == kind && condition.status == "True")
-        };
-        // The kubelet's allocation is exact, whereas the runtime rounds the CPU request.
-        let allocated = status.container_statuses.iter().flatten().filter_map(|container| {
-            let requests = container.allocated_resources.clone().or_else(|| container.resources.clone()?.requests)?;
-            Some((container.name.clone(), requests))
-        });
-        let resize = match condition("PodResizePending").map(|pending| pending.reason.as_deref()) {
-            Some(Some("Infeasible")) => Resize::Infeasible,
-            Some(_) => Resize::Deferred,
-            None if condition("PodResizeInProgress").is_some() || differ(&requests, &allocated.collect()) => {
-                Resize::InProgress
-            }
-            None => Resize::Done,
-        };
+        let resize = Resize::of(&requests, status);
         Some(Dozing { record, requests, resize })
     }
 

@@ -41,20 +41,20 @@ pub fn start(cluster: Arc<Cluster>, reader: Reader, tasks: &mut JoinSet<()>) -> 
     metrics::describe_gauge!(SYNC_SECONDS, "Time from start to the first complete snapshot.");
     metrics::describe_gauge!(SERVICES, "ScaledServices in the last snapshot.");
     let (sender, snapshots) = watch::channel(Arc::default());
-    tasks.spawn(Publisher { cluster, reader, world: Arc::default(), starting: HashSet::new() }.run(sender));
+    tasks.spawn(Publisher { cluster, reader, snapshot: Arc::default(), starting: HashSet::new() }.run(sender));
     snapshots
 }
 
 struct Publisher {
     cluster: Arc<Cluster>,
     reader: Reader,
-    world: Arc<Snapshot>,
+    snapshot: Arc<Snapshot>,
     /// Services whose view can change by time alone.
     starting: HashSet<Name>,
 }
 
 impl Publisher {
-    async fn run(mut self, world: watch::Sender<Arc<Snapshot>>) {
+    async fn run(mut self, published: watch::Sender<Arc<Snapshot>>) {
         let began = Instant::now();
         self.cluster.synced().await;
         let changes = self.cluster.subscribe();
@@ -63,20 +63,20 @@ impl Publisher {
         recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             changes.take().into_iter().for_each(|name| self.update(name));
-            if self.world.version == 0 {
+            if self.snapshot.version == 0 {
                 metrics::gauge!(SYNC_SECONDS).set(began.elapsed());
             }
             // A change has copied the snapshot away from the published one.
-            if !Arc::ptr_eq(&self.world, &world.borrow()) {
-                Arc::make_mut(&mut self.world).version += 1;
-                world.send_replace(self.world.clone());
-                let services = self.world.revisions.len() as f64;
+            if !Arc::ptr_eq(&self.snapshot, &published.borrow()) {
+                Arc::make_mut(&mut self.snapshot).version += 1;
+                published.send_replace(self.snapshot.clone());
+                let services = self.snapshot.revisions.len() as f64;
                 metrics::gauge!(SERVICES).set(services);
                 sleep(PAUSE_PER_SERVICE.mul_f64(services)).await;
             }
             tokio::select! {
                 () = changes.wait() => {}
-                Ok(()) = activators.changed() => self.world.revisions.keys().for_each(|name| changes.add(name)),
+                Ok(()) = activators.changed() => self.snapshot.revisions.keys().for_each(|name| changes.add(name)),
                 _ = recheck.tick(), if !self.starting.is_empty() => {
                     self.starting.drain().for_each(|name| changes.add(&name));
                 }
@@ -85,9 +85,9 @@ impl Publisher {
     }
 
     fn update(&mut self, name: Name) {
-        let was_scaled = self.world.revisions.contains_key(&name);
+        let was_scaled = self.snapshot.revisions.contains_key(&name);
         self.update_view(name.clone());
-        let is_scaled = self.world.revisions.contains_key(&name);
+        let is_scaled = self.snapshot.revisions.contains_key(&name);
         // One that the autoscaler does not scale holds its dependencies. The same snapshot must show that.
         if matches!(self.reader, Reader::Autoscaler(_)) && !(was_scaled && is_scaled) {
             self.cluster.links(&name).needs.iter().for_each(|need| self.update_view(need.revision.clone()));
@@ -105,8 +105,8 @@ impl Publisher {
             Reader::Activator(_) => scaled.route().is_some(),
             Reader::Autoscaler(_) => scaled.status.binding.is_some(),
         }) else {
-            if self.world.revisions.contains_key(&name) {
-                Arc::make_mut(&mut self.world).revisions.remove(&name);
+            if self.snapshot.revisions.contains_key(&name) {
+                Arc::make_mut(&mut self.snapshot).revisions.remove(&name);
             }
             return;
         };
@@ -116,7 +116,7 @@ impl Publisher {
         let hold = match self.reader {
             Reader::Activator(_) => None,
             Reader::Autoscaler(_) => {
-                holds::of(&self.cluster, scaled, |other| self.world.revisions.contains_key(other), Timestamp::now())
+                holds::of(&self.cluster, scaled, |other| self.snapshot.revisions.contains_key(other), Timestamp::now())
             }
         };
         if startup.may_expire
@@ -152,10 +152,10 @@ impl Publisher {
             probes: matches!(self.reader, Reader::Activator(_)),
         };
         let is_same_object = |old: &&ServiceView| old.port.as_ref().is_some_and(|port| port.uid == scaled.uid);
-        let old = self.world.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);
+        let old = self.snapshot.revisions.get(&name).map(Arc::as_ref).filter(is_same_object);
         let view = inputs.view(old, clock::now());
         if old != Some(&view) {
-            Arc::make_mut(&mut self.world).revisions.insert(name, Arc::new(view));
+            Arc::make_mut(&mut self.snapshot).revisions.insert(name, Arc::new(view));
         }
     }
 }

@@ -59,10 +59,11 @@ pub(super) struct Inner {
     pub(super) metrics: Option<Arc<Metrics>>,
     pub(super) tracer: Option<Arc<Tracer>>,
     pub(super) log: Option<RequestLog>,
-    metrics_to: Option<(Exporter, Duration)>,
-    spans_to: Option<SpansTo>,
+    /// The exporter of the metrics, and its interval.
+    metrics_export: Option<(Exporter, Duration)>,
+    span_export: Option<SpanExport>,
     resource: Vec<(String, String)>,
-    lines: Option<LogWriter>,
+    stdout: Option<LogWriter>,
     dropped: Arc<Dropped>,
 }
 
@@ -71,7 +72,7 @@ pub(super) struct Tracer {
     pub(super) queue: SpanQueue,
 }
 
-enum SpansTo {
+enum SpanExport {
     Stdout(LogWriter),
     Collector(Box<Exporter>),
 }
@@ -88,40 +89,45 @@ impl Observer {
         let mut unmet = Unmet { errors: Vec::new(), notices: config.notices };
         let dropped = Arc::<Dropped>::default();
         let resource = config.resource.resolve(component, &setup.who, compat);
-        let template = config.request_log.and_then(|log| match Template::compile(&log.template) {
-            Ok(template) => Some((template, log.probes)),
-            Err(errors) => {
-                unmet.errors.extend(errors.iter().map(|error| format!("{NO_REQUEST_LOG} requestLogTemplate: {error}")));
-                None
+        let mut log = None;
+        if let Some(settings) = config.request_log {
+            match Template::compile(&settings.template) {
+                Ok(template) => {
+                    let stdout = log_writer::stdout().clone();
+                    log = Some(RequestLog::new(template, setup.who, component, compat, settings.probes, stdout));
+                }
+                Err(errors) => {
+                    unmet
+                        .errors
+                        .extend(errors.iter().map(|error| format!("{NO_REQUEST_LOG} requestLogTemplate: {error}")));
+                }
             }
-        });
-        let traces = config.tracing != Tracing::Off;
-        let wants_lines = template.is_some() || config.tracing == Tracing::Stdout;
-        let lines = wants_lines.then(|| log_writer::stdout().clone());
-        let log = template
-            .zip(lines.clone())
-            .map(|((template, probes), lines)| RequestLog::new(template, setup.who, component, compat, probes, lines));
+        }
+        let has_traces = config.tracing != Tracing::Off;
+        let uses_stdout = log.is_some() || config.tracing == Tracing::Stdout;
+        let stdout = uses_stdout.then(|| log_writer::stdout().clone());
+
         let metrics = (config.metrics != MetricsConfig::Off).then(|| {
             let app = setup.app.clone();
             let dropped = dropped.clone();
             let setup = MetricsSetup { component, compat, resource: resource.clone(), app, dropped };
             Arc::new(Metrics::new(setup))
         });
-        let metrics_to = match config.metrics {
+        let metrics_export = match config.metrics {
             MetricsConfig::Otlp { export, every } => {
                 Some((Exporter::new(export, component, Signal::Metrics, dropped.clone()), every))
             }
             MetricsConfig::Off | MetricsConfig::Prometheus(_) => None,
         };
-        let spans_to = match config.tracing {
+        let span_export = match config.tracing {
             Tracing::Off | Tracing::Unrecorded => None,
-            Tracing::Stdout => lines.clone().map(SpansTo::Stdout),
+            Tracing::Stdout => stdout.clone().map(SpanExport::Stdout),
             Tracing::Otlp(export) => {
-                Some(SpansTo::Collector(Box::new(Exporter::new(export, component, Signal::Traces, dropped.clone()))))
+                Some(SpanExport::Collector(Box::new(Exporter::new(export, component, Signal::Traces, dropped.clone()))))
             }
         };
         let queue = SpanQueue::new(dropped.clone());
-        let tracer = traces.then(|| Arc::new(Tracer { sampler: config.sampler, queue }));
+        let tracer = has_traces.then(|| Arc::new(Tracer { sampler: config.sampler, queue }));
         if metrics.is_none() && tracer.is_none() && log.is_none() {
             return (Observer::off(), unmet);
         }
@@ -132,21 +138,21 @@ impl Observer {
             metrics,
             tracer,
             log,
-            metrics_to,
-            spans_to,
+            metrics_export,
+            span_export,
             resource,
-            lines,
+            stdout,
             dropped,
         };
         (Observer { inner: Some(Arc::new(inner)) }, unmet)
     }
 
     /// An observer with another request log, or none. Its metrics and spans go to this one, which
-    /// keeps exporting them.
+    /// keeps exporting them. `log` is the template, and whether probes are logged.
     pub fn with_request_log(&self, log: Option<(Template, bool)>, setup: Setup) -> Observer {
         let Setup { component, who, compat, app } = setup;
-        let lines = || log_writer::stdout().clone();
-        let log = log.map(|(template, probes)| RequestLog::new(template, who, component, compat, probes, lines()));
+        let stdout = || log_writer::stdout().clone();
+        let log = log.map(|(template, probes)| RequestLog::new(template, who, component, compat, probes, stdout()));
         let metrics = self.metrics();
         let tracer = self.inner.as_ref().and_then(|inner| inner.tracer.clone());
         let is_on = metrics.is_some() || tracer.is_some() || log.is_some();
@@ -157,10 +163,10 @@ impl Observer {
             metrics,
             tracer,
             log,
-            metrics_to: None,
-            spans_to: None,
+            metrics_export: None,
+            span_export: None,
             resource: Vec::new(),
-            lines: None,
+            stdout: None,
             dropped: self.dropped().unwrap_or_default(),
         });
         Observer { inner: inner.map(Arc::new) }
@@ -173,7 +179,7 @@ impl Observer {
 
     /// True if an export task is needed.
     pub(crate) fn sends(&self) -> bool {
-        self.inner.as_ref().is_some_and(|inner| inner.metrics_to.is_some() || inner.tracer.is_some())
+        self.inner.as_ref().is_some_and(|inner| inner.metrics_export.is_some() || inner.tracer.is_some())
     }
 
     /// Starts a request's telemetry. Call it before the head is rewritten or the request refused.
@@ -184,12 +190,13 @@ impl Observer {
     /// [`Observer::begin`] with a known time, and a superset of the head's flags.
     pub fn begin_at(&self, facts: &RequestFacts<'_>, flags: HeaderFlags, at: Moment) -> RequestTelemetry {
         let Some(inner) = &self.inner else { return RequestTelemetry::off() };
-        let probe = facts.is_any_probe(flags, inner.compat);
-        let labels = if probe { None } else { inner.metrics.as_ref().map(|metrics| metrics.labels(facts, flags)) };
-        let begin = |tracer: &Tracer| RequestTrace::begin(facts, inner.component, tracer.sampler);
-        let trace = if probe { None } else { inner.tracer.as_deref().map(begin) };
-        let capture = |log: &RequestLog| log.capture(facts, trace.as_ref());
-        let logged = inner.log.as_ref().filter(|log| !probe || log.probes).map(capture);
+        let is_probe = facts.is_any_probe(flags, inner.compat);
+        let metrics = inner.metrics.as_ref().filter(|_| !is_probe);
+        let tracer = inner.tracer.as_ref().filter(|_| !is_probe);
+        let log = inner.log.as_ref().filter(|log| !is_probe || log.probes);
+        let labels = metrics.map(|metrics| metrics.labels(facts, flags));
+        let trace = tracer.map(|tracer| RequestTrace::begin(facts, inner.component, tracer.sampler));
+        let logged = log.map(|log| log.capture(facts, trace.as_ref()));
         if labels.is_none() && trace.is_none() && logged.is_none() {
             return RequestTelemetry::off();
         }
@@ -253,8 +260,8 @@ impl Observer {
         self.inner.as_ref().map(|inner| inner.dropped.clone())
     }
 
-    /// Exports until `stop` is ready, then flushes for up to `longest`.
-    pub async fn run(&self, stop: impl Future<Output = ()>, longest: Duration) {
+    /// Exports until `stop` is ready, then flushes for up to `timeout`.
+    pub async fn run(&self, stop: impl Future<Output = ()>, timeout: Duration) {
         let Some(inner) = &self.inner else { return stop.await };
         tokio::select! {
             () = stop => {}
@@ -262,20 +269,20 @@ impl Observer {
             () = inner.send_spans() => {}
         }
         let last = async { tokio::join!(inner.send_metrics_now(), inner.send_spans_now()) };
-        let _ = tokio::time::timeout(longest, last).await;
+        let _ = tokio::time::timeout(timeout, last).await;
     }
 
-    /// Blocks for up to `longest` until standard output is flushed. Call it just before exit.
-    pub fn close(&self, longest: Duration) {
-        if let Some(lines) = self.inner.as_ref().and_then(|inner| inner.lines.as_ref()) {
-            lines.wait_until_written(Instant::now() + longest);
+    /// Blocks for up to `timeout` until standard output is flushed. Call it just before exit.
+    pub fn close(&self, timeout: Duration) {
+        if let Some(stdout) = self.inner.as_ref().and_then(|inner| inner.stdout.as_ref()) {
+            stdout.wait_until_written(Instant::now() + timeout);
         }
     }
 }
 
 impl Inner {
     async fn send_metrics(&self) {
-        let Some((_, every)) = &self.metrics_to else { return std::future::pending().await };
+        let Some((_, every)) = &self.metrics_export else { return std::future::pending().await };
         loop {
             tokio::time::sleep(*every).await;
             self.send_metrics_now().await;
@@ -283,7 +290,7 @@ impl Inner {
     }
 
     async fn send_metrics_now(&self) {
-        if let (Some((exporter, _)), Some(metrics)) = (&self.metrics_to, &self.metrics) {
+        if let (Some((exporter, _)), Some(metrics)) = (&self.metrics_export, &self.metrics) {
             exporter.send_metrics(metrics).await;
         }
     }
@@ -297,16 +304,16 @@ impl Inner {
     }
 
     async fn send_spans_now(&self) {
-        let (Some(tracer), Some(to)) = (&self.tracer, &self.spans_to) else { return };
+        let (Some(tracer), Some(to)) = (&self.tracer, &self.span_export) else { return };
         while let Some(batch) = tracer.queue.take() {
             let taken = match to {
-                SpansTo::Stdout(lines) => {
+                SpanExport::Stdout(stdout) => {
                     for span in batch.spans() {
-                        lines.push(trace::line(span, &self.resource).as_bytes());
+                        stdout.push(trace::line(span, &self.resource).as_bytes());
                     }
                     true
                 }
-                SpansTo::Collector(exporter) => exporter.send_spans(batch.spans(), &self.resource).await,
+                SpanExport::Collector(exporter) => exporter.send_spans(batch.spans(), &self.resource).await,
             };
             batch.settle(taken);
         }

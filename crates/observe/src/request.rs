@@ -40,7 +40,7 @@ struct Live {
     /// When the request went upstream.
     called: Option<Moment>,
     /// When the response head arrived, and its status.
-    answered: Option<(Moment, NonZeroU16)>,
+    response_head: Option<(Moment, NonZeroU16)>,
     grpc_status: Option<u8>,
     labels: Option<Labels>,
     /// The revision's metrics, once an activator has routed the request.
@@ -196,7 +196,7 @@ impl RequestTelemetry {
         let now = clock::now();
         // The previous attempt's response was not forwarded.
         if live.call_ended(now).is_some() {
-            live.answered = None;
+            live.response_head = None;
             if let Some(trace) = &mut live.trace {
                 trace.came_back(None);
             }
@@ -317,7 +317,7 @@ impl RequestTelemetry {
     /// Records the response head of a fast request.
     pub fn answered_fast(&mut self, status: u16, at: Moment) {
         if let Some(live) = &mut self.live {
-            live.answered = None;
+            live.response_head = None;
         }
         self.answered_at(status, at);
     }
@@ -330,7 +330,7 @@ impl RequestTelemetry {
     /// [`RequestTelemetry::answered`] without reading the clock.
     pub fn answered_at(&mut self, status: u16, at: Moment) {
         let Some(live) = &mut self.live else { return };
-        live.answered = live.answered.or(NonZeroU16::new(status).map(|status| (at, status)));
+        live.response_head = live.response_head.or(NonZeroU16::new(status).map(|status| (at, status)));
         if let Some(trace) = self.trace() {
             trace.answered(status);
         }
@@ -361,7 +361,7 @@ impl RequestTelemetry {
 impl Drop for RequestTelemetry {
     fn drop(&mut self) {
         if let Some(mut live) = self.live.take() {
-            let status = live.answered.map_or(CLIENT_GONE, |(_, status)| status.get());
+            let status = live.response_head.map_or(CLIENT_GONE, |(_, status)| status.get());
             live.finish(&Outcome { status, end: End::ClientGone, response_bytes: 0 }, clock::now());
         }
     }
@@ -373,7 +373,7 @@ impl Live {
             inner,
             began,
             called: None,
-            answered: None,
+            response_head: None,
             grpc_status: None,
             labels,
             registry: None,
@@ -403,7 +403,7 @@ impl Live {
     /// Records the upstream call, if any, and returns its duration.
     fn call_ended(&mut self, now: Moment) -> Option<Duration> {
         let called = self.called.take()?;
-        let (until, status) = self.answered.map_or((now, 0), |(at, status)| (at, status.get()));
+        let (until, status) = self.response_head.map_or((now, 0), |(at, status)| (at, status.get()));
         if let (Some(registry), Some(labels)) = (self.registry(), self.labels) {
             let pod = self.destination.as_ref().and_then(|destination| destination.pod.as_deref());
             registry.called(labels, pod, status, until.since(called), self.bytes_read());

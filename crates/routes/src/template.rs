@@ -31,7 +31,7 @@ pub enum Variable {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
     Text(Box<str>),
-    Plain(Variable),
+    Verbatim(Variable),
     EscapedTarget,
     /// A part of the path that goes into the query.
     InQuery(Variable),
@@ -58,7 +58,7 @@ impl FromStr for Template {
             let (name, after) = name(after);
             let piece = match variable(name) {
                 Some(variable @ (Variable::Group(_) | Variable::Path)) if in_query => Piece::InQuery(variable),
-                Some(variable) => Piece::Plain(variable),
+                Some(variable) => Piece::Verbatim(variable),
                 None if name == "escaped_request_uri" => Piece::EscapedTarget,
                 None => return Err(format!("the variable ${name} is not supported")),
             };
@@ -102,7 +102,7 @@ impl Template {
         for piece in &self.0 {
             match piece {
                 Piece::Text(literal) => text.push_str(literal),
-                Piece::Plain(variable) => text.push_str(&value(*variable)),
+                Piece::Verbatim(variable) => text.push_str(&value(*variable)),
                 Piece::EscapedTarget => text.extend(utf8_percent_encode(&value(Variable::Target), RESERVED)),
                 Piece::InQuery(variable) => text.extend(utf8_percent_encode(&value(*variable), IN_QUERY)),
             }

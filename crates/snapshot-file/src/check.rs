@@ -13,7 +13,7 @@ pub struct Report {
 
 /// Reads the file as the activator does, apart from the certificates and htpasswd files that it names.
 pub fn check(path: &Path) -> Report {
-    let content = match read::world(path) {
+    let content = match read::content(path) {
         Ok(content) => content,
         Err(error) => return Report { errors: vec![error.to_string()], ..Report::default() },
     };

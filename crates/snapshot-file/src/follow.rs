@@ -37,7 +37,7 @@ pub fn follow(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> (Snapshots, channel::Receiver<Arc<RouteConfig>>) {
     let (routes, config) = channel::channel(Arc::default());
-    let (publish, world) = channel::channel(Arc::new(Snapshot::default()));
+    let (publish, snapshots) = channel::channel(Arc::new(Snapshot::default()));
     let (health, health_receiver) = channel::channel(Health::default());
     let follower = Follower {
         source,
@@ -56,7 +56,7 @@ pub fn follow(
             () = shutdown => {}
         }
     });
-    (Snapshots { world, health: health_receiver, ended }, config)
+    (Snapshots { world: snapshots, health: health_receiver, ended }, config)
 }
 
 struct Follower {
@@ -107,12 +107,12 @@ impl Follower {
         };
         let path = self.source.path.clone();
         // A stalled disk must not block the runtime.
-        let Ok(read) = tokio::task::spawn_blocking(move || read::world(&path)).await else { return };
+        let Ok(read) = tokio::task::spawn_blocking(move || read::content(&path)).await else { return };
         // Timestamps are coarse, so a file that was just written may change without a new version.
         let mut again = version.as_ref().is_none_or(FileVersion::is_fresh) && version.is_some();
         match read {
             _ if FileVersion::of(&self.source.path) != version => again = true,
-            Ok(world) => self.apply(world).await,
+            Ok(content) => self.apply(content).await,
             Err(Fault::Unfinished(_)) if since.elapsed() < UNFINISHED_MAX => again = true,
             Err(fault) => self.reject(&version, fault).await,
         }
@@ -126,20 +126,24 @@ impl Follower {
         }
     }
 
-    async fn apply(&mut self, mut world: resolve::World) {
+    async fn apply(&mut self, mut content: resolve::Content) {
         // The autoscaler reads the same file, but does not need routes or private keys.
         if !self.routes.is_closed() {
-            self.ingress.update(std::mem::take(&mut world.ingress), &world.routes, std::mem::take(&mut world.rules));
+            self.ingress.update(
+                std::mem::take(&mut content.ingress),
+                &content.routes,
+                std::mem::take(&mut content.rules),
+            );
             // Nothing is awaited between the two sends, so a reader on this thread sees both or neither.
             self.publish_routes().await;
         }
-        if world.warnings != self.warnings {
-            self.warnings = std::mem::take(&mut world.warnings);
+        if content.warnings != self.warnings {
+            self.warnings = std::mem::take(&mut content.warnings);
             self.warnings.iter().for_each(|problem| tracing::warn!(problem, "adjusted a setting of the snapshot file"));
         }
         let recovered = self.health.borrow().fault.is_some();
         self.reported = None;
-        let snapshot = self.history.snapshot(world, (self.source.now)());
+        let snapshot = self.history.snapshot(content, (self.source.now)());
         if snapshot.is_none() && !recovered {
             return;
         }

@@ -1,6 +1,6 @@
 //! Adds to a snapshot the times that the file does not have, and reuses unchanged views.
 
-use crate::resolve::{self, World};
+use crate::resolve::{self, Content};
 use model::moment::Moment;
 use model::service::{Pod, ServiceView, Snapshot};
 use model::world::Trouble;
@@ -14,8 +14,8 @@ pub(super) struct History {
 
 impl History {
     /// Builds the snapshot for the file's contents; `None` if nothing changed.
-    pub(super) fn snapshot(&mut self, world: World, now: Moment) -> Option<Arc<Snapshot>> {
-        let revisions = world.revisions.into_iter().map(|(id, parsed)| {
+    pub(super) fn snapshot(&mut self, content: Content, now: Moment) -> Option<Arc<Snapshot>> {
+        let revisions = content.revisions.into_iter().map(|(id, parsed)| {
             let before = self.last.revisions.get(&id);
             let view = view(parsed, before, now);
             let view = match before {
@@ -24,7 +24,7 @@ impl History {
             };
             (id, view)
         });
-        let snapshot = Snapshot { version: self.last.version, revisions: revisions.collect(), routes: world.routes };
+        let snapshot = Snapshot { version: self.last.version, revisions: revisions.collect(), routes: content.routes };
         // The first valid file is published even if it is empty.
         if snapshot == *self.last && self.last.version > 0 {
             return None;

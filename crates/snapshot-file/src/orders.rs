@@ -42,24 +42,24 @@ pub struct Ordered {
 /// revision is missing from a valid snapshot.
 pub fn write_orders<O: Into<Order> + Send + 'static>(
     path: PathBuf,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
 ) -> (mpsc::Sender<O>, JoinHandle<()>) {
     let (sender, receiver) = mpsc::channel(ORDERS_MAX);
-    (sender, tokio::spawn(write_all(path, receiver, world, shutdown)))
+    (sender, tokio::spawn(write_all(path, receiver, snapshots, shutdown)))
 }
 
-fn is_deleted(revision: &RevisionId, world: &Snapshot) -> bool {
-    world.version > 0 && !world.revisions.contains_key(revision)
+fn is_deleted(revision: &RevisionId, snapshot: &Snapshot) -> bool {
+    snapshot.version > 0 && !snapshot.revisions.contains_key(revision)
 }
 
 async fn write_all(
     path: PathBuf,
     mut receiver: mpsc::Receiver<impl Into<Order>>,
-    mut world: watch::Receiver<Arc<Snapshot>>,
+    mut snapshots: watch::Receiver<Arc<Snapshot>>,
     shutdown: CancellationToken,
 ) {
-    world.mark_changed();
+    snapshots.mark_changed();
     let mut writer = OrderWriter::new(path);
     let mut writing = None;
     let mut batch = Vec::with_capacity(BATCH);
@@ -71,8 +71,8 @@ async fn write_all(
                 writer.finish_write(done);
                 continue;
             }
-            Ok(()) = world.changed() => {
-                writer.prune(&world.borrow_and_update());
+            Ok(()) = snapshots.changed() => {
+                writer.prune(&snapshots.borrow_and_update());
                 continue;
             }
             count = receiver.recv_many(&mut batch, BATCH) => count,
@@ -87,9 +87,9 @@ async fn write_all(
         }
         writer.check_exists();
         // An order may have been queued before its revision was deleted.
-        let world = world.borrow();
+        let snapshot = snapshots.borrow();
         let orders = batch.drain(..).map(Into::into);
-        orders.filter(|order| !is_deleted(&order.revision, &world)).for_each(|order| writer.record(order));
+        orders.filter(|order| !is_deleted(&order.revision, &snapshot)).for_each(|order| writer.record(order));
     }
     // Flush the remaining orders.
     if writing.is_some() {
@@ -167,8 +167,8 @@ impl OrderWriter {
         self.changed.insert(revision, Some((wanted, path, reason.into())));
     }
 
-    fn prune(&mut self, world: &Snapshot) {
-        let deleted = self.known.extract_if(|revision, _| is_deleted(revision, world));
+    fn prune(&mut self, snapshot: &Snapshot) {
+        let deleted = self.known.extract_if(|revision, _| is_deleted(revision, snapshot));
         self.changed.extend(deleted.map(|(revision, _)| (revision, None)));
     }
 

@@ -1,7 +1,7 @@
 //! Reads and parses a file, and detects one that is only half written.
 
 use crate::ingress::Section;
-use crate::resolve::{self, World};
+use crate::resolve::{self, Content};
 use crate::schema;
 use input::dialect::Dialect;
 use std::fmt;
@@ -30,15 +30,15 @@ impl fmt::Display for Fault {
 }
 
 /// Reads a snapshot file.
-pub(super) fn world(path: &Path) -> Result<World, Fault> {
+pub(super) fn content(path: &Path) -> Result<Content, Fault> {
     let text = text(path)?;
     let file: schema::File = parse(&text)?;
     let has_ingress = file.ingress.is_some();
-    let mut world = resolve::world(file).map_err(Fault::Bad)?;
+    let mut content = resolve::content(file).map_err(Fault::Bad)?;
     if has_ingress {
-        world.ingress = ingress(&text)?;
+        content.ingress = ingress(&text)?;
     }
-    Ok(world)
+    Ok(content)
 }
 
 /// The `ingress` section alone, whatever else is wrong with the file.
@@ -71,7 +71,7 @@ fn is_complete(text: &str) -> bool {
 
 /// Parses YAML of a known form.
 pub(super) fn parse<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Fault> {
-    Dialect::Plain.typed(text).map_err(|error| Fault::Bad(error.into()))
+    Dialect::Standard.typed(text).map_err(|error| Fault::Bad(error.into()))
 }
 
 #[cfg(test)]
@@ -95,7 +95,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
-            world(file.path()).unwrap_or_else(|fault| panic!("{text:?}: {fault}"))
+            content(file.path()).unwrap_or_else(|fault| panic!("{text:?}: {fault}"))
         };
         for (plain, typed) in [
             ("...", "... # end"),
@@ -114,6 +114,6 @@ mod tests {
         let expected = read(ONE);
         let windows = format!("\u{feff}{}", ONE.replace('\n', "\r\n"));
         std::fs::write(file.path(), Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
-        assert_eq!(world(file.path()), Ok(expected));
+        assert_eq!(content(file.path()), Ok(expected));
     }
 }

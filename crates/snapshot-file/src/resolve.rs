@@ -18,7 +18,7 @@ const FAULTS_MAX: usize = 5;
 
 /// The validated contents of the file, without the times of state changes.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct World {
+pub(super) struct Content {
     pub(super) revisions: BTreeMap<RevisionId, View>,
     pub(super) routes: Routes,
     pub(super) rules: BTreeMap<RevisionId, ServiceRules>,
@@ -46,9 +46,9 @@ pub(super) struct Pod {
 }
 
 /// Resolves a whole file.
-pub(super) fn world(file: schema::File) -> Result<World, String> {
+pub(super) fn content(file: schema::File) -> Result<Content, String> {
     let mut faults = Faults::default();
-    let mut world = World::default();
+    let mut content = Content::default();
     let mut pods = BTreeSet::new();
     let mut defaults = Given::default();
     if file.ingress.is_some() {
@@ -62,7 +62,7 @@ pub(super) fn world(file: schema::File) -> Result<World, String> {
             faults.add("the name is not `namespace/name`".to_owned());
             continue;
         };
-        route(&revision, &id, &mut world.routes, &mut faults);
+        route(&revision, &id, &mut content.routes, &mut faults);
         for pod in &revision.pods {
             if pod.name.is_empty() || !pods.insert(pod.name.clone()) {
                 faults.add(format!("pod `{}` is listed twice, or has no name", pod.name));
@@ -74,14 +74,14 @@ pub(super) fn world(file: schema::File) -> Result<World, String> {
             affinity: revision.affinity.take(),
         };
         rules.validate().unwrap_or_else(|error| faults.add(error));
-        world.rules.insert(id.clone(), rules);
+        content.rules.insert(id.clone(), rules);
         let view = view(revision, &id, &defaults, &mut faults);
-        if world.revisions.insert(id, view).is_some() {
+        if content.revisions.insert(id, view).is_some() {
             faults.add("it is listed twice".to_owned());
         }
     }
-    world.warnings = faults.warnings.drain(..).take(FAULTS_MAX).collect();
-    faults.unless(world)
+    content.warnings = faults.warnings.drain(..).take(FAULTS_MAX).collect();
+    faults.unless(content)
 }
 
 pub(super) fn id(name: &str) -> Option<RevisionId> {

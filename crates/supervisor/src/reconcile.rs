@@ -30,7 +30,7 @@ pub(super) struct Reconciler {
     owners: HashMap<Id, (RevisionId, PodName)>,
     report_sender: mpsc::Sender<Report>,
     reports: mpsc::Receiver<Report>,
-    world: watch::Sender<Arc<Snapshot>>,
+    snapshots: watch::Sender<Arc<Snapshot>>,
     limits: watch::Sender<BTreeMap<RevisionId, Limit>>,
     called_for: watch::Sender<BTreeSet<RevisionId>>,
     /// Sent after the next snapshot.
@@ -54,7 +54,7 @@ impl Reconciler {
             owners: HashMap::new(),
             report_sender,
             reports,
-            world: watch::channel(Arc::default()).0,
+            snapshots: watch::channel(Arc::default()).0,
             limits: control.limits.clone(),
             called_for: control.called_for.clone(),
             replies: Vec::new(),
@@ -66,8 +66,8 @@ impl Reconciler {
         reconciler
     }
 
-    pub(super) fn world(&self) -> watch::Receiver<Arc<Snapshot>> {
-        self.world.subscribe()
+    pub(super) fn snapshots(&self) -> watch::Receiver<Arc<Snapshot>> {
+        self.snapshots.subscribe()
     }
 
     /// Serves until `shutdown`, then until every pod and the reaper are gone.
@@ -106,12 +106,12 @@ impl Reconciler {
             self.settle();
         }
         // The reaper exits once its last handle is dropped.
-        let Reconciler { shared, world, .. } = self;
+        let Reconciler { shared, snapshots, .. } = self;
         drop(shared);
         if let Err(error) = reaper.await {
             error!(%error, "the reaper's task failed");
         }
-        drop(world);
+        drop(snapshots);
         info!("all pods stopped");
     }
 
@@ -281,7 +281,8 @@ impl Reconciler {
 
     fn drop_removed(&mut self) {
         let now = self.now();
-        let gone: BTreeMap<_, _> = self.revisions.extract_if(.., |_, it| it.removed && it.len() == 0).collect();
+        let gone: BTreeMap<_, _> =
+            self.revisions.extract_if(.., |_, revision| revision.removed && revision.len() == 0).collect();
         for (id, mut revision) in gone {
             self.replies.extend(revision.advance_restart(now));
             let mut registry = self.shared.registry.lock();
@@ -313,7 +314,7 @@ impl Reconciler {
             Some(Limit::MaxPods) => {
                 let leaving =
                     self.revisions.values().filter_map(|revision| Some((revision.leaving_since()?, revision)));
-                leaving.min_by_key(|(since, _)| *since).map(|(_, it)| it).into_iter().collect()
+                leaving.min_by_key(|(since, _)| *since).map(|(_, revision)| revision).into_iter().collect()
             }
         };
         for blocker in blockers {
@@ -346,7 +347,8 @@ impl Reconciler {
         let leaving: u32 = self.revisions.values().map(Revision::leaving).sum();
         let now = self.now();
         for _ in leaving..blocked {
-            let dozing = self.revisions.iter_mut().filter_map(|(id, it)| Some((it.dozing_since()?, id, it)));
+            let dozing =
+                self.revisions.iter_mut().filter_map(|(id, revision)| Some((revision.dozing_since()?, id, revision)));
             let Some((_, id, revision)) = dozing.min_by_key(|(since, ..)| *since) else { break };
             info!(revision = %id, "ending a doze, because --max-pods is reached");
             revision.stop(now);
@@ -396,7 +398,7 @@ impl Reconciler {
         let called_for = self.revisions.iter().filter(|(_, revision)| revision.is_called_for());
         let called_for = BTreeSet::from_iter(called_for.map(|(id, _)| id.clone()));
         self.called_for.send_if_modified(|current| std::mem::replace(current, called_for) != *current);
-        let mut changed = self.version == 0 || !self.world.borrow().revisions.keys().eq(self.revisions.keys());
+        let mut changed = self.version == 0 || !self.snapshots.borrow().revisions.keys().eq(self.revisions.keys());
         let mut revisions = BTreeMap::new();
         let now = self.now();
         for (id, revision) in &mut self.revisions {
@@ -408,7 +410,7 @@ impl Reconciler {
             self.version += 1;
             let routes = self.shared.config.routes.clone();
             let snapshot = Snapshot { version: self.version, revisions, routes };
-            self.world.send_replace(Arc::new(snapshot));
+            self.snapshots.send_replace(Arc::new(snapshot));
         }
     }
 }

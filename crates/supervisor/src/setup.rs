@@ -36,9 +36,9 @@ pub fn start(mut config: Config, links: Links, shutdown: CancellationToken) -> i
     let apps = std::mem::take(&mut config.apps);
     let shared = Shared { reaper, links, config, crowd: Default::default(), registry: control.registry.clone() };
     let reconciler = Reconciler::new(apps, Arc::new(shared), &control);
-    let world = reconciler.world();
+    let snapshots = reconciler.snapshots();
     let ended = tokio::spawn(reconciler.run(queued_orders, queued_commands, shutdown, reaper_task));
-    Ok((Platform { world, orders, ended }, control))
+    Ok((Platform { world: snapshots, orders, ended }, control))
 }
 
 fn check(config: &Config) -> io::Result<()> {

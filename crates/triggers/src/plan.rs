@@ -49,10 +49,10 @@ pub(crate) fn plans(triggers: &[Trigger]) -> Result<Vec<Plan>, Invalid> {
 /// An unnamed trigger is called after its type, with its index if that is ambiguous.
 fn names(triggers: &[Trigger]) -> Result<Vec<Arc<str>>, Invalid> {
     let given = |trigger: &Trigger| trigger.name.clone().filter(|name| !name.is_empty());
-    let plain: Vec<String> = triggers.iter().map(|one| given(one).unwrap_or_else(|| one.kind.clone())).collect();
+    let base_names: Vec<String> = triggers.iter().map(|one| given(one).unwrap_or_else(|| one.kind.clone())).collect();
     let mut names: Vec<Arc<str>> = Vec::new();
-    for (index, (trigger, name)) in triggers.iter().zip(&plain).enumerate() {
-        let ambiguous = given(trigger).is_none() && plain.iter().filter(|other| *other == name).count() > 1;
+    for (index, (trigger, name)) in triggers.iter().zip(&base_names).enumerate() {
+        let ambiguous = given(trigger).is_none() && base_names.iter().filter(|other| *other == name).count() > 1;
         let name: Arc<str> = if ambiguous { format!("{name}-{index}").into() } else { name.as_str().into() };
         if given(trigger).is_some() && (name.chars().count() > NAME_MAX || name.contains(char::is_control)) {
             return Err(Invalid::new("name", format!("must be at most {NAME_MAX} printable characters")).at(index));

@@ -24,10 +24,10 @@ pub(crate) async fn serve(listener: TcpListener, source: Source, shutdown: Shutd
 
 fn respond(request: &Request<impl Sized>, source: &Source) -> Page {
     if request.uri().path() != "/metrics" {
-        return admin::plain(StatusCode::NOT_FOUND, "not found; try /metrics\n");
+        return admin::text_page(StatusCode::NOT_FOUND, "not found; try /metrics\n");
     }
     if ![Method::GET, Method::HEAD].contains(request.method()) {
-        return admin::plain(StatusCode::METHOD_NOT_ALLOWED, "use GET\n");
+        return admin::text_page(StatusCode::METHOD_NOT_ALLOWED, "use GET\n");
     }
     admin::prometheus(source.exposition())
 }

@@ -50,7 +50,7 @@ pub(crate) struct Source {
     pods: Control,
     holds: Holds,
     state: State,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     memory: Arc<Mutex<Memory>>,
 }
 
@@ -68,7 +68,7 @@ impl Source {
             pods: components.pods.clone(),
             holds: components.actions.holds.clone(),
             state,
-            world: components.world.clone(),
+            snapshots: components.snapshots.clone(),
             memory: Arc::default(),
         }
     }
@@ -89,7 +89,7 @@ impl Source {
 
     /// The response to `GET /status` with this query.
     pub(super) async fn status_with_memory(&self, query: &str) -> Instance {
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let mut readings = self.memory.lock().await.read(&self.pods, &snapshot).await;
         let mut instance = self.report(query);
         for revision in instance.revisions.iter_mut().filter(|revision| !revision.status.pods.is_empty()) {
@@ -108,7 +108,8 @@ impl Source {
             self.activator.traffic().into_iter().map(|traffic| (traffic.revision.clone(), traffic)).collect();
         let mut limits: BTreeMap<String, String> =
             self.limits.borrow().iter().map(|(id, limit)| (id.to_string(), limit.to_string())).collect();
-        let mut histories = BTreeMap::from_iter(self.pods.histories().into_iter().map(|(id, it)| (id.to_string(), it)));
+        let mut histories =
+            BTreeMap::from_iter(self.pods.histories().into_iter().map(|(id, history)| (id.to_string(), history)));
         let revisions = self.autoscaler.report(query).into_iter().map(|report| {
             let traffic = traffic.remove(&report.status.revision);
             let history = histories.remove(&report.status.revision).unwrap_or_default();

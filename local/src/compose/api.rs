@@ -49,7 +49,7 @@ pub(super) enum Error {
 }
 
 impl Error {
-    /// Whether the engine has not answered the call, which may then succeed later.
+    /// Whether the engine has not responded to the call, which may then succeed later.
     pub(super) fn is_outage(&self) -> bool {
         matches!(self, Error::Unavailable(_) | Error::TimedOut(_))
     }

@@ -88,7 +88,8 @@ fn number<T: TryFrom<i64>>(value: &Value) -> Option<T> {
 pub(super) fn container(inspected: &Value) -> Container {
     let config = &inspected["Config"];
     let host = &inspected["HostConfig"];
-    let labels = BTreeMap::from_iter(entries(&config["Labels"]).map(|(key, it)| (key.clone(), text(it).to_owned())));
+    let labels =
+        BTreeMap::from_iter(entries(&config["Labels"]).map(|(key, value)| (key.clone(), text(value).to_owned())));
     let label = |name: &str| labels.get(&format!("com.docker.compose.{name}")).cloned().unwrap_or_default();
     let bindings = entries(&host["PortBindings"]).filter(|(_, bindings)| bindings[0].is_object());
     Container {
@@ -147,7 +148,9 @@ pub(super) fn state(inspected: &Value) -> State {
         execs: texts(&inspected["ExecIDs"]),
         has_terminal: inspected["Config"]["Tty"] == true,
         network_mode: text(&inspected["HostConfig"]["NetworkMode"]).to_owned(),
-        addresses: entries(&settings["Networks"]).filter_map(|(name, it)| Some((name.clone(), address(it)?))).collect(),
+        addresses: entries(&settings["Networks"])
+            .filter_map(|(name, network)| Some((name.clone(), address(network)?)))
+            .collect(),
         published: published(&settings["Ports"]),
     }
 }

@@ -52,12 +52,13 @@ async fn show(components: &Components) -> anyhow::Result<()> {
     row("cold start", &get(components).await?);
     row("running", &get(components).await?);
     row("idle", "waiting for the window to pass");
-    let settled = |world: &Snapshot| {
-        let state = world.revisions.values().find_map(|view| doze::dozing_state(view));
+    let settled = |snapshot: &Snapshot| {
+        let state = snapshot.revisions.values().find_map(|view| doze::dozing_state(view));
         state.filter(|state| state.memory.is_some() || !state.problems.is_empty()).cloned()
     };
-    let mut world = components.world.clone();
-    let state = world.wait_for(|world| settled(world).is_some()).await.ok().and_then(|world| settled(&world));
+    let mut snapshots = components.snapshots.clone();
+    let state =
+        snapshots.wait_for(|snapshot| settled(snapshot).is_some()).await.ok().and_then(|snapshot| settled(&snapshot));
     let Doze { memory, problems, .. } = state.context("the platform stopped unexpectedly")?;
     row("dozing", &doze::describe(memory.map(|(before, after)| (mebibytes(before), mebibytes(after))), &problems));
     row("wake-up", &get(components).await?);

@@ -170,7 +170,7 @@ async fn show(
     tally: &Arc<Tally>,
     enter: impl Fn(Stage),
 ) -> anyhow::Result<PodHistory> {
-    let mut world = components.world.clone();
+    let mut snapshots = components.snapshots.clone();
     tokio::time::sleep(IDLE_TIME).await;
     enter(Stage::Load);
     let stop = CancellationToken::new();
@@ -180,12 +180,12 @@ async fn show(
     let mut history = PodHistory::default();
     let mut limit = None::<Instant>;
     loop {
-        history.observe(&world.borrow_and_update(), Instant::now());
+        history.observe(&snapshots.borrow_and_update(), Instant::now());
         if limit.is_some() && history.zero_since.is_some() {
             return Ok(history);
         }
         tokio::select! {
-            changed = world.changed() => changed.context("the platform stopped unexpectedly")?,
+            changed = snapshots.changed() => changed.context("the platform stopped unexpectedly")?,
             over = &mut loading, if limit.is_none() => {
                 over.context("the load generator stopped unexpectedly")?;
                 enter(Stage::ScaleDown);

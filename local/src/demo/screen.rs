@@ -20,7 +20,7 @@ const FRAME_INTERVAL: Duration = Duration::from_millis(100);
 const POINT_INTERVAL: Duration = Duration::from_millis(550);
 /// More points than a terminal has columns.
 const POINTS_MAX: usize = 500;
-const PLAIN_LINE_INTERVAL: Duration = Duration::from_secs(1);
+const LINE_INTERVAL: Duration = Duration::from_secs(1);
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long to wait for a paused terminal at exit.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -107,14 +107,14 @@ impl RateMeter {
 
 enum Output {
     Terminal(Box<Terminal<TermionBackend<Stdout>>>),
-    Plain { next_line: Duration },
+    Lines { next_line: Duration },
 }
 
 impl Output {
     fn open() -> Output {
         Output::terminal().unwrap_or_else(|| {
-            let _ = writeln!(io::stdout(), "{}", view::PLAIN_HEADER);
-            Output::Plain { next_line: Duration::ZERO }
+            let _ = writeln!(io::stdout(), "{}", view::LINE_HEADER);
+            Output::Lines { next_line: Duration::ZERO }
         })
     }
 
@@ -148,11 +148,11 @@ impl Output {
                 terminal.set_cursor_position((0, height))?;
                 terminal.backend_mut().clear_region(ClearType::AfterCursor)
             }
-            Output::Plain { next_line } if view.elapsed >= *next_line => {
-                *next_line = Duration::from_secs(view.elapsed.as_secs()) + PLAIN_LINE_INTERVAL;
-                writeln!(io::stdout(), "{}", view.plain_line())
+            Output::Lines { next_line } if view.elapsed >= *next_line => {
+                *next_line = Duration::from_secs(view.elapsed.as_secs()) + LINE_INTERVAL;
+                writeln!(io::stdout(), "{}", view.text_line())
             }
-            Output::Plain { .. } => Ok(()),
+            Output::Lines { .. } => Ok(()),
         }
     }
 }

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 /// Rows of the full view. On a shorter terminal the charts shrink, and then the decisions are left out.
 pub(crate) const HEIGHT: u16 = 22;
-/// Column names for [`View::plain_line`].
-pub(crate) const PLAIN_HEADER: &str = "  time  sent/s  completed/s  lost  held  wanted  ready  mode    path";
+/// Column names for [`View::text_line`].
+pub(crate) const LINE_HEADER: &str = "  time  sent/s  completed/s  lost  held  wanted  ready  mode    path";
 /// Lowest top of the pod chart, so that one pod does not fill it.
 const POD_CHART_MIN: u32 = 4;
 
@@ -74,7 +74,7 @@ impl Widget for &View<'_> {
 }
 
 impl View<'_> {
-    pub(crate) fn plain_line(&self) -> String {
+    pub(crate) fn text_line(&self) -> String {
         let status = &self.revision.status;
         let held = self.revision.held;
         format!(
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn the_plain_line_matches_its_header() {
         let expected = "   4 s     150          149     0     5       4      2  panic   activator";
-        assert_eq!(with_view(|view| view.plain_line()), expected);
-        assert_eq!(PLAIN_HEADER.find("path"), expected.find("activator"));
+        assert_eq!(with_view(|view| view.text_line()), expected);
+        assert_eq!(LINE_HEADER.find("path"), expected.find("activator"));
     }
 }

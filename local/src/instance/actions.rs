@@ -63,7 +63,7 @@ impl Action {
 pub(crate) struct Actions {
     pub(crate) activator: Activator,
     pub(crate) autoscaler: Autoscaler,
-    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
     pub(crate) overview: watch::Receiver<Overview>,
     pub(crate) pods: Control,
     pub(crate) activities: Activities,
@@ -78,7 +78,7 @@ pub(crate) struct Actions {
 impl Actions {
     /// The revisions of the service with this name, or else the revision with this name.
     pub(crate) fn named(&self, name: &str) -> Vec<RevisionId> {
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let own: Vec<_> = snapshot.revisions.iter().filter(|(_, view)| *view.spec.service == *name).collect();
         let single = snapshot.revisions.keys().filter(|id| own.is_empty() && *id.name == *name);
         own.iter().map(|(id, _)| *id).chain(single).cloned().collect()
@@ -185,7 +185,7 @@ impl Actions {
     /// Tells the autoscaler that these new revisions have no pod to retain. It would otherwise
     /// report no decision until their retention period has passed.
     pub(crate) fn begin_asleep(&self, revisions: &[RevisionId]) {
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let now = clock::now();
         self.autoscaler.apply(&snapshot, now);
         for (id, service) in revisions.iter().filter_map(|id| Some((id, self.pods.app(id)?))) {
@@ -198,8 +198,9 @@ impl Actions {
     /// Waits until `--max-pods` keeps one of these revisions from having any pod, and no pod can make way.
     async fn blocked(&self, revisions: &[RevisionId]) -> bool {
         let is_blocked = |view: &Arc<ServiceView>| view.pods.is_empty() && view.over_limit > 0;
-        let any = |world: &Arc<Snapshot>| revisions.iter().filter_map(|id| world.revisions.get(id)).any(is_blocked);
-        while self.world.clone().wait_for(any).await.is_ok() {
+        let any =
+            |snapshot: &Arc<Snapshot>| revisions.iter().filter_map(|id| snapshot.revisions.get(id)).any(is_blocked);
+        while self.snapshots.clone().wait_for(any).await.is_ok() {
             if !room::is_expected(self) {
                 return true;
             }
@@ -213,12 +214,17 @@ impl Actions {
     }
 
     pub(crate) fn view(&self, id: &RevisionId) -> Result<Arc<ServiceView>, String> {
-        self.world.borrow().revisions.get(id).cloned().ok_or_else(|| format!("the revision {} was removed", id.name))
+        self.snapshots
+            .borrow()
+            .revisions
+            .get(id)
+            .cloned()
+            .ok_or_else(|| format!("the revision {} was removed", id.name))
     }
 
     /// Reports a little load until a pod is ready, so that the autoscaler keeps the pod as after a request.
     async fn wake(&self, id: &RevisionId) -> Result<(), String> {
-        let mut world = self.world.clone();
+        let mut snapshots = self.snapshots.clone();
         let is_settled = |view: &Arc<ServiceView>| view.trouble.is_some() || view.ready_pods().next().is_some();
         self.pods.resume(id).await?;
         loop {
@@ -226,7 +232,9 @@ impl Actions {
             if !self.is_worker(id) {
                 self.poke(id);
             }
-            match timeout(POKE_EVERY, world.wait_for(|world| world.revisions.get(id).is_none_or(is_settled))).await {
+            match timeout(POKE_EVERY, snapshots.wait_for(|snapshot| snapshot.revisions.get(id).is_none_or(is_settled)))
+                .await
+            {
                 Ok(Ok(_)) => break,
                 Ok(Err(_)) => return Err("zeroscale is shutting down".into()),
                 Err(_) => {}

@@ -13,13 +13,13 @@ const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
 /// Sleeps while no such service has a pod.
 pub(crate) async fn run(actions: Actions) {
-    let mut world = actions.world.clone();
+    let mut snapshots = actions.snapshots.clone();
     let is_watched = |view: &ServiceView| view.spec.busy_cpu > 0.0 && !view.pods.is_empty();
     let any_is_watched = |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| is_watched(view));
     let mut histories = Histories::new();
     let mut busy = BTreeSet::new();
-    while !histories.is_empty() || world.wait_for(any_is_watched).await.is_ok() {
-        let snapshot = world.borrow().clone();
+    while !histories.is_empty() || snapshots.wait_for(any_is_watched).await.is_ok() {
+        let snapshot = snapshots.borrow().clone();
         let mut processes: Vec<PodProcess> = Vec::new();
         let mut thresholds: BTreeMap<PodName, f64> = BTreeMap::new();
         for (id, view) in snapshot.revisions.iter().filter(|(_, view)| is_watched(view)) {

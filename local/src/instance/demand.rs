@@ -34,7 +34,7 @@ impl Commands {
 impl Actions {
     /// Whether a held request or a command waits for this revision, or for one that needs it.
     pub(crate) fn is_asked_for(&self, id: &RevisionId) -> bool {
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let mut pending = self.commands.revisions(&[Action::Wake, Action::Restart]);
         pending.extend(self.activator.load().into_iter().filter(|load| load.held > 0).map(|load| load.revision));
         let mut asked = BTreeSet::new();
@@ -62,7 +62,7 @@ impl Actions {
 
     /// The revision that runs a Compose service's container.
     pub(crate) fn container_app(&self, project: &str, service: &str) -> Option<Arc<App>> {
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let mut apps = snapshot.revisions.keys().rev().filter_map(|id| self.pods.app(id));
         apps.find(|app| {
             let is_its = app

@@ -24,10 +24,10 @@ fn is_wanted_by_nobody(report: &RevisionReport, view: &ServiceView) -> bool {
 
 /// Sleeps while no service fails.
 pub(crate) async fn run(actions: Actions) {
-    let mut world = actions.world.clone();
+    let mut snapshots = actions.snapshots.clone();
     let has_failure = |snapshot: &Arc<Snapshot>| snapshot.revisions.values().any(|view| is_failing(view));
-    while world.wait_for(has_failure).await.is_ok() {
-        let snapshot = world.borrow().clone();
+    while snapshots.wait_for(has_failure).await.is_ok() {
+        let snapshot = snapshots.borrow().clone();
         for (id, view) in snapshot.revisions.iter().filter(|(_, view)| is_failing(view)) {
             if actions.autoscaler.report_of(id).is_some_and(|report| is_wanted_by_nobody(&report, view)) {
                 actions.spawn(Action::Sleep, id.clone());

@@ -35,7 +35,7 @@ pub(crate) async fn run(actions: Actions) {
 }
 
 async fn check(actions: &Actions, limited: BTreeMap<RevisionId, Limit>, waits: &mut BTreeMap<RevisionId, Wait>) {
-    let snapshot = actions.world.borrow().clone();
+    let snapshot = actions.snapshots.borrow().clone();
     let now = clock::now();
     let without_pod = |id: &RevisionId| snapshot.revisions.get(id).filter(|view| staying(view) == 0);
     waits.retain(|id, wait| without_pod(id).is_some() && now.since(wait.last_seen) <= GAP_MAX);
@@ -95,7 +95,7 @@ fn staying(view: &ServiceView) -> u32 {
 }
 
 fn leaving(actions: &Actions) -> usize {
-    actions.world.borrow().revisions.values().map(|view| view.count(Pod::is_leaving) as usize).sum()
+    actions.snapshots.borrow().revisions.values().map(|view| view.count(Pod::is_leaving) as usize).sum()
 }
 
 async fn evict(actions: &Actions, waiter: Option<Waiter>) {
@@ -120,7 +120,7 @@ async fn evict(actions: &Actions, waiter: Option<Waiter>) {
 
 /// The pods that may be stopped for another service.
 fn candidates(actions: &Actions) -> Vec<Candidate> {
-    let snapshot = actions.world.borrow().clone();
+    let snapshot = actions.snapshots.borrow().clone();
     let last_used = actions.activator.last_used();
     let quiet = actions.activator.quiet_revisions();
     let triggered = triggered(actions);

@@ -156,7 +156,7 @@ fn number(key: &str, text: &str) -> Option<Value> {
 
 /// What YAML makes of unquoted text, such as 16 of `0x10` and true of `yes`.
 fn scalar(text: &str) -> Option<Value> {
-    (text.len() <= NUMBER_LENGTH_MAX).then(|| Dialect::Plain.typed(text).ok())?
+    (text.len() <= NUMBER_LENGTH_MAX).then(|| Dialect::Standard.typed(text).ok())?
 }
 
 fn check_annotations(document: &Field<'_>, metadata: &Value) {

@@ -50,13 +50,13 @@ pub(crate) struct Signals {
 pub(crate) struct Links {
     autoscaler: Autoscaler,
     pods: Control,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
 }
 
 impl Links {
     pub(crate) fn new(components: &Components) -> Links {
-        let Components { autoscaler, pods, world, .. } = components;
-        Links { autoscaler: autoscaler.clone(), pods: pods.clone(), world: world.clone() }
+        let Components { autoscaler, pods, snapshots, .. } = components;
+        Links { autoscaler: autoscaler.clone(), pods: pods.clone(), snapshots: snapshots.clone() }
     }
 }
 
@@ -91,7 +91,7 @@ impl Signals {
     /// Call it before the revision appears in a snapshot.
     pub(crate) fn start(self, revision: RevisionId, links: Links) -> Running {
         let Signals { mut spec, poller, requests, window } = self;
-        let Links { autoscaler, pods, world } = links;
+        let Links { autoscaler, pods, snapshots } = links;
         spec.behavior.scale_down.stabilization_window.get_or_insert(window);
         // A local pod is one container, whatever a manifest calls it.
         spec.resources.iter_mut().for_each(|resource| resource.container = None);
@@ -104,7 +104,7 @@ impl Signals {
         let mut tasks = JoinSet::new();
         if !spec.resources.is_empty() {
             let memory = spec.resources.iter().any(|spec| spec.resource == Resource::Memory);
-            let sampler = Sampler { revision: revision.clone(), pods, world, requests, memory };
+            let sampler = Sampler { revision: revision.clone(), pods, snapshots, requests, memory };
             tasks.spawn(sampler.run(window, report.clone()));
         }
         if let Some(poller) = poller {

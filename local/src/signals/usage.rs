@@ -27,7 +27,7 @@ const PERIOD_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Sampler {
     pub(super) revision: RevisionId,
     pub(super) pods: Control,
-    pub(super) world: watch::Receiver<Arc<Snapshot>>,
+    pub(super) snapshots: watch::Receiver<Arc<Snapshot>>,
     pub(super) requests: Quantities,
     /// Whether to measure memory, for which the kernel walks the page tables.
     pub(super) memory: bool,
@@ -49,7 +49,7 @@ impl Sampler {
         let period = (window / (2 * PERIODS as u32)).clamp(PERIOD_MIN, PERIOD_MAX);
         let mut histories = Histories::new();
         loop {
-            let view = self.world.borrow_and_update().revisions.get(&self.revision).cloned();
+            let view = self.snapshots.borrow_and_update().revisions.get(&self.revision).cloned();
             let pods: Vec<_> = view.iter().flat_map(|view| &view.pods).map(|pod| self.describe(pod)).collect();
             let at_zero = pods.is_empty();
             let processes = self.pods.processes(&self.revision);
@@ -63,7 +63,7 @@ impl Sampler {
                 None => Ok(Arc::new(Usage { pods, metrics })),
             }));
             // At zero there is nothing to measure until the snapshot changes.
-            if !at_zero || self.world.changed().await.is_err() {
+            if !at_zero || self.snapshots.changed().await.is_err() {
                 tokio::time::sleep(period).await;
             }
         }

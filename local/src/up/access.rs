@@ -114,7 +114,7 @@ impl Access {
         let is_among = |host: &Host, patterns: &[Host]| patterns.iter().any(|pattern| covers_host(pattern, host));
         // A wildcard that is narrowed to some names must not take one of them from another service.
         let is_taken =
-            |host: &Host| self.services.iter().any(|(name, it)| name != service && is_among(host, &it.hosts));
+            |host: &Host| self.services.iter().any(|(name, other)| name != service && is_among(host, &other.hosts));
         let kept = own.iter().filter(|host| is_among(host, other));
         let narrowed = other.iter().filter(|host| !own.contains(host) && is_among(host, own) && !is_taken(host));
         kept.chain(narrowed).cloned().collect()

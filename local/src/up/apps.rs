@@ -100,13 +100,13 @@ fn command(field: &Field<'_>) -> Vec<String> {
 fn words(line: &str) -> Vec<String> {
     let line = &*script::with_flags_joined(line.trim());
     let with_port = Vec::from_iter(line.split(' ').filter(|word| !word.is_empty()).map(with_port));
-    let is_plain = |word: &String| {
+    let is_literal = |word: &String| {
         let rest = word.replace("$(PORT)", "").replace("{port}", "");
         rest.chars().all(|letter| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter))
     };
     let starts_with_program =
         with_port.first().is_none_or(|first| !first.contains('=') && !mistakes::is_builtin(first));
-    if starts_with_program && with_port.iter().all(is_plain) {
+    if starts_with_program && with_port.iter().all(is_literal) {
         return with_port;
     }
     // The platform's own expansion turns `$$` into `$`.

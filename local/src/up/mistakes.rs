@@ -143,8 +143,8 @@ fn missing_program(template: &Template) -> Option<String> {
 /// The program that a shell script begins with, if that is plain to see.
 fn first_program(script: &str) -> Option<&str> {
     let word = script.split_whitespace().next()?;
-    let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "._-/".contains(letter));
-    (is_plain && !is_builtin(word)).then_some(word)
+    let is_literal = word.chars().all(|letter| letter.is_alphanumeric() || "._-/".contains(letter));
+    (is_literal && !is_builtin(word)).then_some(word)
 }
 
 pub(super) fn is_builtin(word: &str) -> bool {

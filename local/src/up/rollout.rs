@@ -56,7 +56,7 @@ pub(super) struct Rollout {
     pending: BTreeMap<String, Pending>,
     starts: JoinSet<Result<(), String>>,
     running: Running,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     /// When to check for revisions to remove.
     retire_at: Option<Instant>,
     /// Why the files were last rejected.
@@ -118,7 +118,7 @@ impl Rollout {
             pending: BTreeMap::new(),
             starts: JoinSet::new(),
             running: Running::new(components.actions.clone(), defaults, signals::Links::new(components)),
-            world: components.world.clone(),
+            snapshots: components.snapshots.clone(),
             retire_at: None,
             rejected: Vec::new(),
             failed: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl Rollout {
                         self.conclude(task, started).await;
                     }
                 }
-                Ok(()) = self.world.changed(), if !self.failed.is_empty() => self.retry_after_sleep().await,
+                Ok(()) = self.snapshots.changed(), if !self.failed.is_empty() => self.retry_after_sleep().await,
                 () = sleep_until(self.retire_at.unwrap_or_else(Instant::now)), if self.retire_at.is_some() => {
                     self.retire().await;
                 }
@@ -176,8 +176,9 @@ impl Rollout {
         };
         self.actions.pods.set_environment(self.ports.variables(&manifest));
         log_findings(&manifest, &self.manifest);
-        let kept =
-            BTreeSet::from_iter(manifest.broken.iter().filter(|(_, it)| it.is_kept).map(|(name, _)| name.clone()));
+        let kept = BTreeSet::from_iter(
+            manifest.broken.iter().filter(|(_, broken)| broken.is_kept).map(|(name, _)| name.clone()),
+        );
         self.latest = manifest.access().with_services_of(&self.latest, &kept);
         self.access = manifest.access().with_services_of(&self.access, &kept);
         self.bystanders.send_replace(manifest.left_alone.values().map(|entry| entry.bystander.clone()).collect());
@@ -419,12 +420,12 @@ impl Rollout {
         }
         self.carry_out().await;
         // The old revision may have a pod already.
-        self.world.mark_changed();
+        self.snapshots.mark_changed();
     }
 
     /// Tries the failed edits of the services that have gone to sleep. What failed may have been a second copy.
     async fn retry_after_sleep(&mut self) {
-        let snapshot = self.world.borrow_and_update().clone();
+        let snapshot = self.snapshots.borrow_and_update().clone();
         let loads = self.actions.activator.load();
         let mut due = Vec::new();
         for (service, failed) in self.failed.iter_mut().filter(|(service, _)| !self.pending.contains_key(*service)) {
@@ -489,7 +490,7 @@ impl Rollout {
         shares.for_each(|share| _ = unused.remove(&share.revision));
         let waited_for = self.actions.activator.load().into_iter().filter(|load| load.held > 0);
         let mut kept = waited_for.filter(|load| unused.remove(&*load.revision.name)).count();
-        let snapshot = self.world.borrow().clone();
+        let snapshot = self.snapshots.borrow().clone();
         let running = snapshot.revisions.values().filter(|view| !view.pods.is_empty());
         let awaited = running.flat_map(|view| view.needs.iter()).filter(|need| need.is_awaited);
         kept += awaited.filter(|need| unused.remove(&*need.revision.name)).count();

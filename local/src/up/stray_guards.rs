@@ -1,4 +1,7 @@
 //! Finds access checks that are written where they have no effect: misspelled, misplaced, or for another program.
+//!
+//! Such a *stray* check closes its service, because the owner believes that the service is protected. Among our own keys, a
+//! suspicious name is enough. Anywhere else, the value must also have the shape of a check.
 
 use super::annotations::{GUARDS, Own, PREFIX};
 use super::yaml::{Errors, Field};
@@ -35,7 +38,7 @@ const LOOKALIKES: [&str; 10] = [
 /// The access checks in a part of a file that are not in force.
 #[derive(Default)]
 pub(super) struct Strays {
-    /// One is meant for us. It has been reported.
+    /// Whether one of them is meant for Zeroscale. It has been reported as an error.
     pub(super) has_ours: bool,
     pub(super) foreign: Vec<Foreign>,
 }
@@ -114,11 +117,14 @@ fn report(field: &Field<'_>) {
 
 /// True for our guards or one of their access checks, in any spelling.
 pub(super) fn is_check(key: &str, value: &Field<'_>) -> bool {
-    let is_about_guards = input::closest(last_part(key), ["guards"]).is_some();
-    has_shape_of_check(key, value) || key == "guards" && value.is_mapping() || is_about_guards && holds_check(value)
+    let is_guards = key == "guards" && value.is_mapping();
+    let resembles_guards = input::closest(last_part(key), ["guards"]).is_some() && holds_check(value);
+    is_guards || resembles_guards || has_shape_of_check(key, value)
 }
 
+/// Whether the entry is meant as an access check for Zeroscale.
 fn is_ours(key: &str, value: &Field<'_>, level: Level) -> bool {
+    // Such a key is usually an environment variable.
     let is_upper_case = !key.contains(char::is_lowercase);
     if is_upper_case && level == Level::Other {
         return false;
@@ -127,13 +133,14 @@ fn is_ours(key: &str, value: &Field<'_>, level: Level) -> bool {
     if is_upper_case && level == Level::App && key.contains('_') && letters(key) != "basicauth" {
         return is_check(key, value);
     }
-    let is_named = (level == Level::App || has_our_prefix(key)) && suggests_check(last_part(key));
-    is_named
-        || is_check(key, value)
-        || level == Level::Metadata && holds_check(value)
-        || key == "command" && has_swallowed_guards(value)
+    let is_among_our_keys = level == Level::App || has_our_prefix(key);
+    let has_suspicious_name = is_among_our_keys && suggests_check(last_part(key));
+    let is_in_other_annotation = level == Level::Metadata && holds_check(value);
+    let is_in_command = key == "command" && has_swallowed_guards(value);
+    has_suspicious_name || is_check(key, value) || is_in_other_annotation || is_in_command
 }
 
+/// Returns a key without its prefix, such as `guards` of `zeroscale.dev/guards` or `dev.zeroscale.guards`.
 fn last_part(key: &str) -> &str {
     let separator = if key.contains('/') { '/' } else { '.' };
     key.rsplit(separator).next().unwrap_or(key)
@@ -216,7 +223,10 @@ fn foreign(key: &str, value: &Field<'_>) -> Option<Foreign> {
         return None;
     }
     let text = scalar(value)?.trim();
-    let is_off = visibility.map_or(["", "false", "none"].contains(&text), |(_, open)| text == *open);
+    let is_off = match visibility {
+        Some((_, public_value)) => text == *public_value,
+        None => ["", "false", "none"].contains(&text),
+    };
     (!is_off).then(|| Foreign { place: value.place(), is_visibility: visibility.is_some() })
 }
 

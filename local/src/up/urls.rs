@@ -33,7 +33,9 @@ pub(super) fn clashes(manifest: &Manifest) -> Vec<String> {
     // Many services may share a directory.
     let mut by_directory = BTreeMap::new();
     for (name, service) in &manifest.services {
-        let Some((_, template)) = service.templates.last().filter(|(_, it)| !it.is_in_container()) else { continue };
+        let Some((_, template)) = service.templates.last().filter(|(_, template)| !template.is_in_container()) else {
+            continue;
+        };
         let own = by_directory.entry(&template.directory).or_insert_with(|| own_urls(&template.directory));
         for (variable, file) in own.iter() {
             let Some(owner) = ours.get(variable) else { continue };

@@ -20,8 +20,8 @@ const MIB: f64 = 1024.0 * 1024.0;
 pub(super) struct SignalChanges {
     /// The signal's name and the value of each `target.SIGNAL`. If a name repeats, its last value applies.
     targets: Vec<(String, f64)>,
-    /// The value of the plain key `target`. It applies to the resource of a service that scales on only one resource.
-    plain_target: Option<f64>,
+    /// The value of the bare key `target`. It applies to the resource of a service that scales on only one resource.
+    bare_target: Option<f64>,
     cooldown: Option<Duration>,
     scale_up_window: Option<Duration>,
     scale_down_window: Option<Duration>,
@@ -40,7 +40,7 @@ impl SignalChanges {
         match key {
             // A service has a `target` too, so the caller reports an invalid value.
             "target" => {
-                self.plain_target = parse_target(value).ok();
+                self.bare_target = parse_target(value).ok();
                 return Ok(false);
             }
             "cooldown-period" => self.cooldown = Some(parse_duration(value, 24 * HOUR)?),
@@ -65,9 +65,9 @@ impl SignalChanges {
     /// Applies the overrides to the signals' recorded settings.
     pub(super) fn apply_to_spec(&self, mut spec: SignalSpec) -> SignalSpec {
         let scales_on_one_resource = spec.requests == Requests::Wake && spec.resources.len() == 1;
-        let plain_target = if scales_on_one_resource { self.plain_target } else { None };
+        let bare_target = if scales_on_one_resource { self.bare_target } else { None };
         for resource in &mut spec.resources {
-            if let Some(target) = self.target_of(&resource.name()).or(plain_target) {
+            if let Some(target) = self.target_of(&resource.name()).or(bare_target) {
                 resource.target = resource_target(resource, target);
             }
         }

@@ -162,8 +162,8 @@ fn strip(fields: &mut HeaderMap, marks: HeaderFlags) {
         fields.remove(header::TRANSFER_ENCODING);
     }
     if marks.have(HeaderFlags::CONNECTION) {
-        let plain = |value: &HeaderValue| [&b"keep-alive"[..], b"close"].contains(&value.as_bytes());
-        if fields.get_all(header::CONNECTION).iter().all(plain) {
+        let names_no_header = |value: &HeaderValue| [&b"keep-alive"[..], b"close"].contains(&value.as_bytes());
+        if fields.get_all(header::CONNECTION).iter().all(names_no_header) {
             fields.remove(header::CONNECTION);
         } else {
             strip_all(fields);

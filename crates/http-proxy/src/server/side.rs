@@ -69,9 +69,9 @@ mod tests {
 
     async fn ask(stream: &mut TcpStream, request: &str) -> String {
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = vec![0; 4096];
-        let n = stream.read(&mut answer).await.unwrap();
-        String::from_utf8_lossy(&answer[..n]).into_owned()
+        let mut response = vec![0; 4096];
+        let n = stream.read(&mut response).await.unwrap();
+        String::from_utf8_lossy(&response[..n]).into_owned()
     }
 
     async fn started() -> (std::net::SocketAddr, Shutdown) {

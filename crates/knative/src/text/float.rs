@@ -13,7 +13,7 @@ pub fn float(text: &str) -> Result<f64, Misread> {
     if let Some(value) = named(text) {
         return Ok(value);
     }
-    let value = plain(text).and_then(|digits| match hexadecimal_digits(&digits) {
+    let value = without_underscores(text).and_then(|digits| match hexadecimal_digits(&digits) {
         Some((negative, digits)) => hexadecimal(digits).map(|value| if negative { -value } else { value }),
         None => decimal(&digits),
     });
@@ -36,7 +36,7 @@ fn named(text: &str) -> Option<f64> {
 }
 
 /// Removes underscores and lowercases. `None` if an underscore is not between two digits (`0x` counts as one).
-fn plain(text: &str) -> Option<String> {
+fn without_underscores(text: &str) -> Option<String> {
     let lower = text.to_ascii_lowercase();
     let unsigned = lower.strip_prefix(['+', '-']).unwrap_or(&lower);
     let hexadecimal = unsigned.starts_with("0x");

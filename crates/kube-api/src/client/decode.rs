@@ -60,10 +60,13 @@ pub(crate) fn note_undecodable(kind: &str, object: &Name) {
 struct Logged(Vec<(Key, Instant)>);
 
 impl Logged {
+    /// Returns whether the log may name the object now, and notes it if so.
     fn admit(&mut self, object: Key, now: Instant) -> bool {
         self.0.retain(|(_, at)| now - *at < LOG_PERIOD);
         let admitted = self.0.len() < LOG_LINES_MAX && self.0.iter().all(|(logged, _)| *logged != object);
-        self.0.extend(admitted.then_some((object, now)));
+        if admitted {
+            self.0.push((object, now));
+        }
         admitted
     }
 }
@@ -145,26 +148,38 @@ struct Admission<M> {
     old_object: Option<Object<M>>,
 }
 
+impl<M> Document<M> {
+    /// Returns the metadata of the document and of each object in it.
+    fn all_metadata(self) -> impl Iterator<Item = M> {
+        let mut objects = self.items.unwrap_or_default();
+        if let Some(request) = self.request {
+            objects.extend(request.object);
+            objects.extend(request.old_object);
+        }
+        objects.into_iter().filter_map(|object| object.metadata).chain(self.metadata)
+    }
+}
+
 /// Reduces the `managedFields` of each object in a JSON document to their `appliers::summary`, which is mostly null.
 /// Any user can put in what our types reject: late dates, deep nesting and invalid UTF-8.
 /// A write without them leaves the stored ones as they are.
 pub fn without_managed_fields(json: &[u8]) -> String {
     let json = String::from_utf8_lossy(json);
-    let Ok(Document::<Managed<'_>> { metadata, items, request }) = serde_json::from_str(&json) else {
-        return json.into_owned();
-    };
-    let admitted = request.into_iter().flat_map(|request| [request.object, request.old_object]).flatten();
-    let all = items.into_iter().flatten().chain(admitted).filter_map(|object| object.metadata).chain(metadata);
-    let mut fields: Vec<&str> = all.filter_map(|metadata| metadata.managed_fields).map(RawValue::get).collect();
+    let Ok(document) = serde_json::from_str::<Document<Managed<'_>>>(&json) else { return json.into_owned() };
+    // Each of these is a slice of `json`, so its address gives its position.
+    let mut fields: Vec<&str> =
+        document.all_metadata().filter_map(|metadata| metadata.managed_fields).map(RawValue::get).collect();
     fields.sort_unstable_by_key(|field| field.as_ptr());
-    let mut kept = String::with_capacity(json.len());
-    let mut from = 0;
+
+    let mut reduced = String::with_capacity(json.len());
+    let mut copied_until = 0;
     for field in fields {
         let start = field.as_ptr().addr() - json.as_ptr().addr();
-        kept.extend([&json[from..start], &appliers::summary(field)]);
-        from = start + field.len();
+        reduced.push_str(&json[copied_until..start]);
+        reduced.push_str(&appliers::summary(field));
+        copied_until = start + field.len();
     }
-    kept + &json[from..]
+    reduced + &json[copied_until..]
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use serde_json::{Value, from_value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-const RANGES: Form<'_> = Form { default: &[], has_ranges: true };
+const WITH_RANGES: Form<'_> = Form { default: &[], has_ranges: true };
 
 fn subject(namespace: &str, labels: Value, ip: &str) -> Subject {
     let namespace_labels = from_value(json!({NAMESPACE_LABEL: namespace, "team": "any"})).unwrap();
@@ -28,8 +28,16 @@ fn ours(component: &str) -> Subject {
     subject("system", json!(labels_of(component)), "10.0.9.9")
 }
 
-/// `is_running`: a pod without a sidecar runs. New ones get one.
-fn decide(specs: &[Value], is_running: bool) -> Access {
+#[derive(Clone, Copy, PartialEq)]
+enum Pods {
+    /// A pod without a sidecar runs, on port 8080. New ones get a sidecar, on port 8012.
+    Running,
+    AtZero,
+}
+
+/// Returns what the policies with these specs mean for the workload.
+fn decide(specs: &[Value], pods: Pods) -> Access {
+    let is_running = pods == Pods::Running;
     let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
     let pods = vec![from_value(json!({"labels": {"app": "web"}, "ports": {"http": 8080}})).unwrap()];
     let tenant = subject("shop", json!({}), "10.0.0.9");
@@ -46,11 +54,11 @@ fn activators() -> Value {
     json!({"namespaceSelector": {}, "podSelector": {"matchLabels": labels_of("activator")}})
 }
 
-/// Those whom the copy admits on the activator port.
+/// Builds the copy of the policies for the activator port 20000, and names the callers that it admits.
 fn admitted(access: &Access) -> String {
     let mut ledger = Ledger::default();
     ledger.set(&Name::new("shop", "web"), vec![(20_000, access.callers[0].clone())], Instant::now());
-    let spec = ledger.of_namespace("shop", RANGES, false).unwrap();
+    let spec = ledger.of_namespace("shop", WITH_RANGES, false).unwrap();
     let copy = entry::<PolicyInfo>("copy", json!({"spec": spec}));
     let callers = [
         ("front", subject("shop", json!({"role": "front"}), "10.0.0.1")),
@@ -59,6 +67,7 @@ fn admitted(access: &Access) -> String {
     ];
     let [rule] = copy.ingress.as_deref().unwrap() else { panic!("{spec}") };
     assert!(rule.covers(20_000, &Default::default()) && !rule.covers(20_001, &Default::default()));
+    // The autoscaler probes that port.
     assert!(rule.admits(&Subject { namespace_labels: callers[0].1.namespace_labels.clone(), ..ours("autoscaler") }));
     callers.iter().filter(|(_, caller)| rule.admits(caller)).map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
 }
@@ -83,35 +92,47 @@ fn the_copy_admits_the_callers_that_the_policy_does() {
         // Only the activators are admitted on the service's ports.
         (json!({"from": [front], "ports": [{"port": 9090}, {"port": 8080, "protocol": "UDP"}]}), all, true),
     ] {
-        let access = decide(&[ingress(json!([rule])), ingress(json!([{"from": [activators()]}]))], true);
+        let access = decide(&[ingress(json!([rule])), ingress(json!([{"from": [activators()]}]))], Pods::Running);
         assert_eq!((&*admitted(&access), access.pins_path, &access.blocked), (expected, pins_path, &None), "{rule}");
     }
+}
+
+#[test]
+fn only_a_policy_that_selects_the_workload_restricts_it() {
     let of_others = json!({"podSelector": {"matchLabels": {"app": "db"}}, "policyTypes": ["Ingress"]});
-    assert!(!decide(&[of_others], true).is_restricted());
-    assert_eq!(admitted(&decide(&[json!({"podSelector": {}, "policyTypes": ["Ingress"]})], false)), "");
-    // A group that includes the activators is no licence for everybody else.
+    assert!(!decide(&[of_others], Pods::Running).is_restricted());
+    assert_eq!(admitted(&decide(&[json!({"podSelector": {}, "policyTypes": ["Ingress"]})], Pods::AtZero)), "");
+}
+
+#[test]
+fn a_group_that_includes_the_activators_admits_nobody_outside_it() {
     let team = json!({"namespaceSelector": {"matchLabels": {"team": "any"}}, "podSelector": {"matchExpressions": [{"key": "role", "operator": "DoesNotExist"}]}});
-    assert_eq!(admitted(&decide(&[ingress(json!([{"from": [team]}]))], true)), "neighbour");
+    assert_eq!(admitted(&decide(&[ingress(json!([{"from": [team]}]))], Pods::Running)), "neighbour");
 }
 
 #[test]
 fn a_policy_that_keeps_the_activators_out_is_given_a_rule_that_lets_them_in() {
     let from = |peer: Value, port: u16| json!([{"from": [peer], "ports": [{"port": port}]}]);
     let in_own_namespace = json!({"podSelector": {"matchLabels": labels_of("activator")}});
-    for (rules, is_running, closed) in [
-        (json!([]), true, json!([{"port": 8012}, {"port": 8080}])),
-        (from(in_own_namespace, 8012), false, json!([{"port": 8012}])),
-        (from(activators(), 8080), true, json!([{"port": 8012}])),
-        (from(activators(), 8012), true, json!([{"port": 8080}])),
-        (from(activators(), 8012), false, Value::Null),
-        (from(json!({"ipBlock": {"cidr": "10.0.0.0/8"}}), 8012), false, Value::Null),
+    for (rules, pods, closed) in [
+        (json!([]), Pods::Running, json!([{"port": 8012}, {"port": 8080}])),
+        (from(in_own_namespace, 8012), Pods::AtZero, json!([{"port": 8012}])),
+        (from(activators(), 8080), Pods::Running, json!([{"port": 8012}])),
+        (from(activators(), 8012), Pods::Running, json!([{"port": 8080}])),
+        (from(activators(), 8012), Pods::AtZero, Value::Null),
+        (from(json!({"ipBlock": {"cidr": "10.0.0.0/8"}}), 8012), Pods::AtZero, Value::Null),
     ] {
-        let advice = decide(&[ingress(rules.clone())], is_running).blocked.unwrap_or("{}".to_owned());
-        let rule: Value =
-            serde_json::from_str(&advice[advice.find('{').unwrap()..=advice.rfind('}').unwrap()]).unwrap();
+        let advice = decide(&[ingress(rules.clone())], pods).blocked.unwrap_or("{}".to_owned());
+        let rule = json_within(&advice);
         assert_eq!(rule["ports"], closed, "{rules}");
-        assert_eq!(decide(&[ingress(rules), ingress(json!([rule]))], is_running).blocked, None);
+        assert_eq!(decide(&[ingress(rules), ingress(json!([rule]))], pods).blocked, None);
     }
+}
+
+fn json_within(text: &str) -> Value {
+    let start = text.find('{').unwrap();
+    let end = text.rfind('}').unwrap();
+    serde_json::from_str(&text[start..=end]).unwrap()
 }
 
 #[test]
@@ -122,7 +143,7 @@ fn egress_policies_pin_the_path_and_name_callers_that_would_be_cut_off() {
         (json!([{"podSelector": {}}, activators()]), true, false),
         (json!([{"namespaceSelector": {}}]), false, false),
     ] {
-        let access = decide(&[egress(peers.clone())], true);
+        let access = decide(&[egress(peers.clone())], Pods::Running);
         assert_eq!((access.pins_path, access.blocked_egress.is_some()), (pins_path, blocks_callers), "{peers}");
         assert!(!access.is_restricted());
     }
@@ -131,39 +152,59 @@ fn egress_policies_pin_the_path_and_name_callers_that_would_be_cut_off() {
 /// All the policies that should exist.
 fn policies(ledger: &Ledger, form: Form<'_>, now: Instant) -> Vec<std::sync::Arc<PolicyInfo>> {
     let shared = wanted::of_shared(&ledger.closed(now), form);
-    let own: Vec<_> = ledger.namespaces().filter_map(|it| ledger.of_namespace(&it, form, shared.is_some())).collect();
+    let own: Vec<_> =
+        ledger.namespaces().filter_map(|name| ledger.of_namespace(&name, form, shared.is_some())).collect();
     shared.into_iter().chain(own).map(|spec| entry("copy", json!({"spec": spec}))).collect()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum OpenTo {
+    Everybody,
+    Front,
+    Nobody,
 }
 
 #[test]
 fn with_or_without_ranges_each_port_is_open_to_its_own_callers_and_a_retired_one_to_nobody() {
-    let front = decide(&[ingress(json!([{"from": [{"podSelector": {"matchLabels": {"role": "front"}}}]}]))], true);
-    let callers = [subject("other", json!({}), "10.0.1.1"), subject("shop", json!({"role": "front"}), "10.0.0.1")];
+    let front =
+        decide(&[ingress(json!([{"from": [{"podSelector": {"matchLabels": {"role": "front"}}}]}]))], Pods::Running);
+    let stranger = subject("other", json!({}), "10.0.1.1");
+    let front_pod = subject("shop", json!({"role": "front"}), "10.0.0.1");
     let now = Instant::now();
     for seed in 0..40 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let form = Form { has_ranges: seed % 4 > 0, ..RANGES };
+        let form = Form { has_ranges: seed % 4 > 0, ..WITH_RANGES };
         let mut ledger = Ledger::default();
-        // Whether a stranger and the front may call each port. It is unknown for one that was open and is gone.
         let mut expected = BTreeMap::new();
         for _ in 0..30 {
+            // These are the ends of the shared and the restricted range.
             let port = random.choice([20_000, 29_995, 32_758]).unwrap() + random.u16(0..10);
             let name = Name::new(format!("team{}", port % 3), port.to_string());
-            let (ports, admitted) = match random.u8(0..3) {
-                0 => (vec![(port, None)], Some([true, true])),
-                1 => (vec![(port, front.callers[0].clone())], Some([false, true])),
-                _ => (Vec::new(), expected.get(&port).is_some_and(|[any, _]: &[bool; 2]| !any).then_some([false; 2])),
-            };
-            ledger.set(&name, ports, now);
-            expected.remove(&port);
-            expected.extend(admitted.map(|admitted| (port, admitted)));
+            match random.u8(0..3) {
+                0 => {
+                    ledger.set(&name, vec![(port, None)], now);
+                    expected.insert(port, OpenTo::Everybody);
+                }
+                1 => {
+                    ledger.set(&name, vec![(port, front.callers[0].clone())], now);
+                    expected.insert(port, OpenTo::Front);
+                }
+                _ => {
+                    ledger.set(&name, Vec::new(), now);
+                    // A port that was open to everybody may stay open when its service goes.
+                    if let Some(OpenTo::Front | OpenTo::Nobody) = expected.remove(&port) {
+                        expected.insert(port, OpenTo::Nobody);
+                    }
+                }
+            }
         }
         let policies = policies(&ledger, form, now);
         let rules = || policies.iter().flat_map(|policy| policy.ingress.iter().flatten());
         assert!(form.has_ranges || rules().flat_map(|rule| &rule.ports).all(|port| port.end_port.is_none()));
         for (port, expected) in expected {
             let admits = |caller| rules().any(|rule| rule.covers(port.into(), &BTreeMap::new()) && rule.admits(caller));
-            assert_eq!(callers.each_ref().map(admits), expected, "seed {seed}, port {port}");
+            assert_eq!(admits(&stranger), expected == OpenTo::Everybody, "seed {seed}, port {port}");
+            assert_eq!(admits(&front_pod), expected != OpenTo::Nobody, "seed {seed}, port {port}");
         }
     }
 }
@@ -175,13 +216,14 @@ fn scaled_in(namespace: &str, name: &str) -> Scaled {
 
 #[test]
 fn two_namespaces_whose_port_ranges_meet_do_not_take_turns() {
-    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
+    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], Pods::Running).callers;
     let usable = |scaled: &Scaled, ledger: &Ledger| {
         ranges::for_callers(scaled, &restricted, &ledger.foreign_to(&scaled.name.namespace))
     };
     for seed in 0..3 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut ledger = Ledger::default();
+        // Of 40 namespaces, take the two whose first ports are closest.
         let names = (0..40).map(|_| format!("team{}", random.u32(..)));
         let mut starts: Vec<_> = names.map(|name| (usable(&scaled_in(&name, "web"), &ledger)[0], name)).collect();
         starts.sort();
@@ -195,8 +237,9 @@ fn two_namespaces_whose_port_ranges_meet_do_not_take_turns() {
             used.insert(port);
             ledger.set(&scaled.name, vec![(port, restricted[0].clone())], Instant::now());
         }
+        // Ports that alternate between the two would need an entry each.
         for (_, namespace) in closest {
-            let entries = &ledger.of_namespace(namespace, RANGES, true).unwrap()["ingress"][0]["ports"];
+            let entries = &ledger.of_namespace(namespace, WITH_RANGES, true).unwrap()["ingress"][0]["ports"];
             assert!(entries.as_array().unwrap().len() <= 2, "seed {seed}: {entries}");
         }
     }
@@ -213,7 +256,7 @@ fn a_restricted_service_gets_the_last_free_port() {
 
 #[test]
 fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_was_closed() {
-    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], true).callers;
+    let restricted = decide(&[ingress(json!([{"from": [{"podSelector": {}}]}]))], Pods::Running).callers;
     let now = Instant::now();
     let mut ledger = Ledger::default();
     let mut used = Vec::new();
@@ -228,12 +271,14 @@ fn hundreds_of_services_need_few_entries_and_a_restricted_one_gets_a_port_that_w
         used.push(port);
         ledger.set(&scaled.name, vec![(port, callers)], now);
     }
-    let policies = policies(&ledger, RANGES, now);
-    let entries: usize = policies.iter().flat_map(|it| it.ingress.iter().flatten()).map(|rule| rule.ports.len()).sum();
+    let policies = policies(&ledger, WITH_RANGES, now);
+    let entries: usize =
+        policies.iter().flat_map(|policy| policy.ingress.iter().flatten()).map(|rule| rule.ports.len()).sum();
     // The restricted ports may wrap around the end of their range.
     assert!(entries <= 3, "{entries}");
     ledger.set(&Name::new("shop", "web0"), Vec::new(), now);
-    assert_eq!([599, 600].map(|it| ledger.is_retired(used[0], now + Duration::from_secs(it))), [true, false]);
+    assert!(ledger.is_retired(used[0], now + Duration::from_secs(599)));
+    assert!(!ledger.is_retired(used[0], now + Duration::from_secs(600)));
 }
 
 fn entry<T: Entry>(name: &str, object: serde_json::Value) -> std::sync::Arc<T> {

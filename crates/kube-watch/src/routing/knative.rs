@@ -31,7 +31,7 @@ pub(crate) type States = HashMap<Name, (Origin, Progress)>;
 
 /// The channels to and from the activator.
 pub(crate) struct Links {
-    pub(crate) world: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
     pub(crate) routes: watch::Sender<Arc<RouteConfig>>,
     /// The version of the routes that requests are served by.
     pub(crate) applied: watch::Receiver<u64>,
@@ -51,17 +51,17 @@ pub(crate) async fn run(clients: &Clients, links: &mut Links) {
     }
 }
 
-async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states }: &mut Links) {
+async fn publish(sources: &Arc<Sources>, Links { snapshots, routes, applied, states }: &mut Links) {
     tokio::join!(sources.knative.synced(), sources.secrets.synced());
     tokio::join!(sources.services.synced(), sources.slices.synced());
-    let _ = world.wait_for(|world| world.version > 0).await;
+    let _ = snapshots.wait_for(|snapshot| snapshot.version > 0).await;
     let mut publisher = Publisher::for_knative(sources.clone());
     let mut conflicts = HashMap::new();
     let mut refresh = interval(dns::REFRESH);
     refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let began = Instant::now();
-        publisher.set_revisions(&world.borrow_and_update());
+        publisher.set_revisions(&snapshots.borrow_and_update());
         if publisher.update() {
             conflicts = publisher.table.conflicts(Default::default());
         }
@@ -82,7 +82,7 @@ async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states 
         let can_refresh = publisher.lookups.is_idle() && !publisher.local.addresses.is_empty();
         tokio::select! {
             () = sources.changes.wait() => {}
-            Ok(()) = world.changed() => {}
+            Ok(()) = snapshots.changed() => {}
             Some((host, addresses)) = publisher.lookups.next() => publisher.set_addresses(host, addresses),
             _ = refresh.tick(), if can_refresh => publisher.refresh(),
         }
@@ -90,14 +90,14 @@ async fn publish(sources: &Arc<Sources>, Links { world, routes, applied, states 
 }
 
 impl Publisher {
-    pub(super) fn set_revisions(&mut self, world: &Snapshot) {
+    pub(super) fn set_revisions(&mut self, snapshot: &Snapshot) {
         let known = &mut self.local.revisions;
         let changes = &self.sources.changes;
         known
-            .extract_if(|name| !world.revisions.contains_key(name))
+            .extract_if(|name| !snapshot.revisions.contains_key(name))
             .for_each(|old| changes.add(&Kind::Service.id(&old)));
-        if known.len() < world.revisions.len() {
-            let new = world.revisions.keys().filter(|name| known.insert((*name).clone()));
+        if known.len() < snapshot.revisions.len() {
+            let new = snapshot.revisions.keys().filter(|name| known.insert((*name).clone()));
             new.for_each(|name| changes.add(&Kind::Service.id(name)));
         }
     }

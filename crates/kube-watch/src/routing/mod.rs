@@ -30,7 +30,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 /// watched and the configuration holds only the services' own rules.
 pub fn start(
     cluster: Arc<Cluster>,
-    world: watch::Receiver<Arc<Snapshot>>,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
     ingress: Option<kube_ingress::Options>,
     tasks: &mut JoinSet<()>,
 ) -> watch::Receiver<Arc<RouteConfig>> {
@@ -38,7 +38,7 @@ pub fn start(
         .map(|options| Sources::watch(cluster.watch_client.clone(), &cluster.namespace, options, tasks))
         .unwrap_or_default();
     let (sender, receiver) = watch::channel(Arc::default());
-    tasks.spawn(Publisher::new(sources, ingress.is_some()).run(cluster, world, sender));
+    tasks.spawn(Publisher::new(sources, ingress.is_some()).run(cluster, snapshots, sender));
     receiver
 }
 
@@ -71,13 +71,13 @@ impl Publisher {
     async fn run(
         mut self,
         cluster: Arc<Cluster>,
-        mut world: watch::Receiver<Arc<Snapshot>>,
+        mut snapshots: watch::Receiver<Arc<Snapshot>>,
         sender: watch::Sender<Arc<RouteConfig>>,
     ) {
         if self.ingress {
             self.sources.synced().await;
         }
-        let _ = world.wait_for(|world| world.version > 0).await;
+        let _ = snapshots.wait_for(|snapshot| snapshot.version > 0).await;
         let changes = cluster.subscribe();
         let mut pending = HashSet::new();
         let mut own_objects = cluster.own_objects.subscribe();
@@ -88,7 +88,7 @@ impl Publisher {
             pending.extend(changes.take());
             pending.retain(|name| {
                 let scaled = cluster.scaled.get(name).filter(|scaled| scaled.route().is_some());
-                let awaits_snapshot = scaled.is_some() && !world.borrow().revisions.contains_key(name);
+                let awaits_snapshot = scaled.is_some() && !snapshots.borrow().revisions.contains_key(name);
                 self.set_scaled(name, if awaits_snapshot { None } else { scaled.as_deref() });
                 awaits_snapshot
             });
@@ -107,7 +107,7 @@ impl Publisher {
                 () = self.sources.changes.wait() => {}
                 () = changes.wait() => {}
                 Ok(()) = own_objects.changed(), if self.ingress => {}
-                Ok(()) = world.changed(), if !pending.is_empty() => {}
+                Ok(()) = snapshots.changed(), if !pending.is_empty() => {}
                 Some((host, addresses)) = self.lookups.next() => self.set_addresses(host, addresses),
                 _ = refresh.tick(), if self.lookups.is_idle() && !self.local.addresses.is_empty() => self.refresh(),
             }

@@ -38,7 +38,7 @@ fn int(text: &str) -> Option<i64> {
         [b'0', _, ..] => (&digits[1..], 8, true),
         _ => (digits, 10, false),
     };
-    let digits = plain(digits, prefixed)?;
+    let digits = without_underscores(digits, prefixed)?;
     // Signs inside would be taken for part of the number.
     if digits.is_empty() || !digits.chars().all(|c| c.is_digit(radix)) {
         return None;
@@ -48,7 +48,7 @@ fn int(text: &str) -> Option<i64> {
 }
 
 /// Removes underscores, which are valid only between digits.
-fn plain(digits: &str, prefixed: bool) -> Option<String> {
+fn without_underscores(digits: &str, prefixed: bool) -> Option<String> {
     let bad = digits.contains("__") || digits.ends_with('_') || digits.starts_with('_') && !prefixed;
     (!bad).then(|| digits.replace('_', ""))
 }
@@ -58,7 +58,7 @@ fn float(text: &str) -> Option<f64> {
     if !text.chars().all(allowed) || !text.contains(['.', 'e', 'E']) {
         return None;
     }
-    plain(text, false)?.parse().ok().filter(|value: &f64| value.is_finite())
+    without_underscores(text, false)?.parse().ok().filter(|value: &f64| value.is_finite())
 }
 
 /// Reads a string or a character; a character is a number.

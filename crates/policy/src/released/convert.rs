@@ -1,6 +1,6 @@
 //! Converts between the released types and the current model.
 
-use super::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionSpec, RevisionView, Snapshot};
+use super::types::{Frontend, Frontends, Order, Pod, PodPhase, RevisionSpec, RevisionView, Snapshot};
 use model::revision::{RevisionId, Timeouts};
 use model::service::{self as current, OwnPort, PodState, ServiceSpec, ServiceView};
 use std::collections::BTreeMap;

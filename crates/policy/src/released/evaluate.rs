@@ -2,8 +2,8 @@
 
 pub use crate::scaling::evaluate::{Evaluation, ScaleInputs};
 
-use super::model::RevisionSpec;
 use super::overload::Overload;
+use super::types::RevisionSpec;
 use crate::load::collect::Collection;
 use crate::scaling::backlog::Backlog;
 use crate::scaling::decider::Status;

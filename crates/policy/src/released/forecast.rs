@@ -2,7 +2,7 @@
 
 pub use crate::scaling::forecast::{Beat, Change, Edge, Forecast, When};
 
-use super::model::RevisionSpec;
+use super::types::RevisionSpec;
 use crate::load::collect::Collection;
 use crate::overload::Overload;
 use crate::scaling::backlog::Backlog;

@@ -4,8 +4,8 @@
 pub mod convert;
 pub mod evaluate;
 pub mod forecast;
-pub(crate) mod model;
 pub mod overload;
+pub(crate) mod types;
 
 pub use crate::admission::{admit, eject, list, pick, wake};
 pub use crate::discovery::{backends, endpoints, mesh, names, probing};
@@ -16,22 +16,22 @@ pub use crate::sidecar::{drain, probe};
 
 use crate::hpa::{self, MetricError};
 use crate::load::reporters::Reporters;
-use ::model::moment::Moment;
-use ::model::world::PodName;
-use model::Pod;
+use model::moment::Moment;
+use model::world::PodName;
+use types::Pod;
 
 /// A revision's identity, limits and scaling settings.
 pub mod revision {
-    pub use super::model::RevisionSpec;
+    pub use super::types::RevisionSpec;
     #[doc(inline)]
-    pub use ::model::revision::*;
+    pub use model::revision::*;
 }
 
 /// Snapshots, orders and their parts.
 pub mod world {
-    pub use super::model::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
+    pub use super::types::{Frontend, Frontends, Order, Pod, PodPhase, RevisionView, Snapshot};
     #[doc(inline)]
-    pub use ::model::world::*;
+    pub use model::world::*;
 }
 
 /// The earlier names of the items in [`evaluate`].
@@ -59,6 +59,6 @@ impl MetricError {
     }
 }
 
-fn import_pods(pods: &[Pod]) -> Vec<::model::service::Pod> {
+fn import_pods(pods: &[Pod]) -> Vec<model::service::Pod> {
     pods.iter().map(Into::into).collect()
 }

@@ -24,7 +24,7 @@ enum Scheme {
     Apr1,
     Md5Crypt,
     Sha1,
-    Plain,
+    Plaintext,
 }
 
 impl fmt::Debug for Users {
@@ -70,7 +70,7 @@ impl Scheme {
     fn of(hash: &str) -> Result<Scheme, String> {
         let too_slow = |what, max| Err(format!("the hash is too slow to check; the limit for its {what} is {max}"));
         let (scheme, is_whole) = match *hash.split('$').collect::<Vec<_>>() {
-            _ if hash.starts_with("{PLAIN}") => (Scheme::Plain, hash.len() > "{PLAIN}".len()),
+            _ if hash.starts_with("{PLAIN}") => (Scheme::Plaintext, hash.len() > "{PLAIN}".len()),
             _ if hash.starts_with("{SHA}") || hash.starts_with("{SSHA}") => (Scheme::Sha1, sha1_parts(hash).is_some()),
             ["", "2a" | "2b" | "2y", ..] => match hash.parse::<bcrypt::HashParts>().map(|parts| parts.get_cost()) {
                 Ok(cost) if cost > BCRYPT_COST_MAX => return too_slow("cost", BCRYPT_COST_MAX),
@@ -84,7 +84,7 @@ impl Scheme {
             ["", "1", _, sum] => (Scheme::Md5Crypt, sum.len() == 22),
             _ => return Err("the hash is not bcrypt, SHA-crypt, MD5 or SHA-1; make one with `htpasswd -B`".into()),
         };
-        if is_whole && (scheme == Scheme::Plain || hash.is_ascii()) {
+        if is_whole && (scheme == Scheme::Plaintext || hash.is_ascii()) {
             Ok(scheme)
         } else {
             Err("the hash is damaged".into())
@@ -100,7 +100,7 @@ impl Scheme {
             Scheme::Sha1 => sha1_parts(hash).is_some_and(|(sum, salt)| {
                 digest(&SHA1_FOR_LEGACY_USE_ONLY, &[password, &salt].concat()).as_ref().ct_eq(&sum).into()
             }),
-            Scheme::Plain => hash.as_bytes()["{PLAIN}".len()..].ct_eq(password).into(),
+            Scheme::Plaintext => hash.as_bytes()["{PLAIN}".len()..].ct_eq(password).into(),
         }
     }
 }

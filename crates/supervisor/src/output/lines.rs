@@ -91,15 +91,15 @@ impl Lines {
 pub(super) fn without_styling(line: &str) -> Cow<'_, str> {
     const ESCAPE: char = '\u{1b}';
     let Some((start, mut rest)) = line.split_once(ESCAPE) else { return line.into() };
-    let mut plain = start.to_owned();
+    let mut unstyled = start.to_owned();
     loop {
         match after_sequence(rest) {
             Some(after) => rest = after,
             // It is shown escaped.
-            None => plain.push(ESCAPE),
+            None => unstyled.push(ESCAPE),
         }
-        let Some((text, next)) = rest.split_once(ESCAPE) else { return (plain + rest).into() };
-        plain += text;
+        let Some((text, next)) = rest.split_once(ESCAPE) else { return (unstyled + rest).into() };
+        unstyled += text;
         rest = next;
     }
 }
@@ -200,13 +200,13 @@ mod tests {
 
     #[test]
     fn styling_is_removed_and_text_is_not() {
-        for (line, plain) in [
+        for (line, unstyled) in [
             ("a \x1b[1;31mb\x1b[0m\x1b(B c", "a b c"),
             ("\x1b[2K\x1b[?25l5%", "5%"),
             ("\x1b]8;;http://a\x1b\\link\x1b]8;;\x07.", "link."),
             ("\x1bc é\x1b[é\x1b]open\x1b", "\x1bc é\x1b[é\x1b"),
         ] {
-            assert_eq!(without_styling(line), plain);
+            assert_eq!(without_styling(line), unstyled);
         }
     }
 

@@ -30,7 +30,7 @@ impl Socket {
     }
 
     #[inline]
-    pub(crate) fn is_plain(&self) -> bool {
+    pub(crate) fn is_plaintext(&self) -> bool {
         matches!(self, Socket::Plain(_))
     }
 

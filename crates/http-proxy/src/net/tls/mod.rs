@@ -4,7 +4,7 @@
 mod current;
 pub mod names;
 mod pair;
-mod plain;
+mod plaintext;
 mod sni;
 #[cfg(test)]
 mod tests;
@@ -207,9 +207,9 @@ impl Acceptor {
         if !socket::await_input(&stream, poll_fn(&mut poll_late)).await {
             return Err(too_slow());
         }
-        if plain::suspected(&stream).await? {
+        if plaintext::suspected(&stream).await? {
             return tokio::select! {
-                error = plain::refuse(stream) => Err(error),
+                error = plaintext::refuse(stream) => Err(error),
                 () = poll_fn(poll_late) => Err(too_slow()),
             };
         }

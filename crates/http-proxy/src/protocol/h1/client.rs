@@ -118,7 +118,7 @@ where
         place: &mut Option<Connection<B>>,
     ) -> Result<Response<Received<B>>, Failed<B>> {
         // On a new TLS connection, waiting input is a session ticket.
-        if self.0.socket.is_plain() && self.is_stale() {
+        if self.0.socket.is_plaintext() && self.is_stale() {
             return Err(Failed { error: not_sent(outgoing, "the connection is closed"), connection: self });
         }
         let method = outgoing.parts.method.clone();
@@ -167,7 +167,7 @@ where
     /// request's length on the wire is unknown, so there is none.
     pub(crate) async fn proves_unread(self) -> bool {
         let Wire { socket, inbox, out, write_error, .. } = *self.0;
-        inbox.ended && socket.is_plain() && unread::is_proven(socket.tcp(), out.written, write_error).await
+        inbox.ended && socket.is_plaintext() && unread::is_proven(socket.tcp(), out.written, write_error).await
     }
 
     /// Waits for the head of the response to a fast request that has been sent. Dropping the future leaves the

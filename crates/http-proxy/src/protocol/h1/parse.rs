@@ -16,7 +16,7 @@ const FIELDS_ADDED: usize = 2;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Request,
-    Answer,
+    Response,
 }
 
 /// A head in its parts.
@@ -163,7 +163,7 @@ fn spans_within<'i>(
             let parsed = config.parse_request_with_uninit_headers(&mut request, input, fields);
             (parsed, request.method, request.path, request.version, &*request.headers)
         }
-        Kind::Answer => {
+        Kind::Response => {
             let mut response = httparse::Response::new(&mut []);
             let parsed = config.parse_response_with_uninit_headers(&mut response, input, fields);
             // The status code's digits follow "HTTP/1.x ".

@@ -49,7 +49,7 @@ pub(super) fn head(
         }
     }
     let before = input.len();
-    let raw = match parse::head(Kind::Answer, input, scan) {
+    let raw = match parse::head(Kind::Response, input, scan) {
         Ok(raw) => raw,
         Err(error) if error != ParseError::TooManyFields && input.len() == before && input.starts_with(b"HTTP/") => {
             mended(input, scan, is_strict)?
@@ -108,7 +108,8 @@ fn mended(input: &mut BytesMut, scan: &mut Scan, is_strict: bool) -> Result<Opti
     };
     *scan = Scan::default();
     let mut head = BytesMut::from(&mend::head(&input[..end], is_strict)?[..]);
-    let mut raw = parse::head(Kind::Answer, &mut head, scan).map_err(cause)?.ok_or_else(|| cause(ParseError::Byte))?;
+    let mut raw =
+        parse::head(Kind::Response, &mut head, scan).map_err(cause)?.ok_or_else(|| cause(ParseError::Byte))?;
     input.advance(end);
     // If the app meant something else, the rest of this response must not reach the next client.
     raw.framing.close = true;

@@ -140,7 +140,7 @@ pub type Resumed<B> = (Held<B>, Answering<B>);
 /// Responds to a queued request, then continues like [`serve_connection`].
 #[doc(hidden)]
 pub fn resume_connection<H, B, G, D>(
-    (held, answering): Resumed<B>,
+    (held, responding): Resumed<B>,
     conditions: ConnectionOptions<'_, G>,
     drain: D,
     handler: H,
@@ -152,7 +152,7 @@ where
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
-    run((held.link, Some(answering)), conditions, drain, handler)
+    run((held.link, Some(responding)), conditions, drain, handler)
 }
 
 fn run<H, B, G, D>(
@@ -176,8 +176,8 @@ where
         // All fast requests of the connection reuse one timer.
         let mut timer = None;
         loop {
-            let next = if let Some(answering) = held.take() {
-                Next::Answering(answering)
+            let next = if let Some(responding) = held.take() {
+                Next::Answering(responding)
             } else {
                 let scan = Scan::default();
                 let mut waiting = Waiting { link, conditions: &conditions, since, timer: None, scan, charge: None };
@@ -198,9 +198,9 @@ where
                         Exchanged::Held(turn) => return End::Held(Held::new(open, turn)),
                     }
                 }
-                Next::Answering(answering) => {
+                Next::Answering(responding) => {
                     match Box::pin(fast::exchange::<H, _, _, _, _>(link, &conditions, &mut drain, &mut timer, |_| {
-                        answering
+                        responding
                     }))
                     .await
                     {

@@ -78,8 +78,8 @@ impl Bare {
         }
         let mut streams = std::mem::take(&mut self.streams);
         for stream in streams.iter_mut().filter(|stream| stream.fields.is_empty()) {
-            if let Poll::Ready(answer) = self.connection.poll_response(stream.key, &cx()) {
-                match answer {
+            if let Poll::Ready(response) = self.connection.poll_response(stream.key, &cx()) {
+                match response {
                     Ok(head) => stream.fields.push(head.fields),
                     Err(error) => stream.end = Some(error.to_string()),
                 }

@@ -101,17 +101,17 @@ async fn ours() -> (TcpStream, oneshot::Sender<()>) {
     tokio::spawn(async move {
         let caller = Downstream::anybody();
         let begin = |request: Request<Incoming>| {
-            let answer = async move {
+            let response = async move {
                 assert_eq!(request.version(), Version::HTTP_2);
                 let (head, body) = request.into_parts();
-                let mut answer = Response::new(Body::incoming(crate::body::incoming::Incoming::Http2(body)));
-                *answer.headers_mut() = head.headers;
+                let mut response = Response::new(Body::incoming(crate::body::incoming::Incoming::Http2(body)));
+                *response.headers_mut() = head.headers;
                 let path = HeaderValue::from_str(&head.uri.to_string()).unwrap();
-                answer.headers_mut().insert("x-path", path);
-                answer.headers_mut().insert("x-method", HeaderValue::from_str(head.method.as_str()).unwrap());
-                answer
+                response.headers_mut().insert("x-path", path);
+                response.headers_mut().insert("x-method", HeaderValue::from_str(head.method.as_str()).unwrap());
+                response
             };
-            (answer, caller.begin())
+            (response, caller.begin())
         };
         let head_timeout = std::time::Duration::from_secs(60);
         let limits = Limits { streams_max: 250, head_bytes_max: 1 << 16, head_timeout, strict: false };
@@ -144,7 +144,7 @@ async fn an_h2_client_gets_its_request_echoed() {
                 let method = request.method().clone();
                 let uri = request.uri().to_string();
                 let bare = message.body.is_empty() && message.trailers.is_empty();
-                let (answer, stream) = sender.ready().await.unwrap().send_request(request, bare).unwrap();
+                let (response, stream) = sender.ready().await.unwrap().send_request(request, bare).unwrap();
                 if leaves {
                     return;
                 }
@@ -154,7 +154,7 @@ async fn an_h2_client_gets_its_request_echoed() {
                     }
                 };
                 let reading = async {
-                    let (mut head, body) = answer.await.unwrap().into_parts();
+                    let (mut head, body) = response.await.unwrap().into_parts();
                     let (body, trailers) = read_theirs(body).await.unwrap();
                     head.headers.remove("date").unwrap();
                     assert_eq!(head.headers.remove("x-path").unwrap(), uri);
@@ -183,12 +183,12 @@ async fn theirs(socket: TcpStream, window: u32, table: u32) {
         tokio::spawn(async move {
             let (head, body) = request.into_parts();
             let Ok((body, trailers)) = read_theirs(body).await else { return };
-            let mut answer = Response::new(());
-            *answer.headers_mut() = head.headers;
-            answer.headers_mut().insert("x-path", HeaderValue::from_str(&head.uri.to_string()).unwrap());
+            let mut response = Response::new(());
+            *response.headers_mut() = head.headers;
+            response.headers_mut().insert("x-path", HeaderValue::from_str(&head.uri.to_string()).unwrap());
             let message = Message { fields: HeaderMap::new(), body: vec![body.into()], trailers };
             // The client may have cancelled the stream.
-            if let Ok(stream) = respond.send_response(answer, false) {
+            if let Ok(stream) = respond.send_response(response, false) {
                 let _ = send_theirs(stream, &message).await;
             }
         });

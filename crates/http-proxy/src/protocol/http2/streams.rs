@@ -43,7 +43,7 @@ struct Place<F> {
 /// One stream: a request, and its response.
 enum Stream<F> {
     Over,
-    Answering {
+    Handling {
         handler_box: HandlerBox<F>,
         busy: Option<Busy>,
         respond: Sending,
@@ -115,8 +115,8 @@ impl<F: Future<Output = Response<Body>> + 'static> Streams<F> {
         *request.uri_mut() = head.uri;
         *request.version_mut() = Version::HTTP_2;
         *request.headers_mut() = head.fields;
-        let (answer, busy) = begin(request);
-        let stream = Stream::Answering { handler_box: box_handler(answer), busy: Some(busy), respond, head_only };
+        let (handling, busy) = begin(request);
+        let stream = Stream::Handling { handler_box: box_handler(handling), busy: Some(busy), respond, head_only };
         let at = self.free.pop().unwrap_or_else(|| {
             self.places.push(Place::new(&self.ready_queue, self.places.len()));
             self.places.len() - 1
@@ -154,16 +154,16 @@ impl<F: Future<Output = Response<Body>> + 'static> Stream<F> {
         let (handler_box, respond) = match self {
             Stream::Over => return Poll::Ready(()),
             Stream::Body(pipe) => return Pin::new(&mut **pipe).poll(cx),
-            Stream::Answering { handler_box, respond, .. } => (handler_box, respond),
+            Stream::Handling { handler_box, respond, .. } => (handler_box, respond),
         };
-        let answer = handler_box.as_mut().as_pin_mut().map(|answer| answer.poll(cx));
-        let Some(Poll::Ready(response)) = answer else {
+        let handling = handler_box.as_mut().as_pin_mut().map(|handling| handling.poll(cx));
+        let Some(Poll::Ready(response)) = handling else {
             // A client that resets the stream has no more use for the response.
             let reset = ready!(respond.poll_reset(cx));
             tracing::debug!(%reset, "a stream has ended");
             return Poll::Ready(());
         };
-        let Stream::Answering { handler_box, busy, respond, head_only } = std::mem::replace(self, Stream::Over) else {
+        let Stream::Handling { handler_box, busy, respond, head_only } = std::mem::replace(self, Stream::Over) else {
             return Poll::Ready(());
         };
         leave(handler_box);
@@ -177,7 +177,7 @@ impl<F: Future<Output = Response<Body>> + 'static> Stream<F> {
 
     /// Cancels the handler, if any.
     fn leave(self) {
-        if let Stream::Answering { handler_box, .. } = self {
+        if let Stream::Handling { handler_box, .. } = self {
             leave(handler_box);
         }
     }
@@ -374,14 +374,14 @@ mod tests {
                 inside.fetch_add(1, Ordering::SeqCst);
                 let here = Inside(inside.clone());
                 let go = go.clone();
-                let answer = async move {
+                let handling = async move {
                     let _here = here;
                     if request.uri().path() == "/wait" {
                         go.notified().await;
                     }
                     Response::new(Body::full(Bytes::from_static(b"hello")))
                 };
-                (answer, caller.begin())
+                (handling, caller.begin())
             };
             let head_timeout = std::time::Duration::from_secs(60);
             let limits = Limits { streams_max: 1000, head_bytes_max: 1 << 14, head_timeout, strict: false };
@@ -423,8 +423,8 @@ mod tests {
                 go.notify_one();
                 tokio::task::yield_now().await;
             }
-            for answer in waiting {
-                let mut body = answer.await.unwrap().into_body();
+            for handling in waiting {
+                let mut body = handling.await.unwrap().into_body();
                 assert_eq!(body.data().await.unwrap().unwrap(), "hello");
             }
             is_inside(0).await;

@@ -34,10 +34,10 @@ pub fn accept<B>(request: &Request<B>) -> Result<Response<()>, StatusCode> {
     }
     let mut response = Response::new(());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let answer = response.headers_mut();
-    answer.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    answer.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
-    answer.insert(SEC_WEBSOCKET_ACCEPT, accept);
+    let response_headers = response.headers_mut();
+    response_headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    response_headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    response_headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
     Ok(response)
 }
 
@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn the_example_of_the_standard_gets_its_response() {
-        let answer = asked(&[("origin", "http://A.test:8080")]).unwrap();
-        assert_eq!(answer.headers()[SEC_WEBSOCKET_ACCEPT], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
+        let response = asked(&[("origin", "http://A.test:8080")]).unwrap();
+        assert_eq!(response.headers()[SEC_WEBSOCKET_ACCEPT], "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
     }
 
     #[test]

@@ -98,12 +98,12 @@ impl<S> Requests<'_, S> {
 }
 
 impl<S: HttpService> Requests<'_, S> {
-    fn answer(
+    fn respond(
         &self,
         request: Request<Incoming>,
     ) -> Answering<impl Future<Output = Response<Body>> + Send + 'static + use<S>> {
-        let answer = Box::pin(self.port.service.general(self.downstream.clone(), request));
-        Answering { answer, busy: Some(self.downstream.begin()) }
+        let handling = Box::pin(self.port.service.general(self.downstream.clone(), request));
+        Answering { handling, busy: Some(self.downstream.begin()) }
     }
 
     pub(super) fn part<'c>(&'c self, next: Next) -> Option<Part<'c>> {
@@ -136,10 +136,10 @@ impl<S: HttpService> Requests<'_, S> {
     }
 
     /// Responds to a queued request, then serves the rest.
-    async fn resumed(&self, (held, answering): Resumed<Body>) -> Next {
+    async fn resumed(&self, (held, responding): Resumed<Body>) -> Next {
         let busy = self.downstream.begin();
-        let answering = Box::pin(async move { Some(keeping(answering.await?, busy)) });
-        h1::resume_connection((held, answering), self.conditions(), self.drain(), self).await.into()
+        let responding = Box::pin(async move { Some(keeping(responding.await?, busy)) });
+        h1::resume_connection((held, responding), self.conditions(), self.drain(), self).await.into()
     }
 
     fn conditions(&self) -> ConnectionOptions<'_, impl Fn(DisconnectHint) -> Guess> {
@@ -172,12 +172,12 @@ impl<S: HttpService> Requests<'_, S> {
             strict: self.port.service.is_strict(),
         };
         let begin = |request: Request<http2::Incoming>| {
-            let answer = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
+            let handling = self.port.service.general(self.downstream.clone(), request.map(Incoming::Http2));
             if self.downstream.fds_scarce {
                 // HTTP/2 has no `Connection: close`, and every later request would be refused too.
                 self.downstream.retire();
             }
-            (answer, self.downstream.begin())
+            (handling, self.downstream.begin())
         };
         // Some clients fail their open requests at a GOAWAY. While the port is open, they would reconnect and fail again.
         let is_leaving = || self.downstream.stage.has_reached(Stage::Retired);
@@ -208,7 +208,7 @@ impl Future for Queued<'_> {
         let Queued { downstream, held, .. } = &mut *self;
         let gone = |hint| downstream.guess(hint);
         let polled = held.as_mut().map(|held| held.poll_turn(downstream.worker.wheel(), &gone, cx));
-        polled.unwrap_or(Poll::Ready(None)).map(|answering| match held.take().zip(answering) {
+        polled.unwrap_or(Poll::Ready(None)).map(|responding| match held.take().zip(responding) {
             Some(resumed) => Next::Resumed(resumed),
             None => Next::None,
         })
@@ -221,7 +221,7 @@ impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
     }
 
     fn general(&self, request: Request<h1::Incoming>) -> impl Future<Output = Response<Body>> {
-        self.answer(request.map(Incoming::Http1))
+        self.respond(request.map(Incoming::Http1))
     }
 
     fn poll_blocked(
@@ -240,8 +240,8 @@ impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
 }
 
 /// Keeps the connection busy until the response ends. A queued request has its own guard.
-fn keeping(answered: Answered<Body>, busy: Busy) -> Answered<Body> {
-    match answered {
+fn keeping(response: Answered<Body>, busy: Busy) -> Answered<Body> {
+    match response {
         Answered::Relay(mut relay) => {
             relay.keep(busy);
             Answered::Relay(relay)
@@ -253,7 +253,7 @@ fn keeping(answered: Answered<Body>, busy: Busy) -> Answered<Body> {
 
 /// A running handler. An `async` wrapper would store its large future twice.
 struct Answering<F> {
-    answer: Pin<Box<F>>,
+    handling: Pin<Box<F>>,
     busy: Option<Busy>,
 }
 
@@ -261,7 +261,7 @@ impl<F: Future<Output = Response<Body>>> Future for Answering<F> {
     type Output = Response<Body>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Response<Body>> {
-        let response = std::task::ready!(self.answer.as_mut().poll(cx));
+        let response = std::task::ready!(self.handling.as_mut().poll(cx));
         let busy = self.busy.take();
         Poll::Ready(response.map(|body| body.keeping(busy)))
     }

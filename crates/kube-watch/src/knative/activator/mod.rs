@@ -7,7 +7,7 @@
 //! | job | module |
 //! | --- | --- |
 //! | the config maps' keys | [`settings`] |
-//! | Revisions and Endpoints, as snapshots | `objects`, `view`, `world` |
+//! | Revisions and Endpoints, as snapshots | `objects`, `view`, `snapshots` |
 //! | `system-internal-tls` | `tls` |
 //! | announced readiness | `announce`, `tokens` |
 //! | serving KIngresses, and their status | `ingress`, `status` |
@@ -18,12 +18,12 @@ mod ingress;
 mod objects;
 mod replicas;
 pub mod settings;
+mod snapshots;
 pub mod start;
 mod status;
 mod tls;
 mod tokens;
 mod view;
-mod world;
 
 pub use replicas::Replicas;
 pub use tls::Certificates;

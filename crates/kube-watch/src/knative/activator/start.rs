@@ -1,6 +1,6 @@
 //! Starts the platform's tasks.
 
-use super::{Certificates, Config, Replicas, announce, ingress, objects, world};
+use super::{Certificates, Config, Replicas, announce, ingress, objects, snapshots};
 use crate::knative::Installation;
 use crate::routing::knative::Links;
 use futures::future::BoxFuture;
@@ -31,17 +31,17 @@ pub fn start<'a>(
         let clients = &installation.clients;
         let objects = objects::Objects::watch(clients, tasks);
         let certificates = Certificates::start(clients, config.network.clone(), tasks).await;
-        let mut world = world::start(objects.clone(), config.address, config.network.clone(), tasks);
+        let mut snapshots = snapshots::start(objects.clone(), config.address, config.network.clone(), tasks);
         let announcing =
             config.announcements.then(|| announce::start(installation, objects.clone(), config.bind, tasks));
         let routes = watch::Sender::default();
         let states = watch::Sender::default();
         let replicas = Replicas { objects: objects.clone(), announcing, states: states.subscribe() };
         let mut published = routes.subscribe();
-        let links = Links { world: world.clone(), routes, applied: config.routes_applied.clone(), states };
+        let links = Links { snapshots: snapshots.clone(), routes, applied: config.routes_applied.clone(), states };
         tasks.spawn(ingress::run(clients.clone(), objects, config, links));
-        let _ = world.wait_for(|world| world.version > 0).await;
+        let _ = snapshots.wait_for(|snapshot| snapshot.version > 0).await;
         let _ = published.wait_for(|routes: &Arc<RouteConfig>| routes.version > 0).await;
-        Platform { world, routes: published, certificates, replicas }
+        Platform { world: snapshots, routes: published, certificates, replicas }
     })
 }

@@ -6,7 +6,7 @@ use crate::load::Unit;
 use crate::text::quote;
 
 /// More cores than this, in a column that only says `cpu`, may be a percentage.
-const PLAIN_CPU_MAX: f64 = 10.0;
+const UNITLESS_CPU_MAX: f64 = 10.0;
 
 /// Words that show a quantity other than load, or one that a query has scaled.
 const NOT_LOAD: &str = "percent,pct,utilization,utilisation,ratio,latency,duration,time,bytes,size,memory,error,errors,\
@@ -122,7 +122,7 @@ fn contradiction(unit: Unit, name: &str, rows: &[Row]) -> Option<&'static str> {
     let steps = known.len().saturating_sub(1);
     let rises = count(f64::gt);
     let falls = count(f64::lt);
-    let is_large = known.iter().any(|(_, value)| *value > PLAIN_CPU_MAX);
+    let is_large = known.iter().any(|(_, value)| *value > UNITLESS_CPU_MAX);
     match unit {
         _ if unit.is_cumulative() && (rises <= falls || falls > 1 + steps / 10) => {
             Some(", which does not rise like a counter")

@@ -42,16 +42,16 @@ where
 {
     async move {
         let mut presence = Presence::new(link, conditions.wheel, &conditions.gone);
-        let answered = {
+        let outcome = {
             let mut handling = pin!(begin(timer.take()));
             poll_fn(|cx| match handling.as_mut().poll(cx) {
                 Poll::Pending => presence.poll_gone(cx).map(|()| None),
-                answered => answered,
+                outcome => outcome,
             })
             .await
         };
         let keep_alive = !link.state().close_requested;
-        let mut relay = match answered {
+        let mut relay = match outcome {
             Some(Answered::Relay(relay)) => relay,
             Some(Answered::Whole(response)) => {
                 let traits = RequestTraits::of(&Method::GET, Version::HTTP_11, false, keep_alive);

@@ -28,7 +28,7 @@ impl<B> Held<B> {
     ) -> Poll<Option<Answering<B>>> {
         let Held { link: Open(link), turn, recheck } = self;
         match turn.as_mut().poll(cx) {
-            Poll::Ready(answering) => Poll::Ready(Some(answering)),
+            Poll::Ready(responding) => Poll::Ready(Some(responding)),
             Poll::Pending => recheck.poll_gone(link, wheel, gone, cx).map(|()| None),
         }
     }

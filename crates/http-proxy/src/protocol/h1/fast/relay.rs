@@ -164,7 +164,7 @@ impl Relay {
             let splices = self.left >= SPLICED_BYTES_MIN
                 && memory::transfer_limit().is_none()
                 && matches!(link.state().socket, Some(Socket::Plain(_)))
-                && self.upstream.as_ref().is_none_or(|upstream| upstream.connection.0.socket.is_plain());
+                && self.upstream.as_ref().is_none_or(|upstream| upstream.connection.0.socket.is_plaintext());
             if splices && idle {
                 match self.poll_splice(link, cx) {
                     Poll::Ready(true) => continue,

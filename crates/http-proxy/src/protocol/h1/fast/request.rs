@@ -592,6 +592,6 @@ fn first_line(input: &[u8]) -> Option<(Method, &[u8], usize)> {
     let behind = &input[space + 1..];
     let length = behind.iter().position(|byte| !TARGET_BYTES[usize::from(*byte)])?;
     let (target, behind) = behind.split_at(length);
-    let is_plain = target.starts_with(b"/") && behind.starts_with(BEHIND);
-    is_plain.then_some((method, target, space + 1 + length + BEHIND.len()))
+    let is_simple = target.starts_with(b"/") && behind.starts_with(BEHIND);
+    is_simple.then_some((method, target, space + 1 + length + BEHIND.len()))
 }

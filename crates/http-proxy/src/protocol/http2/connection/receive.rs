@@ -28,7 +28,7 @@ impl Input {
 enum Reading {
     /// Bytes of the preface received.
     Preface(usize),
-    /// A partial frame header.
+    /// The length and the bytes of a partial frame header.
     Head(usize, [u8; HEAD_BYTES]),
     /// Inside a DATA frame.
     Data(Data),
@@ -41,7 +41,9 @@ enum Reading {
 struct Data {
     /// 0 if the data is discarded.
     stream: u32,
+    /// The bytes of its data that are still to come.
     left: usize,
+    /// Whether it has END_STREAM.
     last: bool,
 }
 
@@ -49,11 +51,11 @@ impl Reading {
     fn first(side: Side) -> Reading {
         match side {
             Side::Server => Reading::Preface(0),
-            Side::Client => Reading::next(),
+            Side::Client => Reading::between_frames(),
         }
     }
 
-    fn next() -> Reading {
+    fn between_frames() -> Reading {
         Reading::Head(0, [0; HEAD_BYTES])
     }
 }
@@ -74,6 +76,7 @@ impl Connection {
         self.floods.begin_read();
         match self.read(bytes) {
             Ok(()) => {
+                // Streams are reset until the unread data fits the memory budget.
                 while !self.charge_unread() && self.reset_fullest() {}
                 self.update_window();
             }
@@ -85,18 +88,18 @@ impl Connection {
         while !bytes.is_empty() {
             match &mut self.input.reading {
                 Reading::Head(0, _) if bytes.len() >= HEAD_BYTES => {
-                    bytes = self.take_plain(bytes);
+                    bytes = self.read_simple_data(bytes);
                     let Some((head, rest)) = bytes.split_first_chunk() else { continue };
                     bytes = self.begin(Head::read(head), rest)?;
                 }
-                Reading::Head(have, head) => {
-                    let count = (HEAD_BYTES - *have).min(bytes.len());
-                    head[*have..][..count].copy_from_slice(&bytes[..count]);
-                    *have += count;
+                Reading::Head(filled, head) => {
+                    let count = (HEAD_BYTES - *filled).min(bytes.len());
+                    head[*filled..][..count].copy_from_slice(&bytes[..count]);
+                    *filled += count;
                     bytes = &bytes[count..];
-                    if *have == HEAD_BYTES {
+                    if *filled == HEAD_BYTES {
                         let head = Head::read(head);
-                        self.input.reading = Reading::next();
+                        self.input.reading = Reading::between_frames();
                         bytes = self.begin(head, bytes)?;
                     }
                 }
@@ -111,7 +114,7 @@ impl Connection {
                     if payload.len() == head.length {
                         let head = *head;
                         let payload = std::mem::take(payload);
-                        self.input.reading = Reading::next();
+                        self.input.reading = Reading::between_frames();
                         self.frame(head, &payload)?;
                     }
                 }
@@ -123,7 +126,7 @@ impl Connection {
                     *seen += count;
                     bytes = &bytes[count..];
                     if *seen == PREFACE.len() {
-                        self.input.reading = Reading::next();
+                        self.input.reading = Reading::between_frames();
                     }
                 }
             }
@@ -137,12 +140,12 @@ impl Connection {
             return Err(Reason::FRAME_SIZE_ERROR);
         }
         // A header block's frames must be contiguous.
-        let goes_on = self.input.block.as_ref().map(|block| block.stream);
-        let fits = match (head.kind, goes_on) {
-            (kind::CONTINUATION, on) => on == Some(head.stream),
-            (_, on) => on.is_none(),
+        let is_in_sequence = match &self.input.block {
+            Some(block) => head.kind == kind::CONTINUATION && head.stream == block.stream,
+            None => head.kind != kind::CONTINUATION,
         };
-        if !fits || !(self.peer.received || head.kind == kind::SETTINGS) {
+        let precedes_settings = !self.peer.received && head.kind != kind::SETTINGS;
+        if !is_in_sequence || precedes_settings {
             return Err(Reason::PROTOCOL_ERROR);
         }
         if head.kind == kind::DATA && !head.has(flag::PADDED) {
@@ -170,7 +173,7 @@ impl Connection {
         (unfinished || self.input.block.is_some() || !self.peer.received).then_some(self.input.heads_received)
     }
 
-    /// A whole frame.
+    /// Handles a whole frame.
     fn frame(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {
         match head.kind {
             kind::DATA => self.padded_data(head, payload),
@@ -188,15 +191,15 @@ impl Connection {
     }
 
     /// A tight loop for complete, valid, non-final DATA frames. Returns the remaining input.
-    fn take_plain<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
+    fn read_simple_data<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
         if self.input.block.is_some() || !self.peer.received {
             return bytes;
         }
         while let Some((head, rest)) = bytes.split_first_chunk() {
             let head = Head::read(head);
-            let plain = head.kind == kind::DATA && head.flags == 0 && head.length <= PAYLOAD_BYTES_MAX;
+            let is_simple = head.kind == kind::DATA && head.flags == 0 && head.length <= PAYLOAD_BYTES_MAX;
             let Some((piece, rest)) = rest.split_at_checked(head.length) else { break };
-            if !plain || !self.put_plain(head.stream, piece) {
+            if !is_simple || !self.try_deliver(head.stream, piece) {
                 break;
             }
             bytes = rest;
@@ -204,9 +207,9 @@ impl Connection {
         bytes
     }
 
-    /// Returns false, without effect, if the frame needs the full checks.
+    /// Delivers a DATA frame's payload. Returns false, without effect, if the frame needs the checks of `begin_data`.
     #[inline]
-    fn put_plain(&mut self, id: u32, piece: &[u8]) -> bool {
+    fn try_deliver(&mut self, id: u32, piece: &[u8]) -> bool {
         let bytes = piece.len() as i64;
         let Some(key) = self.streams.key(id) else { return false };
         let stream = &mut self.streams.slots[key as usize];
@@ -240,21 +243,22 @@ impl Connection {
         Ok(())
     }
 
+    /// Checks a DATA frame and charges it to the flow-control windows. `bytes` is its length without padding.
     fn begin_data(&mut self, head: Head, bytes: usize) -> Result<Data, Reason> {
         let counted = head.length as i64;
         if counted > self.flow.window {
             return Err(Reason::FLOW_CONTROL_ERROR);
         }
-        let is_ignored = Data { stream: 0, left: bytes, last: false };
+        let discarded = Data { stream: 0, left: bytes, last: false };
         let Some(key) = self.streams.key(head.stream) else {
             self.flow.window -= counted;
             self.unknown(head.stream)?;
-            return Ok(is_ignored);
+            return Ok(discarded);
         };
         self.flow.window -= counted;
         let waits_for_head = self.side == Side::Client;
         let stream = self.stream(key);
-        let wrong = if stream.got_end {
+        let error = if stream.got_end {
             Some(Reason::STREAM_CLOSED)
         } else if counted > stream.window {
             Some(Reason::FLOW_CONTROL_ERROR)
@@ -263,9 +267,9 @@ impl Connection {
         } else {
             None
         };
-        if let Some(reason) = wrong {
+        if let Some(reason) = error {
             self.stream_error(key, reason)?;
-            return Ok(is_ignored);
+            return Ok(discarded);
         }
         stream.window -= counted;
         stream.length = stream.length.map(|left| left - bytes as u64);
@@ -280,7 +284,7 @@ impl Connection {
     fn continue_data<'b>(&mut self, mut data: Data, bytes: &'b [u8]) -> Result<&'b [u8], Reason> {
         let (piece, rest) = bytes.split_at(data.left.min(bytes.len()));
         data.left -= piece.len();
-        self.input.reading = if data.left > 0 { Reading::Data(data) } else { Reading::next() };
+        self.input.reading = if data.left > 0 { Reading::Data(data) } else { Reading::between_frames() };
         let last = data.last && data.left == 0;
         match self.streams.key(data.stream) {
             Some(key) => self.put(key, piece, last)?,
@@ -317,7 +321,7 @@ impl Connection {
         Ok(())
     }
 
-    /// A frame on a stream that is not open.
+    /// Handles a frame on a stream that is not open.
     pub(super) fn unknown(&mut self, id: u32) -> Result<(), Reason> {
         if self.is_idle(id) {
             return Err(Reason::PROTOCOL_ERROR);
@@ -335,6 +339,7 @@ impl Connection {
             return id.is_multiple_of(2);
         }
         match (self.side, id % 2) {
+            // Even streams belong to server push, which is never used.
             (_, 0) => true,
             (Side::Server, _) => id > self.streams.last_theirs,
             (Side::Client, _) => id >= self.streams.next_ours,

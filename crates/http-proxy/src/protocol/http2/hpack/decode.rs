@@ -123,7 +123,7 @@ impl Decoder {
         }
         let (name, name_bytes) = match name {
             Some(text) => {
-                let text = text.plain(&mut self.text)?;
+                let text = text.decoded(&mut self.text)?;
                 (Name::parse(text), text.len())
             }
             None => match fixed::line(number) {
@@ -134,7 +134,7 @@ impl Decoder {
                 }
             },
         };
-        let value = value.plain(&mut self.text)?;
+        let value = value.decoded(&mut self.text)?;
         let value_bytes = value.len();
         let secret = kind == Kind::Never;
         let mut line = Line::new(name, Bytes::copy_from_slice(value));
@@ -192,7 +192,7 @@ struct Text<'b> {
 
 impl<'b> Text<'b> {
     /// The decoded string.
-    fn plain<'t>(&self, space: &'t mut Vec<u8>) -> Result<&'t [u8], Broken>
+    fn decoded<'t>(&self, space: &'t mut Vec<u8>) -> Result<&'t [u8], Broken>
     where
         'b: 't,
     {

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-/// How often announcements are checked for their age.
+/// How often announcements are checked for their age. A sidecar announces its pod before the Endpoints list it.
 const RECHECK: Duration = Duration::from_secs(1);
 
 pub(super) fn start(
@@ -37,47 +37,54 @@ async fn run(
     sender: watch::Sender<Arc<Snapshot>>,
 ) {
     objects.synced().await;
-    let mut world = Arc::<Snapshot>::default();
+    let mut snapshot = Arc::<Snapshot>::default();
     let mut ingress = objects.ingress.subscribe();
-    let redo_all = || objects.revisions.names().iter().for_each(|name| objects.changes.add(name));
+    let mark_all_changed = || objects.revisions.names().iter().for_each(|name| objects.changes.add(name));
     let mut recheck = interval(RECHECK);
     recheck.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         for name in objects.changes.take() {
             let view = view(objects, &name, own, network.borrow().internal_tls);
-            if view.as_ref() != world.revisions.get(&name).map(Arc::as_ref) {
-                let revisions = &mut Arc::make_mut(&mut world).revisions;
-                revisions.remove(&name);
-                revisions.extend(view.map(|view| (name, Arc::new(view))));
+            if view.as_ref() != snapshot.revisions.get(&name).map(Arc::as_ref) {
+                let revisions = &mut Arc::make_mut(&mut snapshot).revisions;
+                match view {
+                    Some(view) => revisions.insert(name, Arc::new(view)),
+                    None => revisions.remove(&name),
+                };
             }
         }
-        // A change has copied the snapshot away from the published one.
-        if !Arc::ptr_eq(&world, &sender.borrow()) {
-            Arc::make_mut(&mut world).version += 1;
-            sender.send_replace(world.clone());
-            sleep(PAUSE_PER_SERVICE.mul_f64(world.revisions.len() as f64)).await;
+        // `Arc::make_mut` copies the snapshot at its first change, so an unchanged one is still the published one.
+        if !Arc::ptr_eq(&snapshot, &sender.borrow()) {
+            Arc::make_mut(&mut snapshot).version += 1;
+            sender.send_replace(snapshot.clone());
+            sleep(PAUSE_PER_SERVICE.mul_f64(snapshot.revisions.len() as f64)).await;
         }
-        let some_announced = !objects.announced.lock().is_empty();
+        let has_announcements = !objects.announced.lock().is_empty();
         tokio::select! {
             () = objects.changes.wait() => {}
-            Ok(()) = network.changed() => redo_all(),
-            Ok(()) = ingress.changed() => redo_all(),
-            _ = recheck.tick(), if some_announced => {
+            Ok(()) = network.changed() => mark_all_changed(),
+            Ok(()) = ingress.changed() => mark_all_changed(),
+            _ = recheck.tick(), if has_announcements => {
                 objects.announced.lock().keys().for_each(|name| objects.changes.add(name));
             }
         }
     }
 }
 
+/// Drops the revision's outdated announcements, and returns its view. `own` is this activator's address.
 fn view(objects: &Objects, name: &Name, own: IpAddr, internal_tls: bool) -> Option<ServiceView> {
     let private_name = Name::new(name.namespace.clone(), private_service(&name.name));
     let private = objects.endpoints.get(&private_name);
     let public = objects.endpoints.get(name);
     let mut announced = objects.announced.lock();
     if let Some(pods) = announced.get_mut(name) {
-        // Once a pod is listed, its removal from the list must count.
-        let listed = || private.iter().flat_map(|endpoints| &endpoints.subsets).flat_map(|subset| &subset.pods);
-        pods.retain(|pod, (_, at)| at.elapsed() < VALID_FOR && !listed().any(|(name, ..)| name == pod));
+        pods.retain(|_, (_, announced_at)| announced_at.elapsed() < VALID_FOR);
+        // An announcement ends once the Endpoints list its pod, so that the pod's removal from that list counts.
+        for subset in private.iter().flat_map(|endpoints| &endpoints.subsets) {
+            for (listed_pod, ..) in &subset.pods {
+                pods.remove(listed_pod);
+            }
+        }
         if pods.is_empty() {
             announced.remove(name);
         }
