@@ -65,7 +65,7 @@ pub(crate) fn start(
         Intake::Decisions(autoscaler.clone(), orders.clone())
     };
 
-    let links = Links { world: snapshots.world.clone(), orders, stats };
+    let links = Links { snapshots: snapshots.world.clone(), orders, stats: Some(stats) };
     critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
     if let Some(scrape) = transports.scrape {
         critical::spawn("scrape", scrape::run(autoscaler.clone(), scrape, fd_budget, shutdown.clone()));

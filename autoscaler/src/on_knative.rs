@@ -96,7 +96,7 @@ pub(crate) async fn start(
     let owners = follow_owners(platform.buckets);
     let (sinks, stats) = on_files::start_forwarder(&owners, shutdown);
     let (orders, order_receiver) = mpsc::channel::<model::service::Order>(ORDERS_MAX);
-    let links = Links { world: platform.world.clone(), orders, stats };
+    let links = Links { snapshots: platform.world.clone(), orders, stats: Some(stats) };
     let decision_loop = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
     critical::spawn("decision", async move {
         // The receiver is never read, but the decision loop would end if it were dropped.

@@ -23,7 +23,6 @@ use policy::load::collect::Silence;
 use policy::signal::{Reading, SignalSpec};
 use runtime::config::env::Env;
 use runtime::shutdown::Shutdown;
-use runtime::telemetry::stats;
 use runtime::{clock, critical};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -141,14 +140,7 @@ pub(crate) fn start(
     let intake = Intake::Decisions(autoscaler.clone(), platform.orders.clone());
     critical::spawn("stats port", grpc::accept(grpc_port, intake, settings.limits, access, shutdown.clone()));
 
-    let (stat_sink, stats) = stats::link();
-    let links = Links { world: platform.world.clone(), orders: platform.orders, stats };
-    let decision_loop = autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone());
-    critical::spawn("decision", async move {
-        // The gRPC server passes stats to the autoscaler directly, so this sink is never used. But the decision loop
-        // would end if the sink were dropped.
-        let _stat_sink = stat_sink;
-        decision_loop.await;
-    });
+    let links = Links { snapshots: platform.world.clone(), orders: platform.orders, stats: None };
+    critical::spawn("decision", autoscaler::scaler::task::run(autoscaler.clone(), links, shutdown.clone()));
     Ok(Running { autoscaler, snapshots: platform.world, platform: platform.ended })
 }

@@ -33,7 +33,7 @@ pub struct Links {
 pub async fn run(autoscaler: Autoscaler, Links { world, orders, stats }: Links, shutdown: Shutdown) {
     let converter = autoscaler.converter.clone();
     let world = bridge::convert(world, move |snapshot| import(&converter, snapshot));
-    task::run(autoscaler, task::Links { world, orders, stats }, shutdown).await;
+    task::run(autoscaler, task::Links { snapshots: world, orders, stats: Some(stats) }, shutdown).await;
 }
 
 /// Converts a snapshot of the released API to the current type.

@@ -150,7 +150,7 @@ pub(crate) fn start(
         silence: Silence::Idle,
         ..autoscaler::Config::default()
     });
-    let links = autoscaler::scaler::task::Links { world: snapshots.clone(), orders, stats: source };
+    let links = autoscaler::scaler::task::Links { snapshots: snapshots.clone(), orders, stats: Some(source) };
     let autoscaler_task =
         critical::spawn("autoscaler", autoscaler::scaler::task::run(autoscaler.clone(), links, control.clone()))
             .abort_handle();

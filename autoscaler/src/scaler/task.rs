@@ -15,11 +15,11 @@ const SLICE_MAX: usize = 256;
 /// An autoscaler's input and output channels.
 pub struct Links<O = Order> {
     /// The platform's snapshots.
-    pub world: watch::Receiver<Arc<Snapshot>>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// Carries orders to the platform.
     pub orders: mpsc::Sender<O>,
-    /// The stats of sidecars and activators.
-    pub stats: StatSource,
+    /// The stats of sidecars and activators, or `None` if their server passes them to the autoscaler itself.
+    pub stats: Option<StatSource>,
 }
 
 /// Runs the decision loop until `shutdown` stops.
@@ -29,7 +29,8 @@ pub async fn run(autoscaler: Autoscaler, links: Links<impl From<Order>>, shutdow
 }
 
 async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, shutdown: Shutdown) {
-    let Links { world: mut snapshots, orders, mut stats } = links;
+    let Links { mut snapshots, orders, mut stats } = links;
+    let has_stats = stats.is_some();
     let mut owners = autoscaler.owners.clone();
     let mut ticks = clock::ticks(autoscaler.config.tick, autoscaler.config.after_reports);
     // A slice reserves room for all its orders in advance, so it must fit in the channel.
@@ -49,7 +50,7 @@ async fn decision_loop(autoscaler: &Autoscaler, links: Links<impl From<Order>>, 
                 let snapshot = snapshots.borrow().clone();
                 autoscaler.apply(&snapshot, clock::now());
             }
-            report = stats.next_report() => {
+            report = async { stats.as_mut()?.next_report().await }, if has_stats => {
                 let Some(report) = report else { return };
                 let urgent_orders = autoscaler.record_report(&report, clock::now());
                 autoscaler.give(urgent_orders, &orders);

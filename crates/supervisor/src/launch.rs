@@ -117,11 +117,11 @@ impl Launched {
             program,
             args,
             env,
-            cwd: app.cwd.clone(),
-            cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().to_owned()),
+            cwd: app.cwd.clone().map(Into::into),
+            cgroup: cgroup.iter().flatten().next().map(|cgroup| cgroup.0.path().into()),
             soft_nofile: shared.config.reaper.soft_nofile,
             keep_stdin_open: shared.config.keep_stdin_open,
-            stop_signal: app.spec.stop_signal,
+            stop_signal: app.spec.stop_signal.number(),
         };
         let exec = Exec::like(&spawn, shared.reaper.clone(), line);
         let run = Arc::new(Run::prepare(&mut spawn, &exec)?);

@@ -1,5 +1,6 @@
 //! The life of one pod's container: [`start`](super::start), [`run`](super::run) and [`stop`](super::stop).
 
+use super::api::Error;
 use super::claims::{Claim, Claims};
 use super::container::{Bystander, Condition, Container};
 use super::engine::Engine;
@@ -25,11 +26,16 @@ use tracing::{info, warn};
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a start or a stop retries calls that time out. After a crash, Docker listens at once, but responds only
 /// when it has dealt with the containers that it finds.
-pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(60);
+const RECOVERY_TIME: Duration = Duration::from_secs(60);
 /// How long a container may take to become ready if it may be upgrading its data, as in its first run.
 pub(super) const UPGRADE_TIME: Duration = Duration::from_secs(3600);
 /// The wait for the last output of a container that has stopped.
 const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Returns how long a start or a stop is tried again while it fails with `error`.
+pub(super) fn retry_time(error: &Error) -> Duration {
+    if matches!(error, Error::TimedOut(_)) { RECOVERY_TIME } else { PATIENCE }
+}
 
 /// What the tasks of all projects share.
 pub(super) struct Shared {

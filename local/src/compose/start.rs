@@ -5,7 +5,7 @@ use super::claims::{Cause, Ending};
 use super::container::{Condition, Container, Phase};
 use super::endpoint;
 use super::engine::RETRY_PAUSE;
-use super::lifecycle::{Lifecycle, Origin, PATIENCE, RECOVERY_TIME, Run};
+use super::lifecycle::{Lifecycle, Origin, PATIENCE, Run, retry_time};
 use super::lingering::LINGER_TIME;
 use super::listing::{Listed, Listing};
 use jiff::Timestamp;
@@ -193,13 +193,8 @@ fn failure(error: &Error, lasted: Duration) -> Option<String> {
     if text.contains("network") && text.contains("not found") {
         return Some(format!("{text}; if the network was pruned, run `docker compose create --force-recreate`"));
     }
-    match error {
-        // Compose may be removing the container, or starting it too.
-        Error::Refused(_) if ["marked for removal", "state improper"].iter().any(|part| text.contains(part)) => {
-            (lasted >= PATIENCE).then_some(text)
-        }
-        Error::Refused(_) => Some(text),
-        Error::NotFound(_) | Error::Unavailable(_) => (lasted >= PATIENCE).then_some(text),
-        Error::TimedOut(_) => (lasted >= RECOVERY_TIME).then_some(text),
-    }
+    // Compose may be removing the container, or starting it too.
+    let is_passing = ["marked for removal", "state improper"].iter().any(|part| text.contains(part));
+    let is_final = matches!(error, Error::Refused(_)) && !is_passing;
+    (is_final || lasted >= retry_time(error)).then_some(text)
 }

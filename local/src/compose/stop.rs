@@ -4,7 +4,7 @@ use super::api::Error;
 use super::container::{Container, Phase};
 use super::engine::RETRY_PAUSE;
 use super::inspect::State;
-use super::lifecycle::{Lifecycle, Origin, PATIENCE, RECOVERY_TIME, Run, UPGRADE_TIME};
+use super::lifecycle::{Lifecycle, Origin, PATIENCE, Run, UPGRADE_TIME, retry_time};
 use super::listing::Listed;
 use std::time::Duration;
 use supervisor::container::existing::ContainerState;
@@ -31,10 +31,8 @@ impl Lifecycle {
                 Ok(has_stopped) => return has_stopped,
                 Err(_) if began.elapsed() < PATIENCE => sleep(RETRY_PAUSE).await,
                 // Our own exit does not wait for the engine's recovery.
-                Err(Error::TimedOut(text))
-                    if began.elapsed() < RECOVERY_TIME && !self.actions.shutdown.is_cancelled() =>
-                {
-                    info!(service, "trying again to stop its container: {text}");
+                Err(error) if began.elapsed() < retry_time(&error) && !self.actions.shutdown.is_cancelled() => {
+                    info!(service, "trying again to stop its container: {error}");
                 }
                 Err(error) => {
                     warn!(

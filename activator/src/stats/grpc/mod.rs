@@ -160,13 +160,7 @@ impl Uplink {
         let opened = loop {
             tokio::select! {
                 opened = &mut opening => break opened,
-                batch = self.source.next(), if flush_deadline.is_none() => match batch {
-                    Some(batch) => self.enqueue(batch),
-                    None => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
-                },
-                () = &mut end, if flush_deadline.is_none() => {
-                    self.enqueue_available();
-                    flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT);
+                deadline = self.next_batch_or_end(end.as_mut()), if flush_deadline.is_none() => { flush_deadline = deadline;
                 }
             }
         };
@@ -175,6 +169,20 @@ impl Uplink {
             Err(_) if flush_deadline.is_some() => CallEnd::UnreachableAtShutdown,
             Err(error) => CallEnd::Broken(error),
         }
+    }
+
+    /// Queues the next batch. If the shutdown begins instead, it returns the deadline for the remaining ones.
+    async fn next_batch_or_end(&mut self, end: Pin<&mut impl Future<Output = ()>>) -> Option<Instant> {
+        let batch = tokio::select! {
+            batch = self.source.next() => batch,
+            () = end => None,
+        };
+        if let Some(batch) = batch {
+            self.enqueue(batch);
+            return None;
+        }
+        self.enqueue_available();
+        Some(Instant::now() + FLUSH_TIMEOUT)
     }
 
     /// Sends batches on `call` and handles their receipts. `flush_deadline` is set once the shutdown has begun.
@@ -203,13 +211,7 @@ impl Uplink {
                     }
                     Err(error) => return CallEnd::Broken(error),
                 },
-                batch = self.source.next(), if flush_deadline.is_none() => match batch {
-                    Some(batch) => self.enqueue(batch),
-                    None => flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT),
-                },
-                () = &mut end, if flush_deadline.is_none() => {
-                    self.enqueue_available();
-                    flush_deadline = Some(Instant::now() + FLUSH_TIMEOUT);
+                deadline = self.next_batch_or_end(end.as_mut()), if flush_deadline.is_none() => { flush_deadline = deadline;
                 }
                 () = sleep_until(next_deadline.unwrap_or_else(Instant::now)), if next_deadline.is_some() => {
                     if receipt_deadline.is_some_and(|deadline| Instant::now() >= deadline) {

@@ -127,28 +127,7 @@ fn parse_parameter(text: &str) -> (String, String) {
 
 /// Decodes each `%XX`. A `+` does not become a space, because it occurs in time zone offsets.
 fn percent_decode(text: &str) -> String {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut remaining = text.as_bytes();
-    while let Some((&first, tail)) = remaining.split_first() {
-        if first == b'%'
-            && let Some(byte) = parse_hex_byte(tail)
-        {
-            decoded.push(byte);
-            remaining = &tail[2..];
-        } else {
-            decoded.push(first);
-            remaining = tail;
-        }
-    }
-    String::from_utf8_lossy(&decoded).into_owned()
-}
-
-/// Parses the two hexadecimal digits at the start of `text`.
-fn parse_hex_byte(text: &[u8]) -> Option<u8> {
-    let &[high, low] = text.first_chunk()?;
-    let high = char::from(high).to_digit(16)?;
-    let low = char::from(low).to_digit(16)?;
-    Some((high * 16 + low) as u8)
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Returns the path and query with which a client asks about `name`, now or `at` an earlier time.

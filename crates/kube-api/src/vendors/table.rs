@@ -92,12 +92,12 @@ const MESH: &Conflict = &Conflict {
 };
 
 pub static TABLE: &[Row] = &[
-    Row { subjects: &[Router(INGRESS)], applies: |found| found.class() == Some(INGRESS_CLASS), ..Row::HARMLESS },
+    Row { subjects: &[Router(INGRESS)], applies: |case| case.class() == Some(INGRESS_CLASS), ..Row::HARMLESS },
     Row {
         vendor: "gke",
         subjects: &[Router(INGRESS)],
         // Only a Service with node ports can be served without endpoint groups.
-        applies: |found| is_gke_ingress(found) && (has_endpoint_groups(found) || found.service_type() == "ClusterIP"),
+        applies: |case| is_gke_ingress(case) && (has_endpoint_groups(case) || case.service_type() == "ClusterIP"),
         settings: &[PinnedPath],
         conflict: Some(GKE),
         ..Row::HARMLESS
@@ -106,10 +106,10 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "gke",
         subjects: &[Service],
-        applies: |found| {
+        applies: |case| {
             // The endpoint groups of a LoadBalancer hold nodes.
-            let has_status = found.service_annotation(NEG_STATUS).is_some() && found.service_type() != "LoadBalancer";
-            has_status || found.service_annotation(NEG).is_some_and(|value| value.contains("exposed_ports"))
+            let has_status = case.service_annotation(NEG_STATUS).is_some() && case.service_type() != "LoadBalancer";
+            has_status || case.service_annotation(NEG).is_some_and(|value| value.contains("exposed_ports"))
         },
         settings: &[PinnedPath],
         conflict: Some(GKE),
@@ -118,9 +118,9 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "aws",
         subjects: &[Router(INGRESS)],
-        applies: |found| match found.service_annotation(ALB_TARGET_TYPE).or(found.annotation(ALB_TARGET_TYPE)) {
+        applies: |case| match case.service_annotation(ALB_TARGET_TYPE).or(case.annotation(ALB_TARGET_TYPE)) {
             Some(target_type) => target_type == "ip",
-            None => found.controller_is(&[AUTO_MODE_ALB]),
+            None => case.controller_is(&[AUTO_MODE_ALB]),
         },
         // The controller reads Endpoints before 2.14.
         settings: &[PinnedPath, EndpointsLeadToActivators],
@@ -130,13 +130,13 @@ pub static TABLE: &[Row] = &[
     // Where IP targets are the controller's default, its TargetGroupBinding shows that.
     Row {
         subjects: &[Router(INGRESS)],
-        applies: |found| found.class() == Some("alb") || found.controller_is(&["ingress.k8s.aws/alb", AUTO_MODE_ALB]),
+        applies: |case| case.class() == Some("alb") || case.controller_is(&["ingress.k8s.aws/alb", AUTO_MODE_ALB]),
         ..Row::HARMLESS
     },
     Row {
         vendor: "aws",
         subjects: &[Router(BINDING), Router(AUTO_MODE_BINDING)],
-        applies: |found| found.field() == "ip" || (found.field().is_null() && found.service_type() == "ClusterIP"),
+        applies: |case| case.field() == "ip" || (case.field().is_null() && case.service_type() == "ClusterIP"),
         settings: &[PinnedPath, EndpointsLeadToActivators],
         conflict: Some(AWS),
         ..Row::HARMLESS
@@ -152,9 +152,9 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "azure",
         subjects: &[Router(INGRESS)],
-        applies: |found| {
-            let is_azure = found.class() == Some(AZURE) || found.controller_is(&[AZURE]);
-            is_azure && found.facts.ports.iter().any(|port| !port.has_named_target)
+        applies: |case| {
+            let is_azure = case.class() == Some(AZURE) || case.controller_is(&[AZURE]);
+            is_azure && case.facts.ports.iter().any(|port| !port.has_named_target)
         },
         conflict: Some(&Conflict {
             reason: Reason::NumericTargetPort,
@@ -167,10 +167,10 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "openshift",
         subjects: &[Router(ROUTE)],
-        applies: |found| {
+        applies: |case| {
             let is_taken_over =
-                |number| found.facts.ports.iter().any(|port| port.target.is_none_or(|own| own == number));
-            found.field().as_i64().is_some_and(is_taken_over)
+                |number| case.facts.ports.iter().any(|port| port.target.is_none_or(|own| own == number));
+            case.field().as_i64().is_some_and(is_taken_over)
         },
         conflict: Some(&Conflict {
             reason: Reason::NumericTargetPort,
@@ -182,8 +182,8 @@ pub static TABLE: &[Row] = &[
     // These have read EndpointSlices since before Kubernetes 1.30.
     Row {
         subjects: &[Router(INGRESS)],
-        applies: |found| {
-            found.controller_is(&[
+        applies: |case| {
+            case.controller_is(&[
                 "k8s.io/ingress-nginx",
                 "ingress-controllers.konghq.com/kong",
                 "haproxy.org/ingress-controller",
@@ -194,7 +194,7 @@ pub static TABLE: &[Row] = &[
     },
     Row {
         subjects: &[Router(INGRESS), Router(INGRESS_ROUTE), Router(TRAEFIK_SERVICE)],
-        applies: |found| !found.is_ingress() || found.controller_is(&["traefik.io/ingress-controller"]),
+        applies: |case| !case.is_ingress() || case.controller_is(&["traefik.io/ingress-controller"]),
         since: Some(Release { images: &["traefik", "mirrored-library-traefik"], version: (3, 1) }),
         ..Row::HARMLESS
     },
@@ -213,7 +213,7 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "istio",
         subjects: &[Pods],
-        applies: |found| gets_istio_sidecar(found) || is_ambient(found),
+        applies: |case| gets_istio_sidecar(case) || is_ambient(case),
         proxies: &["istio-proxy"],
         conflict: Some(MESH),
         ..Row::HARMLESS
@@ -221,9 +221,9 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "linkerd",
         subjects: &[Pods],
-        applies: |found| {
+        applies: |case| {
             let key = "linkerd.io/inject";
-            let mode = found.pods().and_then(|pods| pods.annotation(key).or(found.facts.namespace.annotation(key)));
+            let mode = case.pods().and_then(|pods| pods.annotation(key).or(case.facts.namespace.annotation(key)));
             matches!(mode, Some("enabled" | "ingress"))
         },
         proxies: &["linkerd-proxy"],
@@ -233,9 +233,9 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "kuma",
         subjects: &[Pods],
-        applies: |found| {
+        applies: |case| {
             let key = "kuma.io/sidecar-injection";
-            let mode = found.pods().and_then(|pods| pods.label(key).or(found.facts.namespace.label(key)));
+            let mode = case.pods().and_then(|pods| pods.label(key).or(case.facts.namespace.label(key)));
             matches!(mode, Some("enabled" | "true"))
         },
         proxies: &["kuma-sidecar"],
@@ -245,8 +245,8 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "consul",
         subjects: &[Pods],
-        applies: |found| {
-            found.pods().and_then(|pods| pods.annotation("consul.hashicorp.com/connect-inject")) == Some("true")
+        applies: |case| {
+            case.pods().and_then(|pods| pods.annotation("consul.hashicorp.com/connect-inject")) == Some("true")
         },
         proxies: &["consul-dataplane", "envoy-sidecar"],
         conflict: Some(MESH),
@@ -256,7 +256,7 @@ pub static TABLE: &[Row] = &[
     Row {
         vendor: "istio",
         subjects: &[Callers],
-        applies: |found| is_ambient(found) || (found.facts.any_namespace)(AMBIENT.0, AMBIENT.1),
+        applies: |case| is_ambient(case) || (case.facts.any_namespace)(AMBIENT.0, AMBIENT.1),
         settings: &[SlicesNameNoPods],
         ..Row::HARMLESS
     },

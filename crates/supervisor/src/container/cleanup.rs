@@ -6,6 +6,7 @@ use crate::reaper::{SYSTEMD_VARIABLES, Spawn};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{ChildStdin, Command, Stdio};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -50,7 +51,7 @@ impl Cleanup {
             command.env_remove(name);
         }
         command.envs(like.env.iter().map(|(name, value)| (name, value)));
-        if let Some(directory) = like.cwd.as_ref().filter(|directory| directory.is_dir()) {
+        if let Some(directory) = like.cwd.as_ref().map(Path::new).filter(|directory| directory.is_dir()) {
             command.current_dir(directory);
         }
         // In a group of its own, it outlives a signal to the terminal's foreground group.

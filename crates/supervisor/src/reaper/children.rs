@@ -66,7 +66,7 @@ impl Children {
         };
         let event = match spawn::spawn(&spawn, stdout, stderr) {
             Ok((pid, _stdin)) => {
-                let stop_signal = Signal::from_named_raw(spawn.stop_signal.number()).unwrap_or(Signal::TERM);
+                let stop_signal = Signal::from_named_raw(spawn.stop_signal).unwrap_or(Signal::TERM);
                 let child = Child {
                     pod: spawn.pod,
                     main: Some(pid),

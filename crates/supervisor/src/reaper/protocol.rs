@@ -1,19 +1,18 @@
-//! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair, with
-//! little-endian integers and length-prefixed strings.
+//! Messages between `zeroscale` and the reaper: one per datagram on a Unix socket pair. Both ends are the same
+//! executable, so the encoding may change.
 
-use model::service::StopSignal;
 use runtime::host_limit::HostLimit;
 use rustix::io::{Result, retry_on_intr};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
     recvmsg, sendmsg,
 };
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::io::{IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// The longest message in bytes. The kernel's default socket buffer holds 208 KiB.
@@ -23,7 +22,7 @@ pub(crate) const MESSAGE_LIMIT: usize = 128 << 10;
 pub(super) type ProcessId = u64;
 
 /// From `zeroscale` to the reaper.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
     /// Starts a process. The write ends of its stdout and stderr pipes are attached.
     Spawn(ProcessId, Spawn),
@@ -32,31 +31,33 @@ pub(super) enum Request {
 }
 
 /// How a process is started.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Spawn {
     pub(crate) pod: String,
     pub(crate) program: OsString,
     pub(crate) args: Vec<OsString>,
     /// Added to the reaper's own environment.
     pub(crate) env: Vec<(OsString, OsString)>,
-    pub(crate) cwd: Option<PathBuf>,
+    /// Paths are no `PathBuf`, which serde refuses unless it is UTF-8.
+    pub(crate) cwd: Option<OsString>,
     /// The cgroup to join before `exec`, since pages stay charged where they were first used.
-    pub(crate) cgroup: Option<PathBuf>,
+    pub(crate) cgroup: Option<OsString>,
     /// Soft limit of file descriptors.
     pub(crate) soft_nofile: Option<u64>,
     pub(crate) keep_stdin_open: bool,
-    pub(crate) stop_signal: StopSignal,
+    /// The number of the signal that asks the process to stop.
+    pub(crate) stop_signal: i32,
 }
 
 /// From the reaper to `zeroscale`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Event {
     /// The process started with this PID.
     Started(ProcessId, u32),
     /// The process could not be started, with a message for users.
     Failed(ProcessId, String),
     /// The process could not be started because of a limit of the host.
-    AtLimit(ProcessId, HostLimit),
+    AtLimit(ProcessId, #[serde(with = "HostLimitDef")] HostLimit),
     /// The main process exited.
     Exited(ProcessId, Exit),
     /// Descendants have outlived a main process that ended by itself.
@@ -65,7 +66,7 @@ pub(super) enum Event {
     Swept(ProcessId, u32),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Exit {
     Code(i32),
     Signal(i32),
@@ -73,156 +74,20 @@ pub(crate) enum Exit {
     Lost,
 }
 
-impl Request {
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
-        match self {
-            Request::Spawn(id, spawn) => {
-                out.number(0).number(*id).text(spawn.pod.as_bytes());
-                out.text(spawn.program.as_bytes()).number(spawn.args.len() as u64);
-                for arg in &spawn.args {
-                    out.text(arg.as_bytes());
-                }
-                out.number(spawn.env.len() as u64);
-                for (name, value) in &spawn.env {
-                    out.text(name.as_bytes()).text(value.as_bytes());
-                }
-                for path in [&spawn.cwd, &spawn.cgroup] {
-                    let path = path.as_ref().map(|path| path.as_os_str().as_bytes());
-                    out.number(u64::from(path.is_some())).text(path.unwrap_or_default());
-                }
-                out.number(u64::from(spawn.soft_nofile.is_some()));
-                out.number(spawn.soft_nofile.unwrap_or_default());
-                out.number(u64::from(spawn.keep_stdin_open)).text(spawn.stop_signal.to_string().as_bytes());
-            }
-            Request::Stop(id, grace) => {
-                let millis = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
-                out.number(1).number(*id).number(millis);
-            }
-        }
-        out.0
-    }
-
-    /// Returns `None` for a malformed request.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Request> {
-        let mut from = Reader(bytes);
-        match from.number()? {
-            0 => {
-                let id = from.number()?;
-                let pod = String::from_utf8(from.text()?).ok()?;
-                let program = from.os_text()?;
-                let args = (0..from.number()?).map(|_| from.os_text()).collect::<Option<_>>()?;
-                let env =
-                    (0..from.number()?).map(|_| Some((from.os_text()?, from.os_text()?))).collect::<Option<_>>()?;
-                let cwd = (from.number()? == 1, from.os_text()?);
-                let cgroup = (from.number()? == 1, from.os_text()?);
-                let nofile = (from.number()? == 1, from.number()?);
-                let spawn = Spawn {
-                    pod,
-                    program,
-                    args,
-                    env,
-                    cwd: cwd.0.then(|| PathBuf::from(cwd.1)),
-                    cgroup: cgroup.0.then(|| PathBuf::from(cgroup.1)),
-                    soft_nofile: nofile.0.then_some(nofile.1),
-                    keep_stdin_open: from.number()? != 0,
-                    stop_signal: String::from_utf8(from.text()?).ok()?.parse().ok()?,
-                };
-                Some(Request::Spawn(id, spawn))
-            }
-            1 => Some(Request::Stop(from.number()?, Duration::from_millis(from.number()?))),
-            _ => None,
-        }
-    }
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "HostLimit")]
+enum HostLimitDef {
+    Processes,
+    Descriptors,
 }
 
-impl Event {
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
-        match self {
-            Event::Started(id, pid) => out.number(0).number(*id).number(u64::from(*pid)),
-            Event::Failed(id, text) => out.number(1).number(*id).text(text.as_bytes()),
-            Event::Exited(id, exit) => {
-                let (kind, value) = match exit {
-                    Exit::Code(code) => (0, *code),
-                    Exit::Signal(signal) => (1, *signal),
-                    Exit::Lost => (2, 0),
-                };
-                out.number(2).number(*id).number(kind).number(u64::from(value.cast_unsigned()))
-            }
-            Event::AtLimit(id, HostLimit::Processes) => out.number(5).number(*id),
-            Event::AtLimit(id, HostLimit::Descriptors) => out.number(6).number(*id),
-            Event::Outlived(id) => out.number(4).number(*id),
-            Event::Swept(id, left) => out.number(3).number(*id).number(u64::from(*left)),
-        };
-        out.0
-    }
-
-    /// Returns `None` for a malformed event.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Event> {
-        let mut from = Reader(bytes);
-        let kind = from.number()?;
-        let id = from.number()?;
-        match kind {
-            0 => Some(Event::Started(id, from.short()?)),
-            1 => Some(Event::Failed(id, String::from_utf8_lossy(&from.text()?).into_owned())),
-            5 => Some(Event::AtLimit(id, HostLimit::Processes)),
-            6 => Some(Event::AtLimit(id, HostLimit::Descriptors)),
-            2 => {
-                let kind = from.number()?;
-                let value = from.short()?.cast_signed();
-                let exit = match kind {
-                    0 => Exit::Code(value),
-                    1 => Exit::Signal(value),
-                    _ => Exit::Lost,
-                };
-                Some(Event::Exited(id, exit))
-            }
-            3 => Some(Event::Swept(id, from.short()?)),
-            4 => Some(Event::Outlived(id)),
-            _ => None,
-        }
-    }
+pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("messages hold only numbers, bytes and lists of known length")
 }
 
-#[derive(Default)]
-struct Writer(Vec<u8>);
-
-impl Writer {
-    fn number(&mut self, value: u64) -> &mut Writer {
-        self.0.extend_from_slice(&value.to_le_bytes());
-        self
-    }
-
-    fn text(&mut self, text: &[u8]) -> &mut Writer {
-        self.number(text.len() as u64).0.extend_from_slice(text);
-        self
-    }
-}
-
-struct Reader<'a>(&'a [u8]);
-
-impl Reader<'_> {
-    fn number(&mut self) -> Option<u64> {
-        let (value, rest) = self.0.split_first_chunk::<8>()?;
-        self.0 = rest;
-        Some(u64::from_le_bytes(*value))
-    }
-
-    fn short(&mut self) -> Option<u32> {
-        u32::try_from(self.number()?).ok()
-    }
-
-    fn text(&mut self) -> Option<Vec<u8>> {
-        let length = usize::try_from(self.number()?).ok()?;
-        let (text, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(text.to_vec())
-    }
-
-    fn os_text(&mut self) -> Option<OsString> {
-        self.text().map(OsString::from_vec)
-    }
+/// Returns `None` for a malformed message.
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes).ok()
 }
 
 /// File descriptors in one message: stdout and stderr.
@@ -256,6 +121,8 @@ pub(super) fn receive(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> Result<(usiz
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::service::StopSignal;
+    use std::os::unix::ffi::OsStringExt;
 
     #[test]
     fn messages_round_trip_and_truncated_ones_are_rejected() {
@@ -264,19 +131,19 @@ mod tests {
             program: "sh".into(),
             args: vec!["-c".into(), OsString::from_vec(vec![0xff, b'x'])],
             env: vec![("PORT".into(), "1".into())],
-            cwd: Some("/tmp".into()),
+            cwd: Some(OsString::from_vec(vec![b'/', 0xff])),
             cgroup: Some("/sys/fs/cgroup/a".into()),
             soft_nofile: Some(1024),
             keep_stdin_open: true,
-            stop_signal: "INT".parse().unwrap(),
+            stop_signal: 2,
         };
         let requests =
             [Request::Spawn(7, spawn), Request::Spawn(8, Spawn::default()), Request::Stop(9, Duration::from_secs(10))];
         for request in requests {
-            let bytes = request.encode();
-            assert_eq!(Request::decode(&bytes), Some(request));
+            let bytes = encode(&request);
+            assert_eq!(decode::<Request>(&bytes), Some(request));
             for length in 0..bytes.len() {
-                assert_eq!(Request::decode(&bytes[..length]), None, "cut at {length}");
+                assert_eq!(decode::<Request>(&bytes[..length]), None, "cut at {length}");
             }
         }
         let events = [
@@ -291,9 +158,9 @@ mod tests {
             Event::Swept(4, 1),
         ];
         for event in events {
-            assert_eq!(Event::decode(&event.encode()), Some(event));
+            assert_eq!(decode::<Event>(&encode(&event)), Some(event));
         }
-        assert_eq!(Event::decode(&[]), None);
+        assert_eq!(decode::<Event>(&[]), None);
     }
 
     #[test]

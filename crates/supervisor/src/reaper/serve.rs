@@ -1,7 +1,7 @@
 //! The reaper's main loop: one thread and no async runtime.
 
 use super::children::Children;
-use super::protocol::{MESSAGE_LIMIT, Request, receive, send};
+use super::protocol::{MESSAGE_LIMIT, Request, decode, encode, receive, send};
 use super::raw;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
@@ -51,7 +51,7 @@ fn event_loop(children: &mut Children, socket: &OwnedFd, wake: &OwnedFd) -> io::
         children.reap(now);
         let idle = children.advance(now);
         for event in children.take_events() {
-            if send(socket.as_fd(), &event.encode(), &[]).is_err() {
+            if send(socket.as_fd(), &encode(&event), &[]).is_err() {
                 return Ok(());
             }
         }
@@ -62,7 +62,7 @@ fn event_loop(children: &mut Children, socket: &OwnedFd, wake: &OwnedFd) -> io::
             // An empty message means end of file.
             Ok((0, _)) | Err(Errno::CONNRESET) => return Ok(()),
             Ok((length, fds)) => {
-                if let Some(request) = Request::decode(&buffer[..length]) {
+                if let Some(request) = decode::<Request>(&buffer[..length]) {
                     children.handle(request, fds, Instant::now());
                 }
             }

@@ -27,8 +27,10 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> io::Resu
     if let Some(cwd) = &spawn.cwd {
         command.current_dir(cwd);
     }
-    let members =
-        spawn.cgroup.as_ref().and_then(|cgroup| File::options().write(true).open(cgroup.join("cgroup.procs")).ok());
+    let members = spawn
+        .cgroup
+        .as_ref()
+        .and_then(|cgroup| File::options().write(true).open(Path::new(cgroup).join("cgroup.procs")).ok());
     raw::bind_to_parent(&mut command, getpid(), spawn.soft_nofile, members.map(OwnedFd::from));
     // Dropping the child neither kills nor reaps it; `Children` does both.
     let child = command.spawn()?;
@@ -37,7 +39,7 @@ pub(super) fn spawn(spawn: &Spawn, stdout: OwnedFd, stderr: OwnedFd) -> io::Resu
 
 /// The cause of a failed start, for users. It does not quote the command, whose variables have been expanded.
 pub(super) fn explain(spawn: &Spawn, error: &io::Error) -> String {
-    let cwd = spawn.cwd.as_deref();
+    let cwd = spawn.cwd.as_ref().map(Path::new);
     if let Some(cwd) = cwd.filter(|cwd| !cwd.is_dir()) {
         return format!("no directory {}", cwd.display());
     }

@@ -2,7 +2,7 @@
 //! and starts another.
 
 use super::client::{Command, End, Status};
-use super::protocol::{Event, Exit, MESSAGE_LIMIT, ProcessId, Request, receive, send};
+use super::protocol::{Event, Exit, MESSAGE_LIMIT, ProcessId, Request, decode, encode, receive, send};
 use super::running::Running;
 use crate::backoff::Backoff;
 use crate::config::ReaperCommand;
@@ -119,7 +119,7 @@ impl Supervisor {
     fn prepare(&mut self, command: Command) -> Option<(Vec<u8>, Vec<OwnedFd>)> {
         match command {
             Command::Spawn(id, launch, status) => {
-                let bytes = Request::Spawn(id, launch.spawn).encode();
+                let bytes = encode(&Request::Spawn(id, launch.spawn));
                 if bytes.len() > MESSAGE_LIMIT {
                     reject(
                         &status,
@@ -135,7 +135,7 @@ impl Supervisor {
             }
             Command::Stop(id, grace) => {
                 let known = self.statuses.contains_key(&id);
-                known.then(|| (Request::Stop(id, grace).encode(), Vec::new()))
+                known.then(|| (encode(&Request::Stop(id, grace)), Vec::new()))
             }
         }
     }
@@ -147,7 +147,7 @@ impl Supervisor {
     }
 
     fn apply_event(&mut self, bytes: &[u8]) {
-        match Event::decode(bytes) {
+        match decode(bytes) {
             Some(Event::Started(id, pid)) => self.update(id, |status| status.pid = Some(pid)),
             Some(Event::Failed(id, text)) => self.end_unstarted(id, End::Failed(text.into())),
             Some(Event::AtLimit(id, limit)) => self.end_unstarted(id, End::AtLimit(limit)),

@@ -304,12 +304,12 @@ fn diagnostics_show_each_signal_now_and_in_a_stored_history() {
 async fn a_reading_wakes_the_running_decision_loop() {
     let autoscaler = Autoscaler::new(Config { tick: 3600 * SECOND, ..Config::default() });
     autoscaler.set_signals(&id(), Some(worker().into()), clock::now());
-    let (_world, world) = watch::channel(Rig::new(worker()).snapshot().into());
+    let (_sender, snapshots) = watch::channel(Rig::new(worker()).snapshot().into());
     let (orders, mut ordered) = mpsc::channel::<model::service::Order>(8);
     let (_stats, stats) = runtime::telemetry::stats::link();
     tokio::spawn(crate::scaler::task::run(
         autoscaler.clone(),
-        crate::scaler::task::Links { world, orders, stats },
+        crate::scaler::task::Links { snapshots, orders, stats: Some(stats) },
         Shutdown::new(),
     ));
     while autoscaler.decisions() == 0 {

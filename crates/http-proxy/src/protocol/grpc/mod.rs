@@ -1,8 +1,6 @@
 //! A small unary gRPC client over h2, for the sidecar, which must not link tonic. [`unary`] uses
 //! one connection per call, and [`Link`] reuses one. Proxied requests do not pass through here.
 
-#[deprecated(note = "use tonic's client")]
-#[allow(deprecated)]
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::{BufMut, Bytes, BytesMut};
