@@ -172,11 +172,8 @@ impl Writer {
             return;
         }
         let upstreams = Arc::make_mut(&mut table.upstreams);
-        let removed = upstreams.extract_if(|name, upstream| {
-            let old_protocol = upstream.plain;
-            let new_protocol = routes.upstreams.get(name).map(|spec| spec.protocol);
-            new_protocol != old_protocol
-        });
+        let removed = upstreams
+            .extract_if(|name, upstream| routes.upstreams.get(name).is_none_or(|spec| !plain::speaks(upstream, spec)));
         for (_, upstream) in removed {
             tokio::spawn(async move {
                 tokio::time::sleep(UPSTREAM_GRACE).await;
@@ -189,7 +186,7 @@ impl Writer {
             }
             let upstream = upstreams.entry(name.clone()).or_insert_with(|| {
                 let no_probing = None;
-                Arc::new(plain::create(name, spec.protocol, |id, view| self.create(id, view, no_probing)))
+                Arc::new(plain::create(name, spec, |id, view| self.create(id, view, no_probing)))
             });
             plain::set_endpoints(upstream, &spec.endpoints);
         }

@@ -7,22 +7,25 @@ use std::process::ExitCode;
 
 pub(crate) const NOTES: &str = "\
 Files for `up` are judged with the same flags, and a snapshot file as the activator reads it. Among Kubernetes objects \
-without a Knative Service, it judges Ingresses and ScaledServices, and names the others.
+without a Knative Service, it judges Ingresses, Gateways, their routes and ScaledServices, and names the others.
 
-For Kubernetes objects, - is standard input:
+For Kubernetes objects, a FILE may be a folder, and - is standard input:
 
   kubectl get ingress -A -o yaml | zeroscale check -
 
 With --kube, it says what the cluster's controller would do with the ScaledServices of the files, or without files with \
 each workload of a namespace. It changes nothing.
 
-Exit codes: 0 if the files are valid, 1 if not or if an Ingress or a ScaledService is refused, 64 for invalid usage.";
+Exit codes: 0 if the files are valid, 1 if not or if an object is refused, 64 for invalid usage.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("files", |files| files.required_unless_present("kube")))]
 pub(crate) struct CheckFlags {
     #[command(flatten)]
     up: UpFlags,
+    /// Judge Ingresses as with the chart value ingress.httpsRedirect
+    #[arg(long, env = "ZEROSCALE_INGRESS_HTTPS_REDIRECT", value_parser = clap::builder::BoolishValueParser::new())]
+    https_redirect: bool,
     /// Check ScaledServices against the cluster of the current kubeconfig context
     #[arg(long, conflicts_with = "projects")]
     kube: bool,
@@ -36,7 +39,7 @@ pub(crate) struct CheckFlags {
 
 pub(crate) fn main(flags: CheckFlags) -> ExitCode {
     if !flags.kube {
-        return offline(flags.up);
+        return offline(flags);
     }
     crate::run::on_runtime(in_cluster(&flags)).unwrap_or_else(|error| {
         report!("{}", input::printable(&format!("{error:#}")));
@@ -44,26 +47,26 @@ pub(crate) fn main(flags: CheckFlags) -> ExitCode {
     })
 }
 
-fn offline(mut flags: UpFlags) -> ExitCode {
+fn offline(mut flags: CheckFlags) -> ExitCode {
     let mut are_snapshots_valid = true;
-    for file in flags.files.extract_if(.., |file| is_snapshot_file(file)) {
+    for file in flags.up.files.extract_if(.., |file| is_snapshot_file(file)) {
         are_snapshots_valid &= check_snapshot_file(&file);
     }
     let code = check_others(&flags);
     if are_snapshots_valid { code } else { ExitCode::FAILURE }
 }
 
-fn check_others(flags: &UpFlags) -> ExitCode {
-    if !flags.has_projects() {
-        if flags.files.is_empty() {
+fn check_others(flags: &CheckFlags) -> ExitCode {
+    if !flags.up.has_projects() {
+        if flags.up.files.is_empty() {
             return ExitCode::SUCCESS;
         }
         #[cfg(feature = "kube")]
-        if let Some(code) = crate::check_objects::check(&flags.files) {
+        if let Some(code) = crate::check_objects::check(&flags.up.files, flags.https_redirect) {
             return code;
         }
     }
-    up::check(flags)
+    up::check(&flags.up)
 }
 
 /// Judges by the keys that only a snapshot file has, so that an invalid one is recognized too.

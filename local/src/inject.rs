@@ -48,11 +48,23 @@ pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
 }
 
 pub(crate) fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
+    let bytes = read_bytes(file)?;
+    manifests::parse(&bytes).map_err(|error| {
+        let is_template = bytes.windows(2).any(|pair| pair == b"{{" || pair == b"{%");
+        anyhow::Error::msg(if is_template {
+            format!("it seems to be a template; render it first, as with helm template ({error})")
+        } else {
+            error
+        })
+    })
+}
+
+fn read_bytes(file: &Path) -> anyhow::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if file == "-" { Box::new(std::io::stdin()) } else { Box::new(std::fs::File::open(file)?) };
     let mut limited = source.take((FILE_MIB_MAX << 20) + 1);
     let mut bytes = Vec::new();
     limited.read_to_end(&mut bytes)?;
     ensure!(limited.limit() > 0, "larger than {FILE_MIB_MAX} MiB");
-    manifests::parse(&bytes).map_err(anyhow::Error::msg)
+    Ok(bytes)
 }

@@ -61,10 +61,13 @@ fn admit_pinned(
     head: &impl RequestHead,
     acquisition: Acquisition,
 ) -> Admission {
+    let slot = Slot::Requested(acquisition);
+    if revision.is_plain() {
+        return Admission::uncounted(slot);
+    }
     session.may_get_waiting_page = false;
     revision.note_request(session.arrived_at, || client::sample(session, head));
     session.telemetry.queued();
-    let slot = Slot::Requested(acquisition);
     // If the last pod drains, a new one would be of no use to this request.
     if revision.is_at_zero() {
         return Admission::uncounted(slot);

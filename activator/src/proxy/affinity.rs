@@ -21,7 +21,8 @@ pub(super) fn pin(
     revision: &mut Arc<Revision>,
     head: &mut (impl RequestHead + HeaderValues),
 ) -> Option<Acquisition> {
-    let carrier = revision.sticky.load_full()?;
+    // A sticky service's own tags come first, because they also hold on its other routes.
+    let carrier = revision.sticky.load_full().or_else(|| session.matched.as_ref()?.rule.sticky.clone())?;
     let presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
     let tag = presented.tag;
     session.sticky = Some(Box::new(Sticky { carrier, presented, served_by: None }));
@@ -56,10 +57,13 @@ pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision
 }
 
 /// Returns what identifies the client's session: a cookie, a header, or else the client's address.
-fn key<'h>(revision: &Revision, session: &Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
+fn key<'h>(revision: &Revision, session: &'h Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
     if session.downstream.has_login() {
         // The login holds only on the connection to one pod.
         return Some(session.downstream.peer.to_string().into_bytes().into());
+    }
+    if let Some(id) = session.sticky.as_ref().and_then(|sticky| sticky.presented.own_id.as_deref()) {
+        return Some(id.into());
     }
     let rules = revision.rules.load();
     let affinity = rules.as_ref()?.affinity.as_ref()?;

@@ -57,7 +57,7 @@ pub(super) struct Session {
     pub(super) guarded: Option<Box<Guarded>>,
     /// Whether a browser gets the waiting page instead of a refusal.
     pub(super) may_get_waiting_page: bool,
-    /// Whether the service has an affinity. This spares other requests a second look at the rules.
+    /// Whether the service or the route has an affinity. This spares other requests a second look at the rules.
     pub(super) has_affinity: bool,
     pub(super) sticky: Option<Box<Sticky>>,
 }

@@ -126,6 +126,8 @@ fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
     }
     let protocol = if pod.condition.has_sidecar() {
         ctx.session.matched.as_ref().and_then(Matched::protocol)
+    } else if ctx.revision.backend_tls.is_some() {
+        return false;
     } else {
         ctx.revision.protocol()
     };

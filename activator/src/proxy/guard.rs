@@ -131,12 +131,19 @@ fn require_https(session: &Session, redirect: HttpsRedirect, head: &impl Request
     let https_port = table.https_port();
     let is_redirected = match redirect {
         HttpsRedirect::Always => true,
+        HttpsRedirect::ExceptChallenges => !is_acme_challenge(head.target()),
         HttpsRedirect::WithCertificate => {
             https_port.is_some_and(|port| port.certificate(&bare_host(head.host())).is_some())
         }
         HttpsRedirect::Never => false,
     };
     if is_redirected { Err(redirect_to_https(session, https_port, head)) } else { Ok(()) }
+}
+
+/// The token has only the letters of base64url (RFC 8555, 8.3), so no app can read the target as another path.
+fn is_acme_challenge(target: &str) -> bool {
+    let token = target.strip_prefix("/.well-known/acme-challenge/");
+    token.is_some_and(|token| token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)))
 }
 
 fn redirect_to_https(session: &Session, port: Option<&PortTable>, head: &impl RequestHead) -> Box<Response<Body>> {

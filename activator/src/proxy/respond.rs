@@ -171,7 +171,7 @@ pub(super) fn relay(
         cutoff: Cutoff { revision: ctx.revision.clone() },
     };
     if let Some(matched) = &session.matched {
-        matched.filter_response(&mut response);
+        matched.filter_response(status, &mut response);
     }
     if let Some(sticky) = &session.sticky {
         sticky.filter_response(&mut response);
@@ -217,7 +217,7 @@ pub(super) fn finish(session: &mut Session, mut response: Response<Body>) -> Res
     // A route's headers are meant for the app's responses. Its `Cache-Control` must not make an error cacheable.
     let is_proxy_error = response.status().is_server_error() && response.headers().contains_key(headers::REASON);
     if !is_proxy_error && let Some(matched) = &session.matched {
-        matched.filter_response(response.headers_mut());
+        matched.filter_response(response.status().as_u16(), response.headers_mut());
     }
     if let Some(mut log) = session.log.take() {
         log.status = response.status().as_u16();

@@ -214,6 +214,7 @@ fn apply_rule(
 ) -> Result<Destination, Box<Refusal>> {
     let (rule, _prefix) = found;
     let (matched, destination) = routing::by_rule(table, port, head, found)?;
+    session.has_affinity = matched.rule.sticky.is_some();
     session.matched = Some(matched);
     destination.ok_or_else(|| routing::no_backend(rule.spec()))
 }

@@ -250,7 +250,7 @@ pub(super) async fn send(
         // An additional port bypasses the sidecar, so the request cannot be an offer.
         attempt.nonce = None;
     }
-    let (outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
+    let (mut outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;
     let mut deadlines = Deadlines::since(worker.wheel(), &attempt.timeouts, attempt.timeouts_start);
@@ -270,7 +270,11 @@ pub(super) async fn send(
     let RequestContext { session, revision, granted, .. } = ctx;
     let guard =
         AbandonGuard { call: &mut delivery, deadlines: &mut deadlines, permit, revision, pod, session, granted };
-    let pool = session.downstream.pool_for(outgoing.headers());
+    let mut pool = session.downstream.pool_for(outgoing.headers());
+    if let Some(tls) = &revision.backend_tls {
+        plain::encrypt(&mut outgoing, tls);
+        pool = pool.for_unverified_tls();
+    }
     let result = tokio::select! {
         result = pool.deliver(pod.address, outgoing, guard.call) => Ok(result),
         reason = guard.deadlines.expired() => Err(reason),

@@ -22,7 +22,9 @@ pub(super) fn apply(
     head: &impl RequestHead,
 ) -> Result<(), Box<Response<Body>>> {
     let rules = revision.rules.load();
-    session.has_affinity = rules.as_ref().is_some_and(|rules| rules.affinity.is_some());
+    if rules.as_ref().is_some_and(|rules| rules.affinity.is_some()) {
+        session.has_affinity = true;
+    }
     if let Some(rules) = rules.as_ref()
         && matches!(*head.method(), Method::GET | Method::HEAD)
     {

@@ -70,6 +70,8 @@ pub(crate) struct Revision {
     watches_streams: AtomicBool,
     /// The protocol of a [`plain`] upstream; `None` for a revision that Zeroscale scales.
     pub(crate) plain: Option<Protocol>,
+    /// Set for a [`plain`] upstream that speaks TLS.
+    pub(crate) backend_tls: Option<Arc<UpstreamTls>>,
     /// The service's static responses, waiting page and session affinity.
     pub(crate) rules: ArcSwapOption<ServiceRules>,
     state: RwLock<State>,
@@ -175,6 +177,7 @@ impl Revision {
             metrics,
             readiness,
             plain: None,
+            backend_tls: None,
             number,
             tls: None,
             rules: ArcSwapOption::empty(),

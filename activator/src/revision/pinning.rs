@@ -19,6 +19,8 @@ impl Revision {
         }
         match &self.readiness {
             Some(readiness) => Some(self.pods.pin_inactive(readiness.pod_with(tag)?, arrived)),
+            // A plain upstream's endpoint that is no longer listed may have failed its probes.
+            None if self.is_plain() => None,
             // The local platform stops a pod as soon as this activator has no request there.
             None => self.limiter.ask_pinned(self.pods.draining_with(tag)?, arrived),
         }
@@ -28,7 +30,7 @@ impl Revision {
         self.pods.active_with(tag).is_some()
             || match &self.readiness {
                 Some(readiness) => readiness.pod_with(tag).is_some(),
-                None => self.pods.draining_with(tag).is_some(),
+                None => !self.is_plain() && self.pods.draining_with(tag).is_some(),
             }
     }
 

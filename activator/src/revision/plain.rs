@@ -6,10 +6,15 @@
 use super::Revision;
 use super::condition::Condition;
 use super::pods::Pod;
+use http::Request;
+use http::uri::{Scheme, Uri};
+use http_proxy::body::Body;
+use http_proxy::net::tls::upstream::UpstreamTls;
 use model::moment::Moment;
 use model::revision::{NO_LIMIT, RevisionId, Timeouts};
 use model::service::{ServiceSpec, ServiceView};
 use model::world::{Path, Protocol};
+use routes::config::Upstream;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock};
@@ -32,11 +37,31 @@ static VIEW: LazyLock<ServiceView> = LazyLock::new(|| {
 /// Creates a plain upstream, with the caller's constructor of revisions.
 pub(crate) fn create(
     name: &Arc<str>,
-    protocol: Protocol,
+    spec: &Upstream,
     new_revision: impl FnOnce(RevisionId, &ServiceView) -> Revision,
 ) -> Revision {
     let id = RevisionId::new("upstream", name.clone());
-    Revision { plain: Some(protocol), ..new_revision(id, &VIEW) }
+    let backend_tls = spec.tls.then(|| Arc::new(UpstreamTls::unverified(spec.protocol == Protocol::H2c)));
+    Revision { plain: Some(spec.protocol), backend_tls, ..new_revision(id, &VIEW) }
+}
+
+/// Returns whether `upstream` connects to its endpoints as `spec` asks.
+pub(crate) fn speaks(upstream: &Revision, spec: &Upstream) -> bool {
+    upstream.plain == Some(spec.protocol) && upstream.backend_tls.is_some() == spec.tls
+}
+
+/// Makes a request use an upstream's TLS.
+#[inline(never)]
+pub(crate) fn encrypt(request: &mut Request<Body>, tls: &Arc<UpstreamTls>) {
+    request.extensions_mut().insert(tls.clone());
+    // Kestrel, for one, refuses an HTTP/2 request whose scheme is not that of its connection.
+    if request.uri().scheme().is_some() {
+        let mut parts = request.uri().clone().into_parts();
+        parts.scheme = Some(Scheme::HTTPS);
+        if let Ok(uri) = Uri::from_parts(parts) {
+            *request.uri_mut() = uri;
+        }
+    }
 }
 
 /// Returns whether a request retries the same endpoint after a connect timeout, instead of ejecting the endpoint.

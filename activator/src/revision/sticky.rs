@@ -4,6 +4,7 @@
 
 use http_proxy::message::view::{HeaderValues, Headers, RequestHead};
 use ring::digest::{Context, SHA256};
+use routes::rule::Sessions;
 use routes::service::Affinity;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -26,22 +27,31 @@ impl Tag {
         let hash = hash.finish();
         Tag(std::array::from_fn(|index| b"0123456789abcdef"[usize::from(hash.as_ref()[index] & 0xf)]))
     }
+
+    fn parse(text: &[u8]) -> Option<Tag> {
+        let digits: [u8; 16] = text.try_into().ok()?;
+        digits.iter().all(u8::is_ascii_hexdigit).then_some(Tag(digits))
+    }
 }
 
-/// Where a service's clients carry the tag.
+/// Where the clients of a service or of a route carry the tag.
 pub(crate) enum Carrier {
     /// In front of the id in this header, whose name is in lower case.
     Header(String),
     /// In our own cookie, which is set together with the app's if that is named.
     Cookie { ours: String, apps: Option<String> },
+    /// Like `Header`, for a route's sessions. If the app issues no id, the tag stands alone.
+    RouteHeader(String),
+    /// In the cookie that a route names. As behind ingress-nginx, the app sees it, and may have set it itself.
+    RouteCookie { name: String, attributes: Vec<String> },
 }
 
 /// What a request has said about its session.
 #[derive(Default)]
 pub(crate) struct Presented {
     pub(crate) tag: Option<Tag>,
-    /// An id without a tag, which the client has chosen itself.
-    own_id: Option<Box<[u8]>>,
+    /// An id without a tag, which the client has chosen itself or has from somebody else.
+    pub(crate) own_id: Option<Box<[u8]>>,
     is_https: bool,
 }
 
@@ -77,10 +87,18 @@ impl Carrier {
         Some(Carrier::Cookie { ours, apps: affinity.cookie.clone() })
     }
 
+    pub(crate) fn of_route(sessions: &Sessions) -> Carrier {
+        match sessions.clone() {
+            Sessions::Cookie { name, attributes } => Carrier::RouteCookie { name, attributes },
+            Sessions::Header(name) => Carrier::RouteHeader(name.to_string()),
+        }
+    }
+
     /// Returns the request's tag.
     pub(crate) fn peek(&self, head: &impl RequestHead) -> Option<Tag> {
         match self {
-            Carrier::Header(name) => split_id(head.header(name)?).map(|(tag, _)| tag),
+            Carrier::RouteCookie { name, .. } => Tag::parse(cookie(name, head)?),
+            Carrier::Header(name) | Carrier::RouteHeader(name) => split_id(head.header(name)?).map(|(tag, _)| tag),
             Carrier::Cookie { ours, .. } => cookie(ours, head)?.try_into().ok().map(Tag),
         }
     }
@@ -89,7 +107,16 @@ impl Carrier {
     pub(crate) fn take<H: HeaderValues>(&self, head: &mut H, is_https: impl FnOnce(&H) -> bool) -> Presented {
         let mut presented = Presented::default();
         match self {
-            Carrier::Header(name) => head.replace_values(name, |value| {
+            Carrier::RouteCookie { name, .. } => {
+                let mut pairs = head.values_of("cookie").flat_map(|line| items(line, b';'));
+                let value = pairs.find_map(|pair| cookie_value(pair, name)).unwrap_or_default();
+                presented.tag = Tag::parse(value);
+                if presented.tag.is_none() && !value.is_empty() {
+                    presented.own_id = Some(value.into());
+                }
+                presented.is_https = is_https(head);
+            }
+            Carrier::Header(name) | Carrier::RouteHeader(name) => head.replace_values(name, |value| {
                 let Some((tag, id)) = split_id(value) else {
                     presented.own_id = Some(value.into());
                     return None;
@@ -108,7 +135,21 @@ impl Carrier {
     /// Gives the client the tag of the `pod` that has responded, if the response calls for that.
     fn issue(&self, presented: &Presented, pod: Tag, response: &mut (impl Headers + HeaderValues)) {
         match self {
-            Carrier::Header(name) => response.replace_values(name, |id| {
+            Carrier::RouteCookie { name, attributes } => {
+                // To overwrite the app's own cookie would end its session.
+                let is_apps = presented.own_id.is_some()
+                    || response.values_of("set-cookie").any(|line| cookie_value(line, name).is_some());
+                if presented.tag != Some(pod) && !is_apps && !is_for_shared_caches(response) {
+                    let attributes = attributes.iter().map(String::as_bytes);
+                    response.append_header("set-cookie", &set_cookie(name, pod, attributes, presented.is_https));
+                }
+            }
+            Carrier::RouteHeader(name) if response.values_of(name).next().is_none() => {
+                if presented.tag != Some(pod) && presented.own_id.is_none() {
+                    response.append_header(name, &[ID_PREFIX, &pod.0, b"."].concat());
+                }
+            }
+            Carrier::Header(name) | Carrier::RouteHeader(name) => response.replace_values(name, |id| {
                 let is_issued = !id.is_empty() && presented.own_id.as_deref() != Some(id);
                 is_issued.then(|| [ID_PREFIX, &pod.0, b".", id].concat())
             }),

@@ -11,6 +11,7 @@ use http_proxy::message::view::{Headers, RequestHead};
 use http_proxy::server::refusal::Refusal;
 use model::world::Protocol;
 use routes::config::Port;
+use routes::rule::SUCCESSES;
 use routes::{Backend, Filters, HeaderChanges, Redirect};
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ impl Matched {
     /// Chooses the backend that has the request's session, or else the next by weight.
     #[inline]
     pub(super) fn new(rule: &Arc<LiveRule>, table: &Contents, head: &impl RequestHead) -> Matched {
-        let with_session = if table.has_sticky_service { rule.backend_with_session(table, head) } else { None };
+        let may_have_tag = table.has_sticky_service || rule.sticky.is_some();
+        let with_session = if may_have_tag { rule.backend_with_session(table, head) } else { None };
         Matched { rule: rule.clone(), backend: with_session.or_else(|| rule.next_backend()).map(|index| index as u32) }
     }
 
@@ -44,6 +46,9 @@ impl Matched {
         head: &mut impl RequestHead,
         matched_length: usize,
     ) -> Result<(), Box<Refusal>> {
+        if !self.rule.has_filters {
+            return Ok(());
+        }
         // The filters are searched backwards, because a backend's rewrite replaces the rule's.
         if let Some(rewrite) = self.filters().rev().find_map(|filters| filters.path.as_ref()) {
             let target = path::rewrite(rewrite, head.path_and_query(), matched_length);
@@ -59,7 +64,7 @@ impl Matched {
 
     /// Returns whether a filter removes or replaces request headers. Adding a header does not count.
     pub(crate) fn removes_request_headers(&self) -> bool {
-        self.filters().any(|filters| removes_headers(&filters.request_headers))
+        self.rule.has_filters && self.filters().any(|filters| removes_headers(&filters.request_headers))
     }
 
     /// Returns the HTTP version that the backend's sidecar must get, if the route sets one.
@@ -68,9 +73,16 @@ impl Matched {
     }
 
     /// Changes the response's headers as the filters say.
-    pub(crate) fn filter_response(&self, headers: &mut impl Headers) {
-        self.filters()
-            .for_each(|filters| change_headers(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case));
+    pub(crate) fn filter_response(&self, status: u16, headers: &mut impl Headers) {
+        if !self.rule.has_filters {
+            return;
+        }
+        for filters in self.filters() {
+            change_headers(headers, &filters.response_headers, <[u8]>::eq_ignore_ascii_case);
+        }
+        for (name, value) in self.rule.spec().success_headers.iter().filter(|_| SUCCESSES.contains(&status)) {
+            headers.append_header(name.as_str(), value.as_bytes());
+        }
     }
 }
 

@@ -11,13 +11,14 @@ use super::path;
 use super::split::Split;
 use super::table::Contents;
 use crate::guards::{LiveGuards, Registry};
+use crate::revision::sticky::Carrier;
 use http::Method;
 use http::header::{HOST, HeaderName, HeaderValue};
 use http_proxy::message::spelling::is_same_name;
 use http_proxy::message::view::RequestHead;
-use routes::PathMatch;
 use routes::pattern::{Pattern, Subject};
 use routes::rule::{Match, Route, Rule};
+use routes::{Filters, PathMatch};
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -28,6 +29,10 @@ use std::sync::atomic::AtomicBool;
 pub(crate) struct LiveRule {
     pub(crate) route: Arc<Route>,
     pub(crate) guards: Option<Arc<LiveGuards>>,
+    /// Where the rule's clients carry their tags.
+    pub(crate) sticky: Option<Arc<Carrier>>,
+    /// Whether the rule or a backend changes requests or responses. Most do not.
+    pub(super) has_filters: bool,
     /// Whether the refusal of a client outside the rule's audience has been logged.
     pub(crate) has_logged_refusal: AtomicBool,
     /// The rule's position in its route.
@@ -45,7 +50,18 @@ impl LiveRule {
         let rule = &route.rules[index];
         let guards = rule.guards.as_ref().map(|guards| registry.get_or_create(&route.name, guards));
         let split = Split::new(rule.backends.len());
-        LiveRule { route: route.clone(), guards, has_logged_refusal: AtomicBool::new(false), index, split }
+        let sticky = rule.sessions.as_deref().map(|sessions| Arc::new(Carrier::of_route(sessions)));
+        let mut all_filters = rule.backends.iter().map(|backend| &backend.filters).chain([&rule.filters]);
+        let has_filters = all_filters.any(|filters| *filters != Filters::default()) || !rule.success_headers.is_empty();
+        LiveRule {
+            route: route.clone(),
+            guards,
+            sticky,
+            has_filters,
+            has_logged_refusal: AtomicBool::new(false),
+            index,
+            split,
+        }
     }
 
     pub(crate) fn spec(&self) -> &Rule {
@@ -82,7 +98,7 @@ impl LiveRule {
         let backends @ [_, _, ..] = &self.spec().backends[..] else { return None };
         backends.iter().position(|backend| {
             let Some(revision) = table.resolve(&backend.target) else { return false };
-            let tag = revision.sticky.load().as_ref().and_then(|carrier| carrier.peek(head));
+            let tag = revision.sticky.load().as_ref().or(self.sticky.as_ref()).and_then(|carrier| carrier.peek(head));
             backend.weight > 0 && tag.is_some_and(|tag| revision.has_pod(tag))
         })
     }

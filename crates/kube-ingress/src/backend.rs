@@ -9,7 +9,8 @@ use kube_api::name::Name;
 use kube_api::resource;
 use kube_api::resource::spec::PortRef;
 use model::world::Protocol;
-use routes::{Target, Upstream};
+use routes::Target;
+use routes::config::Upstream;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -38,16 +39,43 @@ pub struct BackendRef {
     pub id: Arc<str>,
     pub service: Name,
     port: PortRef,
-    grpc: bool,
+    protocol: BackendProtocol,
+}
+
+/// What a route says that its backend speaks.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) enum BackendProtocol {
+    /// Clear text, in the HTTP version that the Service's port declares.
+    #[default]
+    Http,
+    Grpc,
+    Https,
+    Grpcs,
+}
+
+impl BackendProtocol {
+    pub(super) fn has_tls(self) -> bool {
+        matches!(self, BackendProtocol::Https | BackendProtocol::Grpcs)
+    }
 }
 
 /// A backend as it was written, or why it cannot be a Service's port.
 pub(super) type Parsed = Result<Arc<BackendRef>, Problem>;
 
 impl BackendRef {
-    pub(super) fn new(service: Name, port: PortRef, grpc: bool) -> Arc<BackendRef> {
-        let id = format!("{service}:{port}{}", if grpc { "/grpc" } else { "" }).into();
-        Arc::new(BackendRef { id, service, port, grpc })
+    pub(super) fn new(service: Name, port: PortRef, protocol: BackendProtocol) -> Arc<BackendRef> {
+        let suffix = match protocol {
+            BackendProtocol::Http => "",
+            BackendProtocol::Grpc => "/grpc",
+            BackendProtocol::Https => "/https",
+            BackendProtocol::Grpcs => "/grpcs",
+        };
+        let id = format!("{service}:{port}{suffix}").into();
+        Arc::new(BackendRef { id, service, port, protocol })
+    }
+
+    pub(super) fn with_protocol(&self, protocol: BackendProtocol) -> Arc<BackendRef> {
+        BackendRef::new(self.service.clone(), self.port.clone(), protocol)
     }
 
     fn port_of<'a>(&self, service: &'a ServiceInfo) -> Option<&'a PortInfo> {
@@ -72,10 +100,15 @@ impl BackendRef {
         let service =
             lookup.service(&self.service).ok_or_else(|| problem(Reason::BackendNotFound, "does not exist"))?;
         let port = self.port_of(&service);
-        if port.and_then(|port| port.app_protocol.as_deref()).is_some_and(resource::is_encrypted) {
+        let expects_tls = port.and_then(|port| port.app_protocol.as_deref()).is_some_and(resource::is_encrypted);
+        if expects_tls && !self.protocol.has_tls() {
+            let text = "asks for TLS by its appProtocol, which needs an Ingress with backend-protocol HTTPS or GRPCS";
+            return Err(problem(Reason::UnsupportedProtocol, text));
+        }
+        if self.protocol.has_tls() && self.is_scaled(lookup) {
             return Err(problem(
                 Reason::UnsupportedProtocol,
-                "asks for TLS by its appProtocol; backend TLS is not supported",
+                "has a ScaledService, and TLS to such a Service is not supported",
             ));
         }
         if let Some((host, _)) = self.external(&service) {
@@ -88,6 +121,12 @@ impl BackendRef {
             Some(revision) => Target::Revision(revision),
             None => Target::Upstream(self.id.clone()),
         })
+    }
+
+    /// An activator knows this first from the ScaledService. The controller, which reports it, knows it from the slices.
+    fn is_scaled(&self, lookup: &mut Lookup<'_>) -> bool {
+        lookup.slices(&self.service).iter().any(|slice| slice.is_ours)
+            || lookup.local.is_some_and(|local| local.covers.contains_key(&self.service))
     }
 
     /// Returns the revision that serves the port, if we scale it.
@@ -111,8 +150,9 @@ impl BackendRef {
 
     /// Returns the endpoints and their protocol. They are no part of a route, so a change of pods recompiles none.
     pub fn upstream(&self, lookup: &mut Lookup<'_>) -> Upstream {
+        let tls = self.protocol.has_tls();
         let Some(service) = lookup.service(&self.service) else {
-            return Upstream { endpoints: Vec::new(), protocol: Protocol::Http1 };
+            return Upstream { endpoints: Vec::new(), protocol: Protocol::Http1, tls };
         };
         let port = self.port_of(&service);
         let mut endpoints = match self.external(&service) {
@@ -126,7 +166,12 @@ impl BackendRef {
         endpoints.sort_unstable();
         endpoints.dedup();
         let declared = port.and_then(|port| resource::protocol_named(port.app_protocol.as_ref().unwrap_or(&port.name)));
-        Upstream { endpoints, protocol: if self.grpc { Protocol::H2c } else { declared.unwrap_or(Protocol::Http1) } }
+        let protocol = match self.protocol {
+            BackendProtocol::Http => declared.unwrap_or(Protocol::Http1),
+            BackendProtocol::Https => Protocol::Http1,
+            BackendProtocol::Grpc | BackendProtocol::Grpcs => Protocol::H2c,
+        };
+        Upstream { endpoints, protocol, tls }
     }
 }
 

@@ -7,7 +7,6 @@ use crate::defaults::{Defaults, Served, SharedRoute};
 use crate::id::{Id, Kind};
 use crate::{ListenerId, Options, Placement, Problem, Reason, Translation};
 use routes::config::Listener;
-use routes::host::covers as covers_host;
 use routes::{Certificate, Host};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -136,17 +135,18 @@ impl<'a> Hosts<'a> {
         Defaults::new(served)
     }
 
-    /// Returns the warning for a host under `tls` that no Ingress names a Secret for.
+    /// Returns the warning for an Ingress with a `tls` section, if no Ingress names a Secret for one of its hosts.
     pub(super) fn missing_certificate(&self, route: &Translation) -> Option<Problem> {
+        if route.served.tls_hosts.is_empty() {
+            return None;
+        }
+        let under_tls = route.served.tls_hosts.iter().map(|tls| &tls.host);
+        let of_rules = route.served.placements.iter().map(|place| &place.host).filter(|host| **host != Host::Any);
+        let mut without_own = under_tls.chain(of_rules).filter(|host| !route.served.names_secret_for(host));
         let host =
-            &route.served.tls_hosts.iter().find(|tls| !tls.has_secret && !self.any_names_secret(&tls.host))?.host;
+            without_own.find(|host| !self.ingresses.iter().any(|(_, other)| other.served.names_secret_for(host)))?;
         let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
         Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
-    }
-
-    fn any_names_secret(&self, host: &Host) -> bool {
-        let mut all = self.ingresses.iter().flat_map(|(_, ingress)| &ingress.served.tls_hosts);
-        all.any(|tls| tls.has_secret && covers_host(&tls.host, host))
     }
 
     /// Returns the listeners of the shared ports. A reserved host has one of its own, so that not even another

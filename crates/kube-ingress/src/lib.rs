@@ -10,7 +10,7 @@
 //! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `template`, `backend` |
 //! | redo only what a change affects | `table` |
 //! | decide between objects | `hosts`, `defaults`, `conflicts` |
-//! | judge Ingresses without a cluster | `check` |
+//! | judge manifests without a cluster | `check` |
 //!
 //! `kube_watch::routing` hands the result to the activator. Another kind of route needs a cache in `sources`
 //! and a function that returns a `Translation`.
@@ -131,6 +131,12 @@ pub struct Served {
     pub upstreams: Vec<Arc<BackendRef>>,
     /// It is an Ingress with only a default backend.
     is_catch_all: bool,
+}
+
+impl Served {
+    fn names_secret_for(&self, host: &Host) -> bool {
+        self.tls_hosts.iter().any(|tls| tls.has_secret && routes::host::covers(&tls.host, host))
+    }
 }
 
 #[derive(Debug, PartialEq)]

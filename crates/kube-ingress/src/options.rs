@@ -7,11 +7,16 @@ use runtime::config::env::Env;
 pub struct Options {
     /// Only the namespace that owns a host may have Ingress rules for it.
     pub reserves_hosts: bool,
+    /// A host with a `tls` section redirects to HTTPS, as in ingress-nginx.
+    pub redirects_to_https: bool,
 }
 
 impl Options {
     /// From the environment; errors are collected in `env`.
     pub fn read(env: &mut Env) -> Options {
-        Options { reserves_hosts: env.flag("ZEROSCALE_INGRESS_RESERVE_HOSTS") }
+        Options {
+            reserves_hosts: env.flag("ZEROSCALE_INGRESS_RESERVE_HOSTS"),
+            redirects_to_https: env.flag("ZEROSCALE_INGRESS_HTTPS_REDIRECT"),
+        }
     }
 }

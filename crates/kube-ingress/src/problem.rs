@@ -20,10 +20,11 @@ pub enum Reason {
     ///
     /// Remedy: Create a ReferenceGrant in the namespace of the Service or the Secret.
     RefNotPermitted,
-    /// The backend's `appProtocol` asks for TLS, so its share of the requests gets 500. On a Gateway, a listener is
-    /// neither HTTP nor HTTPS.
+    /// The backend's `appProtocol` asks for TLS and its route does not, or the route asks for TLS to a scaled Service. The
+    /// backend's share of the requests gets 500. On a Gateway, a listener is neither HTTP nor HTTPS.
     ///
-    /// Remedy: Use a backend port that speaks clear-text HTTP, and only HTTP or HTTPS listeners.
+    /// Remedy: Use a backend port that speaks clear-text HTTP, or `backend-protocol: HTTPS` on an Ingress to a Service that
+    /// is not scaled. Use only HTTP or HTTPS listeners.
     UnsupportedProtocol,
     /// A rule with an invalid match is dropped, or closed if it has an access check. A rule with an unsupported filter
     /// or option responds with 500. A route without a valid rule is not accepted, nor is a listener with client
@@ -50,10 +51,14 @@ pub enum Reason {
     /// docs/moving/ingress-nginx.md#what-fails-closed.
     RouteClosed,
     /// An access check does not restrict access, because it stands on a Service or a Gateway, or is one of
-    /// ingress-nginx's on a Gateway API route.
+    /// ingress-nginx's on a Gateway API route. `zeroscale check` also reports those in ingress-nginx's ConfigMap.
     ///
     /// Remedy: Put `zeroscale.dev/guards` on the Ingress, HTTPRoute or GRPCRoute.
     GuardsIgnored,
+    /// `zeroscale check` has found another controller's policy for the object. Zeroscale does not read it.
+    ///
+    /// Remedy: If the policy restricts access, put `zeroscale.dev/guards` on the routes.
+    PolicyIgnored,
     /// Another route serves a guarded path from the same backend, and its requests are not checked.
     ///
     /// Remedy: Guard that route too, or remove it.
@@ -77,7 +82,7 @@ pub enum Reason {
     ///
     /// Remedy: Give it the namespace, host, path and access checks of its main Ingress.
     CanaryNotServed,
-    /// The input of `zeroscale check` has the Ingress more than once, and only the last one is checked.
+    /// The input of `zeroscale check` has the object more than once, and only the last one is checked.
     Duplicate,
     /// Another namespace provides the host's certificate or has reserved the host, so this Ingress's certificate or
     /// rules are not used.
@@ -89,9 +94,9 @@ pub enum Reason {
     ///
     /// Remedy: Write a `Prefix` path, or add the annotation `nginx.ingress.kubernetes.io/use-regex`.
     LiteralPath,
-    /// No Ingress names a Secret for a host under `tls`, so its handshakes fail.
+    /// No Ingress names a Secret for a host of an Ingress with a `tls` section, so its handshakes fail.
     ///
-    /// Remedy: Set `secretName`, or add a default certificate. See
+    /// Remedy: List the host in an entry with a `secretName`, or add a default certificate. See
     /// docs/kubernetes/ingress.md#serve-a-domain-over-https.
     NoCertificate,
     /// A rule has no host, so it gets the unmatched requests for all hosts. `zeroscale check` also reports a default
@@ -103,6 +108,10 @@ pub enum Reason {
     ///
     /// Remedy: Add `use-regex` to get ingress-nginx's reading. See docs/moving/ingress-nginx.md#paths.
     PathDiffers,
+    /// `zeroscale check` has found a host that only one of ingress-nginx and Zeroscale would redirect to HTTPS.
+    ///
+    /// Remedy: Set the chart value `ingress.httpsRedirect`, or the annotation that the message names.
+    RedirectDiffers,
 
     // Gateways
     /// The Gateway's Service has no address yet, so the Gateway is not programmed.
@@ -116,7 +125,7 @@ pub enum Reason {
     /// Remedy: Raise the quota or change the policy that the message names, or delete unused Gateways.
     NoResources,
     /// The Gateway has `spec.tls.backend`, or a listener cannot be programmed. `zeroscale check` also reports an
-    /// Ingress that it cannot decode.
+    /// object that it cannot decode, or whose kind is not supported.
     ///
     /// Remedy: Correct or remove the field that the message names.
     Invalid,

@@ -120,6 +120,11 @@ pub(super) fn ingresses_key(host: &Host) -> Key {
     Key::new((Kind::Ingress, host, "all"))
 }
 
+/// Returns the key of [`Lookup::ingresses_with_tls`].
+pub(super) fn tls_key(host: &Host) -> Key {
+    Key::new((Kind::Ingress, host, "tls"))
+}
+
 /// Returns a key that belongs to no object. Among a result's keys, it marks that a Secret was not read yet.
 fn pending_key() -> Key {
     Key::new(Kind::Secret)
@@ -162,6 +167,12 @@ impl<'a> Lookup<'a> {
     pub(super) fn ingresses(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
         self.read.push(ingresses_key(host));
         self.sources.ingresses.find(ingresses_key(host))
+    }
+
+    /// Those of [`Lookup::ingresses`] that have a `tls` section.
+    pub(super) fn ingresses_with_tls(&mut self, host: &Host) -> Vec<Arc<IngressInfo>> {
+        self.read.push(tls_key(host));
+        self.sources.ingresses.find(tls_key(host))
     }
 
     /// Starts or keeps the watch of a Secret with users. `None` until it has been read.

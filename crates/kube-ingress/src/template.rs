@@ -1,7 +1,7 @@
 //! A parsed route whose backends are not resolved yet.
 
 use crate::Translation;
-use crate::backend::Parsed;
+use crate::backend::{BackendProtocol, Parsed};
 use crate::id::Id;
 use crate::sources::Lookup;
 use routes::rule::{Route, Rule};
@@ -58,6 +58,12 @@ impl Template {
         Ok(())
     }
 
+    pub(super) fn set_protocol(&mut self, protocol: BackendProtocol) {
+        for service in self.references.iter_mut().filter_map(|(_, service)| service.as_mut().ok()) {
+            *service = service.with_protocol(protocol);
+        }
+    }
+
     pub(super) fn rules(&self) -> &[Rule] {
         &self.route.rules
     }
@@ -73,7 +79,7 @@ impl Template {
         for (rule_index, rule) in self.rules().iter().enumerate() {
             for (backend_index, (field, service)) in references.by_ref().take(rule.backends.len()).enumerate() {
                 let target = resolve_backend(field, service, from, lookup, into);
-                if !matches!(target, Target::Upstream(_)) {
+                if target != rule.backends[backend_index].target {
                     Arc::make_mut(&mut route).rules[rule_index].backends[backend_index].target = target;
                 }
             }

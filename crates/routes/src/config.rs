@@ -71,4 +71,6 @@ pub struct Upstream {
     pub endpoints: Vec<SocketAddr>,
     /// What they speak.
     pub protocol: Protocol,
+    /// Whether they speak it over TLS. Their certificates are not verified.
+    pub tls: bool,
 }

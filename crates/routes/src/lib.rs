@@ -25,8 +25,8 @@ pub mod template;
 #[doc(hidden)]
 pub mod text;
 
-pub use config::{Certificate, Upstream};
+pub use config::Certificate;
 pub use host::Host;
-pub use released::{Affinity, Listener, Match, Port, Route, RouteConfig, Rule, ServiceRules};
+pub use released::{Affinity, Listener, Match, Port, Route, RouteConfig, Rule, ServiceRules, Upstream};
 pub use rule::{Backend, Filters, HeaderChanges, PathMatch, PathRewrite, Redirect, Target};
 pub use service::{StaticResponse, WaitingPage};

@@ -1,11 +1,13 @@
 //! What releases made public and the product no longer uses. It converts to the current model.
 
-use crate::{Backend, Certificate, Filters, Host, PathMatch, Redirect, StaticResponse, Upstream, WaitingPage};
+use crate::{Backend, Certificate, Filters, Host, PathMatch, Redirect, StaticResponse, WaitingPage};
 use crate::{config, rule, service};
 use http::{HeaderName, HeaderValue, Method};
 use model::revision::RevisionId;
+use model::world::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +23,15 @@ pub struct RouteConfig {
     pub upstreams: BTreeMap<Arc<str>, Arc<Upstream>>,
     /// Wake rules and affinity. They apply on every port that leads to the revision.
     pub services: BTreeMap<RevisionId, Arc<ServiceRules>>,
+}
+
+/// A backend that we do not scale. Without endpoints its requests get 503.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Upstream {
+    /// Its ready addresses.
+    pub endpoints: Vec<SocketAddr>,
+    /// What they speak.
+    pub protocol: Protocol,
 }
 
 /// One listening socket. Ports share no routes.
@@ -130,7 +141,7 @@ impl ServiceRules {
 
 /// Converts the ports between the two models, whose fields have the same names.
 macro_rules! convert {
-    ($from:expr, $($to:ident)::+, $rule:expr, $service:expr) => {{
+    ($from:expr, $($to:ident)::+, $rule:expr, $upstream:expr, $service:expr) => {{
         // A route that several hosts or ports share has one traffic split.
         let mut converted = HashMap::new();
         let mut ports = BTreeMap::new();
@@ -152,7 +163,7 @@ macro_rules! convert {
             let certificates = port.certificates.clone();
             ports.insert(*number, Arc::new($($to)::+::Port { public_port, tls, certificates, listeners }));
         }
-        let upstreams = $from.upstreams.clone();
+        let upstreams = $from.upstreams.iter().map(|(id, spec)| (id.clone(), Arc::new($upstream(spec)))).collect();
         let services = $from.services.iter().map(|(id, rules)| (id.clone(), Arc::new($service(rules)))).collect();
         $($to)::+::RouteConfig { version: $from.version, ports, upstreams, services }
     }};
@@ -166,12 +177,12 @@ mod current {
 
 /// A released configuration as a current one.
 pub fn import(released: &RouteConfig) -> config::RouteConfig {
-    convert!(released, current, import_rule, import_service)
+    convert!(released, current, import_rule, import_upstream, import_service)
 }
 
 /// A current configuration as a released one. A rule that this cannot express responds with 500.
 pub fn export(current: &config::RouteConfig) -> RouteConfig {
-    convert!(current, self, export_rule, export_service)
+    convert!(current, self, export_rule, export_upstream, export_service)
 }
 
 fn import_service(released: &ServiceRules) -> service::ServiceRules {
@@ -190,6 +201,16 @@ pub fn export_affinity(current: service::Affinity) -> Affinity {
     Affinity { header: current.header, cookie: current.cookie }
 }
 
+fn import_upstream(released: &Upstream) -> config::Upstream {
+    config::Upstream { endpoints: released.endpoints.clone(), protocol: released.protocol, tls: false }
+}
+
+/// An upstream with TLS loses its endpoints, which must get no request in clear text.
+fn export_upstream(current: &config::Upstream) -> Upstream {
+    let endpoints = if current.tls { Vec::new() } else { current.endpoints.clone() };
+    Upstream { endpoints, protocol: current.protocol }
+}
+
 fn import_rule(released: &Rule) -> rule::Rule {
     let Rule { matches, filters, redirect, backends, request_timeout, backend_timeout } = released.clone();
     let import =
@@ -202,6 +223,7 @@ fn export_rule(current: &rule::Rule) -> Rule {
     let rule::Rule { matches, filters, redirect, backends, request_timeout, backend_timeout, .. } = current.clone();
     let is_whole = current.guards.is_none()
         && current.rewrite.is_none()
+        && current.success_headers.is_empty()
         && matches!(current.audience, rule::Audience::Any | rule::Audience::Public)
         && matches.iter().all(|conditions| conditions.patterns.is_empty());
     let export = |rule::Match { path, method, headers, query, .. }| Match { path, method, headers, query };

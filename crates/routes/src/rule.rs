@@ -58,6 +58,24 @@ pub struct Rule {
     /// The app gets `X-Scheme` and `X-Forwarded-Scheme`, as from ingress-nginx.
     pub sends_scheme: bool,
     pub audience: Audience,
+    /// Added to the responses with one of the [`SUCCESSES`].
+    pub success_headers: Vec<(HeaderName, HeaderValue)>,
+    /// Keeps each client at one pod.
+    pub sessions: Option<Arc<Sessions>>,
+}
+
+/// The statuses for which nginx's `add_header` applies without `always`.
+pub const SUCCESSES: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
+
+/// Where the clients of a rule carry the tag of their pod.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Sessions {
+    /// An attribute has the form `Max-Age=60`.
+    Cookie {
+        name: String,
+        attributes: Vec<String>,
+    },
+    Header(HeaderName),
 }
 
 /// The clients that a rule is for, where a service has several addresses on one machine.
@@ -293,6 +311,11 @@ impl Rule {
             filters.request_headers.validate("request headers")?;
             filters.response_headers.validate("response headers")?;
             filters.path.iter().try_for_each(|path| path.validate("rewrite path"))?;
+        }
+        bounded("response headers", self.success_headers.len())?;
+        self.success_headers.iter().try_for_each(|(name, _)| changeable(name))?;
+        if let Some(Sessions::Header(name)) = self.sessions.as_deref() {
+            changeable(name)?;
         }
         let Some(redirect) = &self.redirect else { return Ok(()) };
         if ![301, 302, 303, 307, 308].contains(&redirect.status.as_u16()) {

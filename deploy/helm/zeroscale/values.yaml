@@ -137,6 +137,8 @@ ingress:
   enabled: false
   # New Ingresses without a class get the class zeroscale.
   defaultClass: false
+  # Redirects to HTTPS on every host whose Ingress has a tls section, as ingress-nginx does.
+  httpsRedirect: false
   # Only the namespace of a host's oldest Ingress may have rules for it.
   reserveHosts: false
   # The type of the Service zeroscale-ingress. Clients outside the cluster need LoadBalancer or NodePort. Beside it

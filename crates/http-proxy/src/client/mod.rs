@@ -36,7 +36,7 @@ use http2::Http2;
 use policy::admission::retry::{Attempts, Repeat};
 use runtime::net::fds::Budget;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 use tokio_util::either::Either;
 
@@ -60,14 +60,27 @@ struct Shared {
     connector: Connector,
     http1: Arc<Http1>,
     http2: Http2,
+    unverified_tls: OnceLock<private::PrivatePool>,
 }
 
 impl Pool {
     /// An empty pool whose connections count against `fds`.
     pub(crate) fn empty(wheel: Wheel, fds: Budget) -> Pool {
         let connector = Connector { wheel, fds, backlogs: Arc::default() };
-        let shared = Shared { http1: Http1::new(connector.clone()), http2: Http2::new(connector.clone()), connector };
+        let shared = Shared {
+            http1: Http1::new(connector.clone()),
+            http2: Http2::new(connector.clone()),
+            connector,
+            unverified_tls: OnceLock::new(),
+        };
         Pool { shared: Arc::new(shared) }
+    }
+
+    /// Returns the pool beside this one for TLS without verification. Connections are found by their address alone, and
+    /// one address may also be called in clear text or with verification. Call it on this pool's worker.
+    #[doc(hidden)]
+    pub fn for_unverified_tls(&self) -> &Pool {
+        &self.shared.unverified_tls.get_or_init(|| private::PrivatePool::beside(self)).pool
     }
 
     /// Closes idle connections that have expired or that the peer has closed, for as long as it is polled.

@@ -1,4 +1,4 @@
-//! The upstream connections of one client, which no other client may use.
+//! Upstream connections that are kept apart from a worker's pool, such as those of one client's login.
 
 use super::Pool;
 use std::time::Duration;

@@ -46,6 +46,14 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
         match (document["kind"].as_str(), document["items"].as_array()) {
             _ if document.is_null() => {}
             (Some("List"), Some(items)) => objects.extend(items.iter().cloned()),
+            // The API server leaves the kind and the version out of a typed list's items.
+            (Some(kind), Some(items)) if let Some(kind) = kind.strip_suffix("List") => {
+                for mut item in items.iter().filter_map(Value::as_object).cloned() {
+                    item.entry("kind").or_insert_with(|| kind.into());
+                    item.entry("apiVersion").or_insert_with(|| document["apiVersion"].clone());
+                    objects.push(item.into());
+                }
+            }
             (Some(_), _) => objects.push(document),
             (None, _) => return Err(format!("document {} has no `kind`", index + 1)),
         }

@@ -2,6 +2,7 @@
 
 use super::Annotations;
 use super::reader::{Reader, flag, parse};
+use super::snippets::Snippets;
 use crate::canary::Canary;
 
 /// ingress-nginx raises a smaller total to this.
@@ -63,6 +64,8 @@ impl Annotations {
         adds_no_guard
             && !self.checks_more_than(main)
             && agrees(&self.rewrite_target, &main.rewrite_target)
+            && agrees(&self.session_cookie, &main.session_cookie)
+            && (self.snippets == Snippets::default() || self.snippets == main.snippets)
             && agrees(&self.redirect, &main.redirect)
             && agrees(&self.read_timeout, &main.read_timeout)
             && agrees(&self.send_timeout, &main.send_timeout)

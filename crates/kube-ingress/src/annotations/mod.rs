@@ -1,26 +1,31 @@
 //! Reads an Ingress's annotations. Each of ingress-nginx's is carried out or reported, and one that
-//! may control access closes the routes if it cannot be carried out.
+//! may control access *closes* the routes if it cannot be carried out: they then refuse all requests.
 
+pub(crate) mod affinity;
 mod canary;
+mod directives;
 mod guards;
 pub mod own;
 pub mod reader;
 mod snippets;
 mod unsupported;
 
+use crate::backend::BackendProtocol;
 use crate::canary::Canary;
 use crate::{Problem, Reason};
+use affinity::SessionCookie;
 use http::StatusCode;
-use reader::{Reader, parse};
+use reader::{Reader, flag, parse};
 use routes::guards::Guards;
 use routes::pattern::Pattern;
 use routes::rule::{Rewrite, Rule};
+use snippets::Snippets;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// ingress-nginx leaves such paths without auth and redirect, so that certificates can be issued.
-const ACME: &str = "/.well-known/acme-challenge";
+pub(crate) const ACME: &str = "/.well-known/acme-challenge";
 
 #[derive(Default, PartialEq)]
 pub(super) struct Annotations {
@@ -34,32 +39,43 @@ pub(super) struct Annotations {
     redirect: Option<Arc<Rewrite>>,
     read_timeout: Option<Duration>,
     send_timeout: Option<Duration>,
-    pub(super) is_grpc: bool,
+    pub(super) protocol: BackendProtocol,
+    /// Whether the Ingress turns off the redirect to HTTPS that its hosts may have by default.
+    pub(super) declines_https: bool,
+    session_cookie: Option<SessionCookie>,
+    pub(super) snippets: Snippets,
     pub(super) canary: Option<Canary>,
     pub(super) problems: Vec<Problem>,
 }
 
 impl Annotations {
+    /// Each step takes its annotations out of the reader, and the last reports those that are left.
     pub(super) fn read(all: &BTreeMap<String, String>, namespace: &str) -> Annotations {
         let reader = &mut Reader::new(all);
         let is_nginx = !reader.unread.is_empty();
-        let guards = read_guards(reader, all, namespace);
+        let snippets = Snippets::read(reader);
+        let mut guards = read_guards(reader, all, namespace);
+        guards.max_body_bytes = guards.max_body_bytes.or(snippets.location.max_body_bytes);
+
         reader.skip_if_empty("rewrite-target");
-        reader.skip_if_empty("backend-protocol");
         let mut annotations = Annotations {
             is_nginx,
             rewrite_target: reader.or_close("rewrite-target", valid_target),
             use_regex: reader.flag("use-regex") == Some(true),
             redirect: redirect(reader, "temporal", StatusCode::FOUND)
                 .or_else(|| redirect(reader, "permanent", StatusCode::MOVED_PERMANENTLY)),
-            read_timeout: reader.or_ignore("proxy-read-timeout", seconds),
-            send_timeout: reader.or_ignore("proxy-send-timeout", seconds),
-            is_grpc: reader.or_close("backend-protocol", is_grpc).unwrap_or(false),
+            read_timeout: reader.or_ignore("proxy-read-timeout", seconds).or(snippets.location.read_timeout),
+            send_timeout: reader.or_ignore("proxy-send-timeout", seconds).or(snippets.location.send_timeout),
+            protocol: backend_protocol(reader),
+            declines_https: declines_https(all, &guards),
+            session_cookie: SessionCookie::read(reader),
+            snippets,
             canary: canary::read(reader),
             ..Annotations::default()
         };
         reader.problems.extend(own::unknown(all));
-        annotations.closes_hosts = unsupported::report(reader, all);
+        let has_unsupported_host_check = unsupported::report(reader, all);
+        annotations.closes_hosts = has_unsupported_host_check || annotations.snippets.closes_hosts;
 
         let (closing, others): (Vec<_>, Vec<_>) =
             reader.problems.drain(..).partition(|problem| problem.reason == Reason::RouteClosed);
@@ -82,7 +98,8 @@ impl Annotations {
             read_timeout: self.read_timeout,
             send_timeout: self.send_timeout,
             sends_scheme: self.is_nginx,
-            ..Rule::default()
+            sessions: self.session_cookie.as_ref().map(|cookie| Arc::new(cookie.for_rule(path))),
+            ..self.snippets.location.to_rule()
         }
     }
 
@@ -92,7 +109,8 @@ impl Annotations {
         Rewrite::new(Some(pattern.clone()), target).ok().map(Arc::new)
     }
 
-    /// Whether the annotations make this path a regular expression. In ingress-nginx that makes one of every path of its host.
+    /// Whether the annotations make this path a regular expression. ingress-nginx then treats every path of the host as
+    /// a regular expression.
     pub(super) fn asks_for_regex(&self, path: &str) -> bool {
         self.use_regex || self.rewrite_target.as_ref().is_some_and(|target| target != path)
     }
@@ -112,6 +130,13 @@ impl Annotations {
     }
 }
 
+/// Whether `ssl-redirect` or our own `httpsRedirect` is false.
+fn declines_https(all: &BTreeMap<String, String>, guards: &Guards) -> bool {
+    let by_nginx = Reader::new(all).flag("ssl-redirect") == Some(false);
+    let by_guards = own::mentions_redirect(all) && guards.https_redirect.is_none();
+    by_nginx || by_guards
+}
+
 fn for_challenge(guards: &Arc<Guards>) -> Arc<Guards> {
     Arc::new(Guards { basic_auth: None, external_auth: None, https_redirect: None, ..Guards::clone(guards) })
 }
@@ -124,21 +149,23 @@ fn valid_target(text: &str) -> Result<String, String> {
 /// Reads the guards from ingress-nginx's annotations and from ours. An error adds a problem that closes the routes.
 fn read_guards(reader: &mut Reader<'_>, all: &BTreeMap<String, String>, namespace: &str) -> Guards {
     let of_nginx = guards::read(reader, namespace);
-    let problem = match own::guards(all, namespace).map(|own| merge(own, of_nginx)) {
-        Ok(Ok(guards)) => return guards,
-        Ok(Err(field)) => {
-            Problem::closing("zeroscale.dev/guards", format!("an annotation of ingress-nginx sets {field} too"))
-        }
-        Err(problem) => problem,
-    };
-    reader.problems.push(problem);
-    Guards::default()
+    let merged = own::guards(all, namespace).and_then(|own| merge(own, of_nginx));
+    merged.unwrap_or_else(|problem| {
+        reader.problems.push(problem);
+        Guards::default()
+    })
 }
 
 /// Combines our guards with those of ingress-nginx's annotations. The error names a guard that both set.
-fn merge(own: Guards, nginx: Guards) -> Result<Guards, &'static str> {
-    fn one<T>(field: &'static str, own: Option<T>, nginx: Option<T>) -> Result<Option<T>, &'static str> {
-        if own.is_some() && nginx.is_some() { Err(field) } else { Ok(own.or(nginx)) }
+fn merge(own: Guards, nginx: Guards) -> Result<Guards, Problem> {
+    fn one<T>(field: &'static str, own: Option<T>, nginx: Option<T>) -> Result<Option<T>, Problem> {
+        if own.is_some() && nginx.is_some() {
+            return Err(Problem::closing(
+                "zeroscale.dev/guards",
+                format!("an annotation of ingress-nginx sets {field} too"),
+            ));
+        }
+        Ok(own.or(nginx))
     }
     Ok(Guards {
         allow: one("allow", own.allow, nginx.allow)?,
@@ -183,11 +210,28 @@ fn seconds(text: &str) -> Result<Duration, String> {
     model::duration::parse(text)
 }
 
-/// Plain HTTP to a backend that expects TLS would show its requests on the network.
-fn is_grpc(protocol: &str) -> Result<bool, String> {
-    match protocol.to_ascii_uppercase().as_str() {
-        "HTTP" => Ok(false),
-        "GRPC" => Ok(true),
-        _ => Err(format!("{protocol:?} is not supported, only HTTP and GRPC")),
+/// Reads the protocol. An unknown one closes the routes, because clear text to a backend that expects TLS would show its
+/// requests on the network.
+fn backend_protocol(reader: &mut Reader<'_>) -> BackendProtocol {
+    let text = reader.text("backend-protocol").unwrap_or("HTTP");
+    let protocol = match text.to_ascii_uppercase().as_str() {
+        "HTTP" => return BackendProtocol::Http,
+        "GRPC" => return BackendProtocol::Grpc,
+        "HTTPS" => BackendProtocol::Https,
+        "GRPCS" => BackendProtocol::Grpcs,
+        _ => {
+            reader.close("backend-protocol", &format!("{text:?} is not supported, only HTTP, HTTPS, GRPC and GRPCS"));
+            return BackendProtocol::Http;
+        }
+    };
+    if reader.text("proxy-ssl-secret").is_some() {
+        reader.close("proxy-ssl-secret", "Zeroscale neither verifies a backend nor shows it a certificate");
     }
+    if reader
+        .text("proxy-ssl-verify")
+        .is_some_and(|value| !value.eq_ignore_ascii_case("off") && flag(value) != Ok(false))
+    {
+        reader.close("proxy-ssl-verify", "Zeroscale does not verify a backend's certificate");
+    }
+    protocol
 }

@@ -22,7 +22,14 @@ pub(crate) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) ->
         return Err(Problem::closing(key, format_args!("unknown annotation; access checks go under {GUARDS}")));
     }
     let Some(text) = annotations.get(GUARDS) else { return Ok(Guards::default()) };
-    read(text).and_then(|guards| in_namespace(guards, namespace)).map_err(|error| Problem::closing(GUARDS, error))
+    let guards = parse(text).and_then(GuardsSpec::read);
+    guards.and_then(|guards| in_namespace(guards, namespace)).map_err(|error| Problem::closing(GUARDS, error))
+}
+
+/// Whether the annotation has `httpsRedirect`. The guards do not tell `false` from a missing key.
+pub(super) fn mentions_redirect(annotations: &BTreeMap<String, String>) -> bool {
+    let written = annotations.get(GUARDS).and_then(|text| parse(text).ok());
+    written.is_some_and(|guards| !guards["httpsRedirect"].is_null())
 }
 
 fn may_control_access(key: &str) -> bool {
@@ -62,12 +69,12 @@ pub fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
 }
 
 /// Parses the text with the reader that `up` uses for this annotation, which takes it as a field of a file.
-fn read(text: &str) -> Result<Guards, String> {
+fn parse(text: &str) -> Result<serde_json::Value, String> {
     let node = Node { line: 1, value: Value::Text(text.into()) };
     let errors = Errors::default();
     let value = Field::root(&node, Path::new(""), &errors).embedded(|field| field.typed(|_, _| None));
     let value = errors.or(value).map_err(|_| "it is not valid YAML or JSON")?;
-    GuardsSpec::read(value.unwrap_or_default())
+    Ok(value.unwrap_or_default())
 }
 
 /// Ties the Secret and the auth server to the route's namespace.

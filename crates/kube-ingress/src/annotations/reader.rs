@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Parses a boolean in any of Go's spellings.
-pub(super) fn flag(text: &str) -> Result<bool, String> {
+pub(crate) fn flag(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "1" => Ok(true),
         "false" | "f" | "0" => Ok(false),

@@ -1,20 +1,33 @@
 //! What becomes of an annotation that we do not carry out.
 
 use super::reader::{PREFIX, Reader, flag};
-use super::snippets;
 use crate::{Problem, Reason};
 use routes::guards::names::{is_controllers_access_check, names_access_check};
 use std::collections::BTreeMap;
 
 /// The annotations and values that ask for what the ingress does anyway.
-const AS_WE_DO: [(&str, &str); 7] = [
+const AS_WE_DO: [(&str, &str); 8] = [
+    ("affinity-canary-behavior", "sticky"),
     ("auth-always-set-cookie", "true"),
     ("enable-access-log", "true"),
     ("preserve-trailing-slash", "true"),
-    ("proxy-buffering", "off"),
     ("proxy-http-version", "1.1"),
-    ("proxy-request-buffering", "off"),
+    ("proxy-ssl-server-name", "off"),
+    ("proxy-ssl-verify", "off"),
     ("service-upstream", "false"),
+];
+/// The annotations that only tune nginx, whatever their values.
+const TUNING: [&str; 10] = [
+    "client-body-buffer-size",
+    "enable-rewrite-log",
+    "proxy-buffer-size",
+    "proxy-buffering",
+    "proxy-buffers-number",
+    "proxy-busy-buffers-size",
+    "proxy-connect-timeout",
+    "proxy-max-temp-file-size",
+    "proxy-request-buffering",
+    "session-cookie-hash",
 ];
 
 /// So many names fit an Event.
@@ -46,7 +59,7 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
 }
 
 fn needs_no_support(name: &str, value: &str) -> bool {
-    AS_WE_DO.contains(&(name, value)) || is_off(name, value) || snippets::changes_nothing(name, value)
+    AS_WE_DO.contains(&(name, value)) || is_off(name, value) || TUNING.contains(&name)
 }
 
 fn why_unread(name: &str) -> &'static str {
@@ -56,13 +69,16 @@ fn why_unread(name: &str) -> &'static str {
             "it needs a valid auth-url"
         }
         "whitelist-source-range" => "it differs from allowlist-source-range",
+        "ssl-passthrough" => {
+            "it is not supported; unless the app checks client certificates, use backend-protocol: HTTPS"
+        }
         _ => "it may control access, and is not supported",
     }
 }
 
 /// Whether ingress-nginx also applies the annotation to the paths that other Ingresses have on the host.
 fn applies_to_whole_host(name: &str) -> bool {
-    name.starts_with("auth-tls-") || ["server-snippet", "ssl-passthrough"].contains(&name)
+    name.starts_with("auth-tls-") || name == "ssl-passthrough"
 }
 
 fn is_foreign_check(key: &str, value: &str) -> bool {

@@ -161,7 +161,17 @@ pub(crate) struct Rule {
     pub(crate) backend_refs: Vec<Backend>,
     pub(crate) timeouts: Timeouts,
     pub(crate) retry: Value,
-    pub(crate) session_persistence: Value,
+    pub(crate) session_persistence: Option<SessionPersistence>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct SessionPersistence {
+    pub(crate) r#type: Option<String>,
+    pub(crate) session_name: Option<String>,
+    pub(crate) absolute_timeout: Option<String>,
+    pub(crate) idle_timeout: Option<String>,
+    pub(crate) cookie_config: Value,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

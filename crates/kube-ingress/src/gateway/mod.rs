@@ -7,6 +7,7 @@
 pub mod api;
 pub(super) mod route;
 mod rule;
+mod sessions;
 
 use crate::annotations::own;
 use crate::id::{Id, Kind};

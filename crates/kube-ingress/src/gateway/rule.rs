@@ -1,7 +1,7 @@
 //! Parses one rule of an HTTPRoute or GRPCRoute.
 
-use super::api;
-use crate::backend::{BackendRef, Parsed};
+use super::{api, sessions};
+use crate::backend::{BackendProtocol, BackendRef, Parsed};
 use crate::id::{Id, Kind};
 use crate::template::{Template, WrittenBackend};
 use crate::{Problem, Reason};
@@ -65,10 +65,12 @@ fn covering(source: &api::Match) -> Match {
 }
 
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
-    for (name, value) in [("retry", &source.retry), ("sessionPersistence", &source.session_persistence)] {
-        if !value.is_null() {
-            return Err(format!("{name} is not supported"));
-        }
+    if !source.retry.is_null() {
+        return Err("retry is not supported".to_owned());
+    }
+    if let Some(persistence) = &source.session_persistence {
+        let sessions = sessions::parse(persistence, &format!("{id} {field}"), &rule.matches);
+        rule.sessions = Some(Arc::new(sessions.map_err(|error| format!("sessionPersistence.{error}"))?));
     }
     let (cors_filters, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
     (rule.filters, rule.redirect) = filters(others)?;
@@ -99,7 +101,8 @@ fn backend(route: &Id, reference: &api::Reference) -> Parsed {
         return Err(Problem::new(Reason::InvalidKind, "the backend must be a Service"));
     }
     let port = PortRef::Number(reference.port.unwrap_or_default().into());
-    Ok(BackendRef::new(reference.name_from(&route.name), port, route.kind == Kind::GrpcRoute))
+    let protocol = if route.kind == Kind::GrpcRoute { BackendProtocol::Grpc } else { BackendProtocol::Http };
+    Ok(BackendRef::new(reference.name_from(&route.name), port, protocol))
 }
 
 fn condition(source: &api::Match) -> Result<Match, String> {

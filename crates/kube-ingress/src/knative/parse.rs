@@ -1,7 +1,7 @@
 //! Checks a KIngress's spec, and converts what does not depend on other objects.
 
 use super::api;
-use crate::backend::BackendRef;
+use crate::backend::{BackendProtocol, BackendRef};
 use crate::{Problem, Reason};
 use http::uri::Authority;
 use http::{HeaderName, HeaderValue};
@@ -135,7 +135,11 @@ fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
             IntOrString::Int(number) => PortRef::Number((*number).into()),
             IntOrString::String(name) => PortRef::Name(name.clone()),
         };
-        let service = BackendRef::new(Name::new(name.namespace.clone(), split.service_name.as_str()), port, false);
+        let service = BackendRef::new(
+            Name::new(name.namespace.clone(), split.service_name.as_str()),
+            port,
+            BackendProtocol::Http,
+        );
         splits.push(Split { service, original_host: host_of_split.or(host_of_path.clone()) });
     }
     match rule.backends.iter().map(|backend| u64::from(backend.weight)).sum() {

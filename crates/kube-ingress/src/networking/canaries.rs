@@ -30,7 +30,12 @@ pub(super) fn split(
         let mut of_canary = Translation::default();
         let mut canary_rules = Vec::new();
         for rules in peer.rules_at(listener, host) {
-            canary_rules.extend_from_slice(&rules.template.resolve(&peer.id, lookup, &mut of_canary).rules);
+            let mut template = rules.template.clone();
+            // As in ingress-nginx, a canary need not repeat that its backend speaks TLS.
+            if main.annotations().protocol.has_tls() {
+                template.set_protocol(main.annotations().protocol);
+            }
+            canary_rules.extend_from_slice(&template.resolve(&peer.id, lookup, &mut of_canary).rules);
         }
         for canary_rule in &canary_rules {
             let Some(index) = route.rules.iter().position(|rule| has_same_path(rule, canary_rule)) else { continue };

@@ -11,7 +11,7 @@ mod spec;
 
 use crate::annotations::Annotations;
 use crate::id::{Id, Kind};
-use crate::sources::{Lookup, influential_key, ingresses_key};
+use crate::sources::{Lookup, influential_key, ingresses_key, tls_key};
 use crate::{ListenerId, Origin, Placement, Problem, TlsHost, Translation, users};
 use k8s_openapi::api::networking::v1::{Ingress, IngressSpec};
 use kube::ResourceExt;
@@ -69,10 +69,14 @@ impl Entry for IngressInfo {
 
     fn keys(&self) -> Vec<Key> {
         let own = self.annotations();
-        let is_influential = own.canary.is_some() || own.may_ask_for_regex() || own.controls_access();
+        let is_influential =
+            own.canary.is_some() || own.may_ask_for_regex() || own.controls_access() || own.snippets.server.is_some();
         let mut keys = Vec::new();
         for host in self.spec.iter().flat_map(|spec| spec.hosts()).collect::<BTreeSet<_>>() {
             keys.push(ingresses_key(host));
+            if self.has_tls_section() {
+                keys.push(tls_key(host));
+            }
             if is_influential {
                 keys.push(influential_key(host));
             }
@@ -102,6 +106,10 @@ impl IngressInfo {
 
     fn has_rules_at(&self, listener: &ListenerId, host: &Host) -> bool {
         self.rules_at(listener, host).next().is_some()
+    }
+
+    fn has_tls_section(&self) -> bool {
+        self.spec.as_ref().is_some_and(|spec| !spec.tls.is_empty())
     }
 
     fn shares_namespace(&self, other: &Id) -> bool {
@@ -180,10 +188,17 @@ impl IngressInfo {
             }
             result.warnings.append(&mut fitter.problems);
         }
-        if neighbours.has_tls() {
-            https::keep_passwords_encrypted(&mut route, result);
+        https::set_redirects(self, host, &neighbours, &mut route, lookup, result);
+        let authorities = self.host_authorities(host, lookup);
+        // ingress-nginx uses only a host's first server snippet.
+        if let Some(snippet) = authorities.iter().find_map(|peer| peer.annotations().snippets.server.as_ref()) {
+            for rule in &mut Arc::make_mut(&mut route).rules {
+                snippet.pass_down(&self.annotations().snippets.location, rule);
+            }
         }
-        if let Some(other) = self.closing_peer(host, lookup) {
+        if !self.annotations().closes_hosts
+            && let Some(other) = authorities.iter().find(|peer| peer.annotations().closes_hosts)
+        {
             let cause = "it has an access check for the whole host, which is not supported";
             result.invalid.insert(0, Problem::closing(&other.id.to_string(), cause));
             let closed = Guards::closed();
@@ -195,17 +210,13 @@ impl IngressInfo {
         route
     }
 
-    /// Another Ingress whose unsupported access check applies to the whole host.
-    fn closing_peer(&self, host: &Host, lookup: &mut Lookup<'_>) -> Option<Arc<IngressInfo>> {
-        if self.annotations().closes_hosts {
-            return None;
-        }
-        let closes = |peer: &Arc<IngressInfo>| {
-            // A newer Ingress of another namespace must not take the host down.
-            let counts = peer.shares_namespace(&self.id) || peer.origin.created <= self.origin.created;
-            let has_rule = peer.has_rules_at(&ListenerId::Ingress, host);
-            peer.annotations().closes_hosts && peer.annotations().canary.is_none() && counts && has_rule
-        };
-        lookup.influential_ingresses(host).into_iter().filter(closes).min_by(|a, b| a.precedence().cmp(&b.precedence()))
+    /// Returns the Ingresses whose settings for the whole host apply to this one, oldest first. A newer Ingress of another
+    /// namespace is not among them, so that it cannot take the host down.
+    fn host_authorities(&self, host: &Host, lookup: &mut Lookup<'_>) -> Vec<Arc<IngressInfo>> {
+        let mut peers = lookup.influential_ingresses(host);
+        peers.retain(|peer| peer.shares_namespace(&self.id) || peer.origin.created <= self.origin.created);
+        peers.retain(|peer| peer.annotations().canary.is_none() && peer.has_rules_at(&ListenerId::Ingress, host));
+        peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
+        peers
     }
 }

@@ -1,7 +1,7 @@
 //! Parses an Ingress's rules, default backend and TLS entries.
 
 use crate::annotations::Annotations;
-use crate::backend::{BackendRef, Parsed};
+use crate::backend::{BackendProtocol, BackendRef, Parsed};
 use crate::id::Id;
 use crate::template::{Template, WrittenBackend};
 use crate::{ListenerId, Problem, Reason};
@@ -118,7 +118,7 @@ impl<'a> Parser<'a> {
     fn add_default(&mut self, to: Option<&IngressBackend>, mut named: BTreeSet<Host>) {
         let mut backends = Vec::new();
         let listener = if let Some(to) = to {
-            let backend = backend(self.id, to, self.annotations.is_grpc);
+            let backend = backend(self.id, to, self.annotations.protocol);
             backends.push(WrittenBackend::only("spec.defaultBackend", backend));
             // ingress-nginx gives other hosts only to an Ingress without rules.
             if !self.annotations.is_nginx {
@@ -186,7 +186,7 @@ impl<'a> Parser<'a> {
     /// its requests from going to an open one.
     fn add_path(&mut self, template: &mut Template, field: &str, host: &Host, path: &HTTPIngressPath) -> bool {
         let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
-        let backend = WrittenBackend::only(field, backend(self.id, &path.backend, self.annotations.is_grpc));
+        let backend = WrittenBackend::only(field, backend(self.id, &path.backend, self.annotations.protocol));
         let added = self.conditions(field, host, path, text).and_then(|conditions| {
             let rule = self.annotations.rule(text, conditions.path_pattern(), self.guards.as_ref());
             template.push(Rule { matches: vec![conditions], ..rule }, vec![backend])
@@ -216,10 +216,10 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn backend(id: &Id, backend: &IngressBackend, is_grpc: bool) -> Parsed {
+fn backend(id: &Id, backend: &IngressBackend, protocol: BackendProtocol) -> Parsed {
     let service =
         backend.service.as_ref().ok_or_else(|| Problem::new(Reason::InvalidKind, "the backend must be a Service"))?;
     let port = service.port.clone().unwrap_or_default();
     let port = port.name.map_or(PortRef::Number(port.number.unwrap_or_default().into()), PortRef::Name);
-    Ok(BackendRef::new(Name::new(id.name.namespace.clone(), service.name.as_str()), port, is_grpc))
+    Ok(BackendRef::new(Name::new(id.name.namespace.clone(), service.name.as_str()), port, protocol))
 }

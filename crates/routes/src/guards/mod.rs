@@ -115,10 +115,12 @@ impl Ranges {
     }
 }
 
-/// Which plain requests are redirected to HTTPS.
+/// Which unencrypted requests are redirected to HTTPS.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum HttpsRedirect {
     Always,
+    /// All but those for an ACME challenge, which must work before the host has a certificate.
+    ExceptChallenges,
     /// Those whose host has a certificate here.
     WithCertificate,
     /// None, not even those that would be asked for a password which they could send over TLS.

@@ -11,12 +11,12 @@ use crate::schema::{Address, or_default};
 use guards::UserFiles;
 use model::revision::RevisionId;
 use model::world::{Protocol, Routes};
-use routes::config::{Listener, Port, RouteConfig};
+use routes::config::{Listener, Port, RouteConfig, Upstream};
 use routes::guards::UserSource;
 use routes::rule::Route;
 use routes::service::ServiceRules;
 use routes::text::Text;
-use routes::{Certificate, Host, Target, Upstream};
+use routes::{Certificate, Host, Target};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -75,7 +75,11 @@ impl UpstreamSpec {
             Some("h2c") => Protocol::H2c,
             Some(other) => return Err(format!("protocol: {other:?} is neither http1 nor h2c")),
         };
-        Ok(Arc::new(Upstream { endpoints: self.endpoints.iter().map(|address| address.0).collect(), protocol }))
+        Ok(Arc::new(Upstream {
+            tls: false,
+            endpoints: self.endpoints.iter().map(|address| address.0).collect(),
+            protocol,
+        }))
     }
 }
 

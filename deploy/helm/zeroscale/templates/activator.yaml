@@ -12,6 +12,7 @@
 {{- $env = mergeOverwrite $env (dict
   "ZEROSCALE_KUBERNETES_INGRESS" "true"
   "ZEROSCALE_INGRESS_RESERVE_HOSTS" (dig "reserveHosts" false .Values.ingress | toString)
+  "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" false .Values.ingress | toString)
   "ZEROSCALE_ACCESS_LOG" (toString .Values.ingress.accessLog)
   "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.ingress.trustedProxies | default "0.0.0.0/32")
   "ZEROSCALE_PROXY_PROTOCOL_FROM" (join "," .Values.ingress.proxyProtocolFrom)

@@ -41,6 +41,7 @@
 {{- end -}}
 {{- if .Values.ingress.enabled -}}
 {{- $_ := set $env "ZEROSCALE_KUBERNETES_INGRESS" "true" -}}
+{{- $_ := set $env "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" false .Values.ingress | toString) -}}
 {{- $_ := set $env "ZEROSCALE_INGRESS_RESERVE_HOSTS" (dig "reserveHosts" false .Values.ingress | toString) -}}
 {{- end -}}
 {{- $tlsSecret := and .Values.keda.enabled .Values.keda.tls.secretName -}}

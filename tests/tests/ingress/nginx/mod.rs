@@ -2,20 +2,20 @@
 //!
 //! `ZEROSCALE_TEST_SEED` and `ZEROSCALE_TEST_SETS` choose other and more sets of Ingresses.
 
+mod features;
 mod generate;
 mod model;
 mod real;
 
 use crate::support::{Response, echo, encode, own_address};
-use ::model::world::Protocol;
 use activator::config::{AuthServers, Config, Routes};
 use activator::{Activator, Sockets};
 use generate::{INGRESSES_MAX, Ingress, PathType};
 use http_proxy::message::trust::Trust;
 use http_proxy::server::worker::{Worker, Workers};
+use kube_ingress::Options;
 use model::{Outcome, Servers};
-use routes::Upstream;
-use routes::config::RouteConfig;
+use routes::config::{RouteConfig, Upstream};
 use runtime::net::fds::Budget;
 use runtime::shutdown::Shutdown;
 use runtime::telemetry::stats;
@@ -84,13 +84,30 @@ impl Ours {
     }
 
     async fn serve(&self, ingresses: &[Ingress]) -> h1::Conn {
-        let port = kube_ingress::check::http_port(&generate::objects(ingresses));
+        self.serve_objects(&generate::objects(ingresses), Options::default(), |service| {
+            vec![self.apps[service.strip_prefix('i').unwrap().parse::<usize>().unwrap()]]
+        })
+        .await
+    }
+
+    /// `endpoints` returns the pods of the Service with this name.
+    async fn serve_objects(
+        &self,
+        objects: &[serde_json::Value],
+        options: Options,
+        endpoints: impl Fn(&str) -> Vec<SocketAddr>,
+    ) -> h1::Conn {
+        let (port, upstreams) = kube_ingress::check::http_port(objects, options);
         let mut config = RouteConfig { version: self.routes.borrow().version + 1, ..RouteConfig::default() };
         config.ports.insert(self.address.port(), Arc::new(port));
-        for (index, ingress) in ingresses.iter().enumerate() {
-            let upstream = Upstream { endpoints: vec![self.apps[index]], protocol: Protocol::Http1 };
-            config.upstreams.insert(format!("{}/i{index}:80", ingress.namespace).into(), Arc::new(upstream));
+        for (id, upstream) in upstreams {
+            let endpoints = endpoints(id.split(['/', ':']).nth(1).unwrap());
+            config.upstreams.insert(id, Arc::new(Upstream { endpoints, ..Upstream::clone(&upstream) }));
         }
+        self.publish(config).await
+    }
+
+    async fn publish(&self, config: RouteConfig) -> h1::Conn {
         let version = config.version;
         self.routes.send_replace(Arc::new(config));
         self.activator.routes_applied().wait_for(|applied| *applied == version).await.unwrap();

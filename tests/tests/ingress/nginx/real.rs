@@ -14,15 +14,21 @@ pub(super) struct Nginx {
 impl Nginx {
     /// Serves each set at its address. `apps` has the backend of each Ingress. `None` if nginx is not installed.
     pub(super) async fn start(sets: &[(SocketAddr, Servers)], apps: &[SocketAddr]) -> Option<Nginx> {
+        let mut servers = String::new();
+        for (address, set) in sets {
+            servers.extend(set.0.iter().map(|(host, locations)| server(*address, host, locations, apps)));
+        }
+        Nginx::with_servers(&servers, &Vec::from_iter(sets.iter().map(|(address, _)| *address))).await
+    }
+
+    pub(super) async fn with_servers(servers: &str, addresses: &[SocketAddr]) -> Option<Nginx> {
         let program =
             ["nginx", "/usr/sbin/nginx"].into_iter().find(|it| Command::new(it).arg("-v").output().is_ok())?;
         let folder = tempfile::tempdir().unwrap();
         let temporary =
             ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path temporary;"));
-        let mut http = temporary.join("\n") + "access_log off;\nserver { listen unix:missing.sock; return 404; }\n";
-        for (address, servers) in sets {
-            http.extend(servers.0.iter().map(|(host, locations)| server(*address, host, locations, apps)));
-        }
+        let http =
+            temporary.join("\n") + "access_log off;\nserver { listen unix:missing.sock; return 404; }\n" + servers;
         let config = format!(
             "daemon off; master_process off; pid nginx.pid; events {{ worker_connections 4096; }} http {{ {http} }}"
         );
@@ -30,7 +36,7 @@ impl Nginx {
         let mut command = Command::new(program);
         command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(folder.path()).current_dir(&folder);
         let process = Process::spawn(&mut command);
-        let listens = async || sets.iter().all(|(address, _)| std::net::TcpStream::connect(address).is_ok());
+        let listens = async || addresses.iter().all(|address| std::net::TcpStream::connect(address).is_ok());
         wait_for("nginx listens", listens).await.unwrap_or_else(|_| panic!("{:#?}", process.lines()));
         Some(Nginx { process, _folder: folder })
     }

@@ -38,7 +38,7 @@ fn check_judges_a_list_of_ingresses_from_a_file_or_a_pipe() {
         json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": name, "annotations": annotations}, "spec": spec})
     };
     let mut items: Vec<_> = (0..5000).map(|number| ingress(&format!("i{number}"), json!({}))).collect();
-    items.push(ingress("sticky", json!({"nginx.ingress.kubernetes.io/affinity": "cookie"})));
+    items.push(ingress("sticky", json!({"nginx.ingress.kubernetes.io/upstream-hash-by": "$uri"})));
     let snippet = ingress("snippet", json!({"nginx.ingress.kubernetes.io/server-snippet": "deny all;"}));
     for (last, code, summary) in
         [(None, 0, "1 with warnings, 0 refused\n"), (Some(snippet), 1, "1 with warnings, 1 refused\n")]
@@ -57,7 +57,7 @@ fn check_judges_a_list_of_ingresses_from_a_file_or_a_pipe() {
                 "{:?}",
                 String::from_utf8(output.stderr)
             );
-            assert!(text.contains("Ingress default/sticky: served with warnings\n  AnnotationIgnored: nginx.ingress.kubernetes.io/affinity"));
+            assert!(text.contains("Ingress default/sticky: served with warnings\n  AnnotationIgnored: nginx.ingress.kubernetes.io/upstream-hash-by"));
             assert_eq!(output.status.code(), Some(code));
         }
     }
@@ -108,4 +108,36 @@ fn check_takes_the_last_of_a_repeated_annotation_as_helm_does() {
     let file = File::with(text);
     let output = zeroscale(["check", file.path.to_str().unwrap()]).unwrap().output().unwrap();
     assert!(String::from_utf8(output.stdout).unwrap().contains("web: served as written"));
+}
+
+#[test]
+fn check_takes_a_folder_and_a_typed_list_and_recognizes_templates() {
+    let folder = tempfile::tempdir().unwrap();
+    let check = |name: &str, flags: &[&str]| {
+        let output = zeroscale(["check"]).unwrap().args(flags).arg(folder.path().join(name)).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    let save = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+    let path =
+        json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}});
+    let spec = json!({"rules": [{"host": "shop.test", "http": {"paths": [path]}}], "tls": [{"secretName": "tls"}]});
+    let items = json!([{"metadata": {"name": "web"}, "spec": spec}]);
+    let list = json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressList", "items": items}).to_string();
+    std::fs::create_dir(folder.path().join("apps")).unwrap();
+    std::os::unix::fs::symlink("..", folder.path().join("apps/loop")).unwrap();
+    save("apps/list.json", &list);
+    save("values.yaml", "ingress:\n  enabled: true\n");
+    for name in ["", "apps/list.json"] {
+        for (flags, part) in [(&[][..], "RedirectDiffers"), (&["--https-redirect"], "web: served as written")] {
+            let (code, text) = check(name, flags);
+            assert!(code == 0 && text.contains(part), "{text}");
+        }
+    }
+
+    save("chart.yaml", "{{- if .Values.on }}\napiVersion: networking.k8s.io/v1\nkind: Ingress\n{{- end }}\n");
+    save("flux.yaml", &list.replace("shop.test", "shop.${DOMAIN}"));
+    for name in ["", "chart.yaml", "flux.yaml", "values.yaml"] {
+        let (code, text) = check(name, &[]);
+        assert!(code == 1 && text.contains("helm template"), "{name}: {text}");
+    }
 }

@@ -165,7 +165,16 @@ impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Socket::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            Socket::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Tls(stream) => match Pin::new(&mut *stream).poll_read(cx, buf) {
+                // Many servers end a response without a length by closing, with no `close_notify`. nginx and Go accept that.
+                Poll::Ready(Err(error))
+                    if error.kind() == io::ErrorKind::UnexpectedEof
+                        && matches!(**stream, tokio_rustls::TlsStream::Client(_)) =>
+                {
+                    Poll::Ready(Ok(()))
+                }
+                other => other,
+            },
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::net::socket::Socket;
 use parking_lot::RwLock;
+use runtime::tls::client::InMemory;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
@@ -15,7 +16,11 @@ use tokio_rustls::TlsConnector;
 
 /// The certificate authorities that new connections trust. Clones share them.
 #[derive(Clone, Default)]
-pub struct Roots(Arc<RwLock<Option<TlsConnector>>>);
+pub struct Roots {
+    connector: Arc<RwLock<Option<TlsConnector>>>,
+    /// Set only by [`UpstreamTls::unverified`].
+    accepts_any: bool,
+}
 
 impl Roots {
     /// Trusts the certificates in these PEM texts and no others. Open connections stay.
@@ -35,7 +40,7 @@ impl Roots {
             .with_no_client_auth();
         // All upstreams may share one server name, so a ticket would mostly go to the wrong one.
         config.resumption = Resumption::disabled();
-        *self.0.write() = Some(Arc::new(config).into());
+        *self.connector.write() = Some(Arc::new(config).into());
         Ok(())
     }
 }
@@ -52,16 +57,36 @@ pub struct UpstreamTls {
 }
 
 impl UpstreamTls {
+    /// Returns TLS as ingress-nginx speaks it to a backend: version 1.2 or 1.3, with neither SNI nor verification.
+    /// Its connections belong in [`Pool::for_unverified_tls`](crate::client::Pool::for_unverified_tls).
+    #[doc(hidden)]
+    pub fn unverified(is_http2: bool) -> UpstreamTls {
+        const UNUSED_NAME: &str = "unverified.invalid";
+        let config = InMemory { skip_verification: true, ..InMemory::default() }.config();
+        let connector = config.ok().map(|mut config| {
+            config.enable_sni = false;
+            config.resumption = Resumption::disabled();
+            if is_http2 {
+                config.alpn_protocols = vec![b"h2".to_vec()];
+            }
+            Arc::new(config).into()
+        });
+        let roots = Roots { connector: Arc::new(RwLock::new(connector)), accepts_any: true };
+        UpstreamTls { roots, server_name: UNUSED_NAME, identity: UNUSED_NAME.to_owned() }
+    }
+
     pub(crate) async fn connect(&self, stream: TcpStream) -> Result<Socket, String> {
-        let connector = self.roots.0.read().clone().ok_or("no certificate authority is known")?;
+        let connector = self.roots.connector.read().clone().ok_or("no certificate authority is known")?;
         let name = |text: &str| ServerName::try_from(text.to_owned()).map_err(|error| format!("{text}: {error}"));
         let server_name = name(self.server_name)?;
         let identity = name(&self.identity)?;
         let stream = connector.connect(server_name, stream).await.map_err(|error| error.to_string())?;
-        let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).ok_or("no certificate")?;
-        ParsedCertificate::try_from(leaf)
-            .and_then(|leaf| verify_server_name(&leaf, &identity))
-            .map_err(|error| error.to_string())?;
+        if !self.roots.accepts_any {
+            let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).ok_or("no certificate")?;
+            ParsedCertificate::try_from(leaf)
+                .and_then(|leaf| verify_server_name(&leaf, &identity))
+                .map_err(|error| error.to_string())?;
+        }
         Ok(Socket::Tls(Box::new(stream.into())))
     }
 }

@@ -1,6 +1,6 @@
 use crate::routing::Publisher;
 use crate::routing::tests::{put, shop};
-use kube_ingress::check::check;
+use kube_ingress::check::Report;
 use kube_ingress::id::Kind;
 use kube_ingress::{Options, Reason};
 use routes::guards::{Guards, HttpsRedirect};
@@ -8,8 +8,12 @@ use routes::rule::Rule;
 use routes::{Host, PathMatch, Target};
 use serde_json::{Value, json};
 
+fn check(objects: &[Value]) -> Report {
+    kube_ingress::check::check(objects, Options::default())
+}
+
 /// `annotations` are lines of `NAME=VALUE`. A name without a slash gets ingress-nginx's prefix.
-fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
+pub(super) fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
     let key = |name: &str| {
         if name.contains('/') {
             name.to_owned()
@@ -32,7 +36,7 @@ fn ingress(name: &str, age: u32, url: &str, annotations: &str) -> Value {
 }
 
 /// Adds an Ingress, and its Service.
-fn add(shop: &mut Publisher, ingress: Value) {
+pub(super) fn add(shop: &mut Publisher, ingress: Value) {
     let name = ["namespace", "name"].map(|field| ingress["metadata"][field].as_str().unwrap()).join("/");
     put(shop, Kind::Service, &name, json!({"spec": {"ports": [{"port": 80}]}}));
     put(shop, Kind::EndpointSlice, &name, slice(&name, true));
@@ -45,7 +49,7 @@ fn slice(service: &str, is_ready: bool) -> Value {
     json!({"metadata": {"labels": labels}, "ports": [{"port": 80}], "endpoints": endpoints})
 }
 
-fn rules(shop: &Publisher, name: &str) -> Vec<Rule> {
+pub(super) fn rules(shop: &Publisher, name: &str) -> Vec<Rule> {
     let routes = shop.config.ports[&8080].listeners[0].routes.iter().filter(|(_, route)| route.name.ends_with(name));
     routes.flat_map(|(_, route)| route.rules.clone()).filter(|rule| !rule.is_default).collect()
 }
@@ -90,7 +94,9 @@ fn an_access_check_that_cannot_be_carried_out_closes_its_routes_and_is_named() {
         "whitelist-source-ranges=10.0.0.0/8",
         "allowlist-source-range=10.0.0.0/8\nwhitelist-source-range=10.0.0.1",
         "denylist-source-range=me",
-        "backend-protocol=HTTPS",
+        "backend-protocol=FCGI",
+        "backend-protocol=HTTPS\nproxy-ssl-verify=on",
+        "backend-protocol=GRPCS\nproxy-ssl-secret=shop/ca",
         "ssl-passthrough=true",
         "rewrite-target=/$cookie_a",
         "permanent-redirect=https://a b",
@@ -102,7 +108,19 @@ fn an_access_check_that_cannot_be_carried_out_closes_its_routes_and_is_named() {
         "zeroscale.dev/basic-auth=users",
         "configuration-snippet=proxy_set_header X-Real-IP $remote_addr; deny all;",
         "configuration-snippet=proxy_set_header X-Real-IP $http_x_client;",
-        "configuration-snippet=proxy_set_header Authorization \"\";",
+        "configuration-snippet=add_header A \"#\"; deny all;",
+        "configuration-snippet=add_header A b#; deny all;",
+        "configuration-snippet=add_header A 'b; deny all;",
+        "configuration-snippet=server_tokens off deny all;",
+        "configuration-snippet=add_header A $host;",
+        "configuration-snippet=add_header A 'b\\r\\nB: c';",
+        "configuration-snippet=add_header Content-Length 1;",
+        "configuration-snippet=more_set_headers -s 404 'A: b';",
+        "configuration-snippet=more_clear_headers 'X-*';",
+        "configuration-snippet=proxy_set_header Host other;",
+        "configuration-snippet=proxy_ssl_verify on;",
+        "server-snippet=location /admin { server_tokens off; }",
+        "auth-url=http://a/\nauth-snippet=proxy_set_header X-Group admins;",
         "auth-url=http://a/\nauth-snippet=proxy_set_header Host $host;",
         "zeroscale.dev/guards=",
         "zeroscale.dev/guards={allow: [",
@@ -119,7 +137,15 @@ fn an_access_check_that_cannot_be_carried_out_closes_its_routes_and_is_named() {
 #[test]
 fn any_other_annotation_is_carried_out_or_warned_of() {
     for (annotations, is_warned) in [
-        ("affinity=cookie", true),
+        ("upstream-hash-by=$uri", true),
+        ("affinity=ip", true),
+        ("session-cookie-name=route", true),
+        ("affinity=cookie\nsession-cookie-domain=a;b", true),
+        ("server-snippet=proxy_set_header A b;", true),
+        ("affinity=cookie\naffinity-mode=persistent\nsession-cookie-expires=60", false),
+        ("backend-protocol=https\nproxy-ssl-verify=off", false),
+        ("proxy-buffering=on\nproxy-buffer-size=128k", false),
+        ("server-snippet=server_tokens off; proxy_buffers 4 256k; client_max_body_size 0;", false),
         ("proxy-body-size=big", true),
         ("limit-rps=-1", true),
         ("cors-allow-origin=https://a", true),
@@ -396,12 +422,13 @@ fn a_host_keeps_its_certificate_whatever_a_newer_namespace_lists() {
             assert_eq!(of(&shop, "evil.x"), "evil/tls");
             assert!(shop.table.conflicts(Options::default()).is_empty());
         } else if listed == "shop.x" {
-            assert_eq!(
-                Vec::from_iter(
-                    shop.table.conflicts(Options::default()).into_values().flatten().map(|it| it.reason.to_string())
-                ),
-                ["HostConflict"]
-            );
+            let problems = shop.table.conflicts(Options::default()).into_values().flatten();
+            let mut reasons = Vec::from_iter(problems.map(|problem| problem.reason.to_string()));
+            reasons.sort();
+            reasons.dedup();
+            let is_uncovered = own == "shop.x" && (own_rule, rule) != ("shop.x", "shop.x");
+            let expected = if is_uncovered { "HostConflict NoCertificate" } else { "HostConflict" };
+            assert_eq!(reasons.join(" "), expected, "{own_rule} {own} {rule}");
         }
     }
 }
@@ -409,7 +436,7 @@ fn a_host_keeps_its_certificate_whatever_a_newer_namespace_lists() {
 #[test]
 fn a_reserved_host_gets_only_its_owners_rules() {
     let mut shop = shop();
-    let options = Options { reserves_hosts: true };
+    let options = Options { reserves_hosts: true, ..Options::default() };
     for (name, age, url) in [
         ("shop/web", 9, "shop.x/a"),
         ("shop/api", 0, "shop.x/b"),

@@ -1,5 +1,6 @@
 mod annotations;
 mod knative;
+mod moving;
 
 use super::Publisher;
 use crate::cluster::scaled::Scaled;

@@ -23,7 +23,7 @@ fn access_checks_are_carried_out_or_close_their_routes() {
     let metrics = format!("http://{}:9090/metrics", text(&activator["status"]["podIP"]));
     for (name, annotations) in [
         ("basic", &[("auth-type", "basic"), ("auth-secret", "users")][..]),
-        ("external", &[("auth-url", &own), ("affinity", "cookie")]),
+        ("external", &[("auth-url", &own), ("upstream-hash-by", "$uri")]),
         ("loopback", &[("auth-url", "http://localhost:9090/metrics")]),
         ("reserved", &[("auth-url", &metrics)]),
         ("ranges", &[("whitelist-source-range", "192.0.2.0/24")]),
@@ -33,7 +33,7 @@ fn access_checks_are_carried_out_or_close_their_routes() {
     }
     ns.until_event("basic", "RouteClosed", "does not exist");
     ns.until_event("mutual", "RouteClosed", "auth-tls-verify-client");
-    ns.until_event("external", "AnnotationIgnored", "affinity");
+    ns.until_event("external", "AnnotationIgnored", "upstream-hash-by");
     ns.until_status(&at("external"), 200);
     for (name, reason) in [
         ("basic", "route_closed"),

@@ -1,6 +1,7 @@
 //! The activators as the cluster's ingress.
 
 mod annotations;
+mod backend_tls;
 mod gateway;
 mod kept_connections;
 mod loops;
