@@ -172,28 +172,6 @@ impl Deciders {
         }
         evaluated.order
     }
-
-    /// Loads several deciders into the CPU cache. It reads them in tight loops, so that their cache misses overlap.
-    ///
-    /// The first loop loads the deciders themselves. The second calls `read` with each one and its position in
-    /// `indexes`, to load the memory that it points to.
-    pub(crate) fn prefetch(
-        &self,
-        indexes: impl Iterator<Item = CachedIndex> + Clone,
-        read: impl Fn(usize, &Decider) -> u64,
-    ) {
-        // The checksum only keeps the compiler from removing the reads.
-        let mut checksum = 0;
-        for decider in indexes.clone().filter_map(|cached| self.at(cached.index)) {
-            checksum ^= decider.serial;
-        }
-        for (position, cached) in indexes.enumerate() {
-            if let Some(decider) = self.at(cached.index) {
-                checksum ^= read(position, decider);
-            }
-        }
-        std::hint::black_box(checksum);
-    }
 }
 
 // Rounds, and the deciders that are due.
@@ -248,13 +226,6 @@ impl Deciders {
                 return self.at_mut(index);
             }
         }
-    }
-
-    /// Loads the next `count` deciders that are due into the CPU cache.
-    pub(crate) fn prefetch_due(&self, count: usize, read: impl Fn(&Decider) -> u64) {
-        // `prefetch` ignores the serial numbers.
-        let indexes = self.due.iter().take(count).map(|&index| CachedIndex { index, serial: 0 });
-        self.prefetch(indexes, |_, decider| read(decider));
     }
 }
 

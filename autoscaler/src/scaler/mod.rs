@@ -64,8 +64,6 @@ use tokio::sync::{Notify, mpsc, watch};
 
 /// The number of revisions whose state is copied at a time, so that a save holds the deciders' lock only briefly.
 const COPY_BATCH: usize = 16;
-/// The number of deciders that are loaded into the CPU cache at a time.
-const PREFETCH_BATCH: usize = 16;
 
 /// A handle to an autoscaler. Clones share the same state.
 #[derive(Clone)]
@@ -220,10 +218,6 @@ impl Autoscaler {
         deciders.note_evaluation(now);
         let mut evaluated_count = 0;
         while evaluated_count < limit {
-            if evaluated_count % PREFETCH_BATCH == 0 {
-                let count = PREFETCH_BATCH.min(limit - evaluated_count);
-                deciders.prefetch_due(count, |decider| decider.prefetch_evaluation(now));
-            }
             // Finding the changed needs walks the whole graph, so it waits until no other revision is due.
             if !deciders.are_due() {
                 self.schedule_dependencies(&mut deciders, now);

@@ -2,8 +2,8 @@
 //!
 //! A *poke* is a stat that causes an evaluation at once, because it shows load at zero or a burst.
 
+use super::Autoscaler;
 use super::decider::{Input, Target};
-use super::{Autoscaler, PREFETCH_BATCH};
 use crate::stats::grpc::rows::Row;
 use model::moment::Moment;
 use model::revision::RevisionId;
@@ -65,23 +65,19 @@ impl Autoscaler {
     pub(crate) fn record_rows(&self, at: Moment, rows: &mut [Row], now: Moment) -> Vec<Order> {
         let mut deciders = self.deciders.lock();
         let mut orders = Vec::new();
-        for batch in rows.chunks_mut(PREFETCH_BATCH) {
-            let decider_indexes = batch.iter().map(|row| row.found);
-            deciders.prefetch(decider_indexes, |position, decider| decider.prefetch(at, batch[position].reporter));
-            for row in batch {
-                let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else {
-                    self.note_unlisted(&row.revision, &row.stat.pod_name, now);
-                    continue;
-                };
-                // The faster `apply_row` would bypass the recordings and the reconciler.
-                let is_observed = self.tap.is_on() || self.reconciler.is_some();
-                let effect = if is_observed {
-                    self.apply_input(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
-                } else {
-                    decider.apply_row(at, &mut row.stat, &mut row.reporter, now)
-                };
-                orders.extend(deciders.settle(effect));
-            }
+        for row in rows {
+            let Some(decider) = deciders.get_cached(&row.revision, &mut row.found) else {
+                self.note_unlisted(&row.revision, &row.stat.pod_name, now);
+                continue;
+            };
+            // The faster `apply_row` would bypass the recordings and the reconciler.
+            let is_observed = self.tap.is_on() || self.reconciler.is_some();
+            let effect = if is_observed {
+                self.apply_input(decider, &Input::Stat { at, stat: &row.stat, urgent: false }, now)
+            } else {
+                decider.apply_row(at, &mut row.stat, &mut row.reporter, now)
+            };
+            orders.extend(deciders.settle(effect));
         }
         self.evaluate_dependencies(&mut deciders, &mut orders, now);
         orders

@@ -108,13 +108,6 @@ impl Decider {
         }
     }
 
-    /// Loads the memory that [`Decider::evaluate`] reads into the CPU cache, by reading a value from each allocation.
-    /// The result combines those values only so that the compiler keeps the reads.
-    pub(crate) fn prefetch_evaluation(&self, now: Moment) -> u64 {
-        let first_reporter = Some(0);
-        self.prefetch(now, first_reporter) ^ u64::from(self.view.over_limit) ^ self.history.prefetch()
-    }
-
     /// Returns the highest minimum pod count among the schedules that are active.
     fn scheduled_floor(&mut self, now: Moment) -> Option<i32> {
         self.schedules.iter_mut().filter_map(|schedule| schedule.floor(clock::to_wall(now))).max()

@@ -37,11 +37,6 @@ impl Decider {
         }
     }
 
-    /// Loads the memory that [`Decider::record_row`] reads into the CPU cache. The result has no meaning.
-    pub(crate) fn prefetch(&self, at: Moment, reporter: Option<u32>) -> u64 {
-        self.collection.touch(at) ^ self.reporters.touch(reporter)
-    }
-
     /// Records that the pod or activator `name` has pushed a stat, and returns its entry among the reporters. A new
     /// sender counts as a pod if the view lists it.
     fn note_push(&mut self, name: &PodName, index_hint: Option<u32>, now: Moment) -> Heard {

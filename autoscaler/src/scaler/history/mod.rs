@@ -368,11 +368,6 @@ impl History {
         self.records.len() * size_of::<Record>() + self.heap_bytes
     }
 
-    /// Loads the newest record into the CPU cache. The result has no meaning.
-    pub(crate) fn prefetch(&self) -> u64 {
-        self.records.back().map_or(0, |record| u64::from(record.times))
-    }
-
     /// Returns the bytes of heap memory in use.
     pub(crate) fn bytes(&self) -> usize {
         self.records.capacity() * size_of::<Record>() + self.heap_bytes
