@@ -2,7 +2,9 @@
 
 use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
 use crate::peers::Peer;
-use crate::rows::{cold_start, held, idle, idle_tls, latency, limit, memory, overload, revisions, start, syscalls};
+use crate::rows::{
+    cold_start, held, idle, idle_tls, latency, limit, memory, overload, pair, revisions, start, syscalls,
+};
 use crate::summary::Summary;
 use serde::Serialize;
 
@@ -159,6 +161,17 @@ pub(crate) fn all() -> Vec<Goal> {
     }
     for (row, (measure, _), ours, against, at_most) in OTHERS.iter().copied() {
         goals.push(Goal { row, measure, ours, against, at_most });
+    }
+    for row in pair::ROWS {
+        for ours in [Peer::Both, Peer::Local] {
+            goals.push(Goal {
+                row: row.name,
+                measure: CPU_SATURATED.0,
+                ours,
+                against: &[Peer::HaproxyPair],
+                at_most: 0.85,
+            });
+        }
     }
     for row in overload::ROWS.iter().map(|row| row.name) {
         let lost_max = if row == "overload-streams" { 10.0 } else { 7.0 };

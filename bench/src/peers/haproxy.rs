@@ -2,6 +2,7 @@
 
 use super::{AMPLE, Peer, Protocol, Running, Setup, local};
 use anyhow::Context;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
@@ -18,7 +19,18 @@ pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
         Protocol::Http1 => 9130,
         Protocol::Http2 => 9131,
     });
-    let app = setup.protocol.app();
+    between(address, setup.protocol.app(), setup, folder)
+}
+
+/// Two in a row, each with the limit.
+pub(super) fn pair(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let behind = between(local(9133), setup.protocol.app(), setup, folder)?;
+    let mut front = between(local(9132), behind.address, setup, folder)?;
+    front.processes.extend(behind.processes);
+    Ok(Running { peer: Peer::HaproxyPair, ..front })
+}
+
+fn between(address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let protocol = match setup.protocol {
         Protocol::Http1 => "",
         Protocol::Http2 => " proto h2",

@@ -33,11 +33,13 @@ pub(crate) enum Peer {
     Ingress,
     /// The same with one route and one worker, whatever the row asks for.
     IngressBaseline,
-    /// `zeroscale`: all of it in one process. Only of cold starts and overloads.
+    /// `zeroscale`: all of it in one process.
     Local,
     Nginx,
     Haproxy,
-    /// The same two with their best settings for an overload.
+    /// Two in a row, as the counterpart of `Both`.
+    HaproxyPair,
+    /// nginx and HAProxy with their best settings for an overload.
     NginxTuned,
     HaproxyTuned,
     Knative,
@@ -114,6 +116,7 @@ impl Peer {
             Peer::Local => "zeroscale",
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
+            Peer::HaproxyPair => "two HAProxies",
             Peer::NginxTuned => "nginx, tuned",
             Peer::HaproxyTuned => "HAProxy, tuned",
             Peer::Knative => "Knative",
@@ -128,7 +131,7 @@ impl Peer {
             Peer::Both => "both",
             Peer::IngressBaseline => "ingress",
             Peer::NginxTuned => "nginx",
-            Peer::Haproxy | Peer::HaproxyTuned => "haproxy",
+            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => "haproxy",
             Peer::Knative => "knative",
             other => other.name(),
         }
@@ -147,7 +150,7 @@ impl Peer {
             Peer::Both => ours::missing("queue-proxy").or_else(|| ours::missing("activator")),
             Peer::Local => ours::missing("zeroscale"),
             Peer::Nginx | Peer::NginxTuned => installed("nginx"),
-            Peer::Haproxy | Peer::HaproxyTuned => installed("haproxy"),
+            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => installed("haproxy"),
             Peer::Knative => knative::missing(),
             Peer::Hyper => baselines::missing("hyper"),
             Peer::Pingora => baselines::missing("pingora"),
@@ -163,7 +166,7 @@ impl Peer {
         };
         match self {
             Peer::Nginx | Peer::NginxTuned => said("nginx", "-v").unwrap_or_default(),
-            Peer::Haproxy | Peer::HaproxyTuned => said("haproxy", "-v").unwrap_or_default(),
+            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => said("haproxy", "-v").unwrap_or_default(),
             Peer::Knative => knative::version(),
             Peer::Direct
             | Peer::Floor
@@ -186,7 +189,9 @@ impl Peer {
             Peer::Activator => ours::activator(setup, &ours::revisions(1, 1, setup), true, folder),
             Peer::Both => ours::both(setup, folder),
             Peer::Ingress | Peer::IngressBaseline => ours::ingress(self, setup, folder),
-            Peer::Local | Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
+            Peer::Local => ours::all_in_one(setup, folder),
+            Peer::HaproxyPair => haproxy::pair(setup, folder),
+            Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
             Peer::Haproxy => haproxy::start(setup, folder),
             Peer::Knative => knative::start(setup, folder),
@@ -216,6 +221,10 @@ impl Running {
 
     /// All its processes.
     pub(crate) fn ids(&self) -> Vec<u32> {
+        if self.peer == Peer::Local {
+            // Its children are the app and the app's idle reaper.
+            return self.processes.iter().map(Process::id).collect();
+        }
         self.processes.iter().flat_map(Process::family).collect()
     }
 

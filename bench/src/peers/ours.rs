@@ -1,7 +1,7 @@
 //! Our proxies, with a concurrency limit and Prometheus metrics.
 
 use super::{Peer, Protocol, Running, Setup, local, sidecar_env};
-use crate::process::{PROXY, Process};
+use crate::process::{CLIENTS, PROXY, Process};
 use anyhow::Context;
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -173,4 +173,19 @@ pub(super) fn both(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     running.peer = Peer::Both;
     running.processes.push(sidecar);
     Ok(running)
+}
+
+/// `zeroscale run`, with an app of its own on the core of the others' app.
+pub(super) fn all_in_one(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let address = local(9195);
+    let (protocol, app) = match setup.protocol {
+        Protocol::Http1 => ("http1", "direct"),
+        Protocol::Http2 => ("h2c", "direct-http2"),
+    };
+    let mut command = Command::new(binary("zeroscale").context("it is missing")?);
+    command.envs([("XDG_RUNTIME_DIR", folder), ("XDG_STATE_HOME", folder)]);
+    command.args(["run", "--workers=1", "--min-scale=1", "--max-scale=1", "--app-protocol", protocol]);
+    command.args([format!("--listen={address}"), format!("--container-concurrency={}", setup.limit)]);
+    command.args(["--", "taskset", "-c", &CLIENTS.to_string()]).arg(super::myself()?).args([app, "127.0.0.1:{port}"]);
+    Running::of(Peer::Local, setup, &mut command, address, folder)
 }

@@ -9,6 +9,7 @@ pub(crate) mod latency;
 pub(crate) mod limit;
 pub(crate) mod memory;
 pub(crate) mod overload;
+pub(crate) mod pair;
 mod production;
 pub(crate) mod revisions;
 mod rounds;
@@ -30,7 +31,7 @@ const SIDECAR: &[&str] = &["queue-proxy"];
 const SIDECAR_AND_ACTIVATOR: &[&str] = &["queue-proxy", "activator"];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
-    BASIC.iter().chain(production::ROWS).chain(overload::ROWS)
+    BASIC.iter().chain(pair::ROWS).chain(production::ROWS).chain(overload::ROWS)
 }
 
 const BASIC: &[Row] = &[
