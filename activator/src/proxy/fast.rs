@@ -20,15 +20,11 @@ use policy::admission::retry::Repeat;
 use runtime::clock;
 use std::future::{poll_fn, ready};
 
-/// Forwards an admitted request. Only a queued request without a body waits on the fast path.
+/// Forwards an admitted request.
 pub(super) async fn forward(ctx: Box<RequestContext>, mut request: FastRequest) -> Option<Answered<Body>> {
     if !ctx.admission.slot.must_wait() {
         // The first await yields the attempt, and the second runs it.
         return acquire(ctx, request).await.await;
-    }
-    // A queued body must be charged to the budget for held bytes, which only the general path does.
-    if request.body_bytes() > 0 {
-        return to_general_path(ctx, request).await;
     }
     request.shrink();
     // `Held` lets the connection drop most of its own state while the request is queued.
@@ -55,7 +51,7 @@ fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Ou
 fn held_parts(request: &FastRequest) -> HeldParts {
     let field_bytes: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
     let head_bytes = request.target().len() + request.host_bytes().len() + field_bytes;
-    HeldParts { head_bytes, body: None, client: Some(request.interim()) }
+    HeldParts { fixed_bytes: head_bytes + request.body_bytes(), body: None, client: Some(request.interim()) }
 }
 
 /// Makes one attempt at the permit's pod, and relays the response or continues on the general path.

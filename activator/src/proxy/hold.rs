@@ -9,7 +9,8 @@ use http_proxy::protocol::h1::Interim;
 /// The parts of a request that take memory while it waits.
 #[derive(Default)]
 pub(super) struct HeldParts {
-    pub(super) head_bytes: usize,
+    /// The head, and the body of a fast request, which has arrived whole.
+    pub(super) fixed_bytes: usize,
     pub(super) body: Option<ReplayBody>,
     /// A handle to the client's connection, whose unread input counts too.
     pub(super) client: Option<Interim>,
@@ -36,8 +37,8 @@ impl Reservation {
 
     /// Holds a request in the reserved room. `log_bytes` is the memory of the request's line for the access log.
     pub(super) fn hold(self, revision: &Revision, parts: HeldParts, log_bytes: usize) -> Held {
-        let head_bytes = parts.head_bytes + log_bytes;
-        let memory = HeldMemory::new(&revision.budgets.bytes, head_bytes, parts.body, parts.client);
+        let fixed_bytes = parts.fixed_bytes + log_bytes;
+        let memory = HeldMemory::new(&revision.budgets.bytes, fixed_bytes, parts.body, parts.client);
         Held { memory, _reservation: self.charge }
     }
 }

@@ -76,7 +76,7 @@ impl Parked {
         // is never the longer one, so doubling the size covers it.
         let has_raw_target = self.extensions.get::<AsItCame>().is_some();
         let head_bytes = if has_raw_target { 2 * self.bytes.len() } else { self.bytes.len() };
-        HeldParts { head_bytes, body: self.body.clone(), client: self.interim.clone() }
+        HeldParts { fixed_bytes: head_bytes, body: self.body.clone(), client: self.interim.clone() }
     }
 
     /// Unpacks the request.

@@ -89,7 +89,7 @@ pub(super) async fn wait(
     }
 
     let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
-    let parts = HeldParts { head_bytes, body: request.body.clone(), client: request.interim.clone() };
+    let parts = HeldParts { fixed_bytes: head_bytes, body: request.body.clone(), client: request.interim.clone() };
     let mut held = reservation.hold(revision, parts, session.log_bytes());
     // `poll_failed` also reads the body, and stays pending once the body is complete. The wait ends then, or when there
     // is no memory to buffer more of the body.

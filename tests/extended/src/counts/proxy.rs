@@ -27,6 +27,8 @@ pub(super) enum Proxy {
     /// With the request log, and with tracing that samples nothing.
     LoggingSidecar,
     Activator,
+    /// The activator with a concurrency limit of 1.
+    QueueingActivator,
     /// The activator with a route on a TLS port.
     TlsIngress,
     /// The activator with a route that has an allow list, limits and basic auth.
@@ -63,7 +65,9 @@ impl Proxy {
             let ingress = self.ingress(address, stem, &pair)?;
             let port = if ingress.is_empty() { address.port() } else { 0 };
             configure_activator(command.arg(programs.join("activator")), port, &file);
-            let revision = "name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: 100";
+            let limit = if self == Proxy::QueueingActivator { 1 } else { 100 };
+            let revision =
+                format!("name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: {limit}");
             let pods = format!("pods: [{{name: p, address: '{app}'}}]");
             std::fs::write(file, format!("revisions:\n- {{{revision}, {pods}}}\n{ingress}...\n"))?;
         }

@@ -6,10 +6,12 @@ use super::workload::{Payload, Transport, Workload};
 use anyhow::ensure;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::{h2c, tls};
 use tests::support::*;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_rustls::client::TlsStream;
@@ -23,7 +25,7 @@ const EVENT_CHUNK: &[u8] = b"d\r\ndata: hello\n\n\r\n";
 
 pub(super) struct App {
     pub(super) address: SocketAddr,
-    /// Makes the app send one event, so that no read of the proxy gets two.
+    /// Makes the app send one event or one held response, so that no read of the proxy gets two.
     next_event: Arc<Notify>,
 }
 
@@ -65,6 +67,11 @@ async fn serve(mut stream: TcpStream, transport: Transport, body: Payload, next_
                 next_event.notified().await;
                 EVENT_CHUNK
             }
+            Transport::Queued => {
+                read_message(&mut stream).await?;
+                next_event.notified().await;
+                response.as_bytes()
+            }
             _ => read_message(&mut stream).await.map(|_| response.as_bytes())?,
         };
         stream.write_all(next).await?;
@@ -73,6 +80,7 @@ async fn serve(mut stream: TcpStream, transport: Transport, body: Payload, next_
 
 pub(super) enum Client {
     KeepAlive(TcpStream, String),
+    Queued(Vec<TcpStream>, String, App),
     ConnectionPerRequest(SocketAddr, String),
     Http2(h2c::Client),
     Tls(Box<TlsStream<TcpStream>>, String),
@@ -89,6 +97,16 @@ impl Client {
             message(&format!("{method} {TARGET} HTTP/1.1\r\nhost: shop.example\r\n{headers}"), workload.request);
         Ok(match workload.transport {
             Transport::KeepAlive => Client::KeepAlive(TcpStream::connect(proxy).await?, request),
+            Transport::Queued => {
+                let mut streams = Vec::new();
+                for _ in 0..3 {
+                    let mut stream = TcpStream::connect(proxy).await?;
+                    stream.write_all(request.as_bytes()).await?;
+                    streams.push(stream);
+                }
+                app.next_event.notify_one();
+                Client::Queued(streams, request, app)
+            }
             Transport::ConnectionPerRequest => Client::ConnectionPerRequest(proxy, request),
             Transport::Http2 => Client::Http2(h2c::Client::open(proxy).await?),
             Transport::Tls => {
@@ -106,6 +124,14 @@ impl Client {
         for _ in 0..count {
             match self {
                 Client::KeepAlive(stream, request) => exchange(stream, request).await?,
+                Client::Queued(streams, request, app) => {
+                    let served = first_with_input(streams).await;
+                    read_success(&mut streams[served]).await?;
+                    streams[served].write_all(request.as_bytes()).await?;
+                    // The proxy then wakes once for each, which costs most. A busy host can only lower the count.
+                    tokio::time::sleep(Duration::from_millis(2)).await;
+                    app.next_event.notify_one();
+                }
                 Client::Tls(stream, request) => exchange(stream, request).await?,
                 Client::ConnectionPerRequest(proxy, request) => {
                     exchange(&mut TcpStream::connect(*proxy).await?, request).await?;
@@ -149,6 +175,18 @@ async fn expect(stream: &mut TcpStream, expected: &[u8]) -> anyhow::Result<()> {
 
 async fn exchange(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), request: &str) -> anyhow::Result<()> {
     stream.write_all(request.as_bytes()).await?;
+    read_success(stream).await
+}
+
+async fn first_with_input(streams: &[TcpStream]) -> usize {
+    std::future::poll_fn(|cx| {
+        let found = streams.iter().position(|stream| stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])).is_ready());
+        found.map_or(Poll::Pending, Poll::Ready)
+    })
+    .await
+}
+
+async fn read_success(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<()> {
     let response = read_message(stream).await?;
     ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
     Ok(())

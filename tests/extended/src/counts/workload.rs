@@ -18,6 +18,8 @@ pub struct Workload {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Transport {
     KeepAlive,
+    /// Three kept connections, of which two always wait for the slot that the third has.
+    Queued,
     ConnectionPerRequest,
     Http2,
     /// HTTP/1.1 on one TLS connection.
@@ -79,6 +81,13 @@ pub const WORKLOADS: &[Workload] = &[
     Workload { name: "activator-get-general", proxy: Proxy::Activator, ..GENERAL },
     Workload { name: "activator-get-chunked", proxy: Proxy::Activator, ..GET_CHUNKED },
     Workload { name: "activator-post-chunked", proxy: Proxy::Activator, ..POST_CHUNKED },
+    Workload {
+        name: "activator-post-queued",
+        proxy: Proxy::QueueingActivator,
+        transport: Transport::Queued,
+        request: Payload::Sized(1024),
+        ..GET
+    },
     Workload { name: "activator-http2", proxy: Proxy::Activator, ..HTTP2 },
     Workload { name: "activator-websocket", proxy: Proxy::Activator, ..WEBSOCKET },
     Workload { name: "ingress-tls", proxy: Proxy::TlsIngress, transport: Transport::Tls, ..GET },

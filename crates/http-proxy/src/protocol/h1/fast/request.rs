@@ -174,6 +174,10 @@ impl FastRequest {
     pub fn shrink(&mut self) {
         let exact = self.rewritten.head.clone();
         heads::give(std::mem::replace(&mut self.rewritten.head, exact));
+        for piece in self.rewritten.body.iter_mut().filter(|piece| piece.capacity() > 0) {
+            let exact = BytesMut::from(&piece[..]);
+            buffers::give(std::mem::replace(piece, exact));
+        }
     }
 
     /// The namespace and name from the revision headers; empty if absent, and at a sidecar.
