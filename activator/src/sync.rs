@@ -116,8 +116,13 @@ impl Writer {
     /// created, which are not in `table` yet.
     fn update_revisions(&mut self, snapshot: &Snapshot, table: &Contents) -> Vec<Arc<Revision>> {
         let mut added = Vec::new();
+        let previous = self.snapshot.clone();
+        let mut old_views = previous.revisions.iter().peekable();
         for (id, view) in &snapshot.revisions {
-            let is_unchanged = self.snapshot.revisions.get(id).is_some_and(|old_view| Arc::ptr_eq(old_view, view));
+            // Both maps are sorted, so walking them in step spares a lookup for each revision.
+            while old_views.next_if(|(old_id, _)| *old_id < id).is_some() {}
+            let old = old_views.next_if(|(old_id, _)| *old_id == id);
+            let is_unchanged = old.is_some_and(|(_, old_view)| Arc::ptr_eq(old_view, view));
             if is_unchanged {
                 continue;
             }

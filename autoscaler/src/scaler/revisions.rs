@@ -32,14 +32,14 @@ impl Autoscaler {
         if !has_same_revisions {
             // A new decider starts with what its predecessors have learned, even if they are about to be removed.
             profiles.update(&deciders);
+            deciders.retain(|id| {
+                let stays = snapshot.revisions.contains_key(id) && is_owned(id, owners);
+                if !stays {
+                    self.tap.record_removal(id, now);
+                }
+                stays
+            });
         }
-        deciders.retain(|id| {
-            let stays = snapshot.revisions.contains_key(id) && is_owned(id, owners);
-            if !stays {
-                self.tap.record_removal(id, now);
-            }
-            stays
-        });
 
         // A view's `needs` lists the revision's dependencies, and its `held_by` names a dependant outside the snapshot.
         let mut needs_changed = false;

@@ -15,6 +15,9 @@ const ENTRIES_MAX: usize = 1024;
 /// Bound on the connections that are read in search of a further listener.
 const CONNECTIONS_MAX: usize = 256;
 
+/// A listening socket's address, and the link of a descriptor for it.
+pub(super) type Listener = (SocketAddr, PathBuf);
+
 /// A process and its descendants.
 pub(super) struct Tree {
     pub(super) pids: Vec<u32>,
@@ -49,9 +52,13 @@ impl Tree {
 
     /// The TCP addresses that the processes listen on.
     pub(super) fn listeners(&self) -> BTreeSet<SocketAddr> {
+        self.own_among(&all_listeners())
+    }
+
+    /// The addresses of those `listeners` that the processes have open.
+    pub(super) fn own_among(&self, listeners: &[Listener]) -> BTreeSet<SocketAddr> {
         let open: BTreeSet<PathBuf> = self.descriptors().flat_map(fs::read_link).collect();
-        let listeners = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(listeners_in);
-        listeners.filter(|(_, socket)| open.contains(socket)).map(|(address, _)| address).collect()
+        listeners.iter().filter(|(_, socket)| open.contains(socket)).map(|(address, _)| *address).collect()
     }
 
     pub(super) fn has_socket(&self, inode: u32) -> bool {
@@ -125,8 +132,12 @@ fn all_entries(pid: u32, folder: &'static str) -> impl Iterator<Item = PathBuf> 
     entries.flatten().map(|entry| entry.path())
 }
 
+pub(super) fn all_listeners() -> Vec<Listener> {
+    ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(listeners_in).collect()
+}
+
 /// Linux lists the listeners first, so the rows of a busy host's connections need not be read.
-fn listeners_in(table: &str) -> Vec<(SocketAddr, PathBuf)> {
+fn listeners_in(table: &str) -> Vec<Listener> {
     let Ok(table) = fs::File::open(table) else { return Vec::new() };
     let mut listeners = Vec::new();
     for (index, row) in io::BufReader::new(table).lines().map_while(Result::ok).enumerate() {
@@ -138,8 +149,8 @@ fn listeners_in(table: &str) -> Vec<(SocketAddr, PathBuf)> {
     listeners
 }
 
-/// The address and descriptor link of a listening socket's row in /proc/net/tcp.
-fn listener(row: &str) -> Option<(SocketAddr, PathBuf)> {
+/// Parses a listening socket's row in /proc/net/tcp.
+fn listener(row: &str) -> Option<Listener> {
     const LISTEN: &str = "0A";
     let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else {
         return None;

@@ -399,16 +399,18 @@ impl Reconciler {
         let called_for = BTreeSet::from_iter(called_for.map(|(id, _)| id.clone()));
         self.called_for.send_if_modified(|current| std::mem::replace(current, called_for) != *current);
         let mut changed = self.version == 0 || !self.snapshots.borrow().revisions.keys().eq(self.revisions.keys());
-        let mut revisions = BTreeMap::new();
+        // A map is built much faster from a sorted list than entry by entry.
+        let mut views = Vec::with_capacity(self.revisions.len());
         let now = self.now();
         for (id, revision) in &mut self.revisions {
             let (view, is_new) = revision.refresh_view(now);
             changed |= is_new;
-            revisions.insert(id.clone(), Arc::clone(view));
+            views.push((id, view));
         }
         if changed {
             self.version += 1;
             let routes = self.shared.config.routes.clone();
+            let revisions = views.into_iter().map(|(id, view)| (id.clone(), Arc::clone(view))).collect();
             let snapshot = Snapshot { version: self.version, revisions, routes };
             self.snapshots.send_replace(Arc::new(snapshot));
         }
