@@ -1,4 +1,7 @@
 //! Resolves a route's backends to revisions or to plain upstreams.
+//!
+//! Only an activator has `Lookup::local`, with the adoptions. The controller takes every backend for a plain upstream, which
+//! gives the same status.
 
 use crate::annotations::own;
 use crate::id::{Id, Kind};
@@ -16,19 +19,20 @@ use std::sync::Arc;
 
 /// The ScaledService that has taken over a Service.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Cover {
+pub struct Adoption {
     pub revision: Name,
     /// The name of the scaled port.
     pub port: String,
-    pub target: PortRef,
+    /// That port's `targetPort` at the adoption.
+    pub target_port: PortRef,
     /// It is handing the Service back.
     pub releasing: bool,
 }
 
-impl Cover {
-    /// The binding of a refused ScaledService keeps a target that its Service may have changed since.
+impl Adoption {
+    /// Whether this is the scaled port, with an unchanged `targetPort`. A refused ScaledService does not follow a change.
     fn covers(&self, port: &PortInfo) -> bool {
-        self.port == port.name && port.target.as_ref().is_none_or(|current| *current == self.target)
+        self.port == port.name && port.target.as_ref().is_none_or(|current| *current == self.target_port)
     }
 }
 
@@ -94,7 +98,8 @@ impl BackendRef {
         service.external_name.as_ref().zip(number.try_into().ok())
     }
 
-    pub(super) fn target(&self, from: &Id, lookup: &mut Lookup<'_>) -> Result<Target, Problem> {
+    /// Returns the revision if we scale the port, or else the upstream. The error says why the backend cannot be used.
+    pub(super) fn resolve(&self, from: &Id, lookup: &mut Lookup<'_>) -> Result<Target, Problem> {
         lookup.permit(from, &Kind::Service.id(&self.service))?;
         let problem = |reason, text: &str| Problem::new(reason, format!("Service {} {text}", self.service));
         let service =
@@ -123,7 +128,7 @@ impl BackendRef {
         })
     }
 
-    /// An activator knows this first from the ScaledService. The controller, which reports it, knows it from the slices.
+    /// Whether the Service has a ScaledService. Our slices show that to the controller too, which must report the problem.
     fn is_scaled(&self, lookup: &mut Lookup<'_>) -> bool {
         lookup.slices(&self.service).iter().any(|slice| slice.is_ours)
             || lookup.local.is_some_and(|local| local.covers.contains_key(&self.service))
@@ -131,14 +136,14 @@ impl BackendRef {
 
     /// Returns the revision that serves the port, if we scale it.
     fn revision(&self, port: &PortInfo, lookup: &mut Lookup<'_>) -> Option<Name> {
-        let cover = lookup.local?.covers.get(&self.service).filter(|cover| cover.covers(port))?;
+        let adoption = lookup.local?.covers.get(&self.service).filter(|adoption| adoption.covers(port))?;
         // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
-        let is_handed_back = cover.releasing
+        let is_handed_back = adoption.releasing
             && lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
-        (!is_handed_back).then(|| cover.revision.clone())
+        (!is_handed_back).then(|| adoption.revision.clone())
     }
 
-    /// The warning for guards on the Service, where `up` reads them and Kubernetes does not.
+    /// Warns of guards in the Service's annotations. Only `zeroscale up` reads them there, so in a cluster they have no effect.
     pub(super) fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
         if from.name.namespace != self.service.namespace {
             return None;

@@ -1,6 +1,6 @@
 //! The watched objects, and reads of them that record what a result depends on.
 
-use crate::backend::Cover;
+use crate::backend::Adoption;
 use crate::gateway::route::RouteInfo;
 use crate::gateway::{ClassInfo, GatewayInfo};
 use crate::id::{Id, Kind};
@@ -84,7 +84,7 @@ impl Sources {
 #[derive(Default)]
 pub struct Local {
     /// By the name of the Service.
-    pub covers: HashMap<Name, Cover>,
+    pub covers: HashMap<Name, Adoption>,
     /// Knative's revisions. Each covers all ports of the Service of its name.
     pub revisions: HashSet<Name>,
     /// The results of finished DNS lookups.

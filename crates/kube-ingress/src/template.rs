@@ -95,7 +95,7 @@ fn resolve_backend(
     lookup: &mut Lookup<'_>,
     into: &mut Translation,
 ) -> Target {
-    let target = service.clone().and_then(|service| service.target(from, lookup));
+    let target = service.clone().and_then(|service| service.resolve(from, lookup));
     if let Ok(service) = service {
         into.warnings.extend(service.misplaced_guards(from, lookup));
         if let Ok(Target::Upstream(_)) = target {

@@ -41,6 +41,7 @@ pub(super) fn find(context: &Context) -> BTreeSet<Orphan> {
             orphans.insert(Orphan::Slice(slice.name.clone()));
         }
     }
+    // This cache has only the Endpoints objects with our label.
     for name in caches.endpoints.names() {
         // Kubernetes overwrites the Endpoints object of a Service with a selector.
         let has_selector = caches.services.get(&name).is_some_and(|service| service.selector().is_some());

@@ -13,6 +13,7 @@ use kube_api::resource::Invalid;
 use kube_api::resource::condition::ConditionStatus::False;
 use kube_api::resource::condition::{Condition, ConditionType, Reason};
 use kube_api::resource::status::{Decision, DozeStatus, RequestPath, Status};
+use kube_state::inputs::Inputs;
 use kube_state::resolution::Resolution;
 use kube_state::selection::Selection;
 use kube_state::{one_copy, stateful};
@@ -28,34 +29,22 @@ pub(super) fn plan(
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
     let Observed { inputs, latest, .. } = observed;
-    let mut refusals = resolution.refusals().to_vec();
-    if inputs.scaled.route().is_some()
-        && let Err(error) = &inputs.network.copies_policies
-    {
-        refusals.push(Invalid::new(Reason::WriteDenied, "spec", error));
-    }
-    let is_unavailable = refusals.iter().any(|invalid| invalid.reason == Reason::TargetUnavailable);
-    let path = routing.as_ref().map_or(inputs.scaled.status.path, |plan| plan.path);
-    let mut planned_recheck = None;
-    match routing.and(scaling) {
-        Ok(plan) => planned_recheck = plan.recheck_after,
-        Err(error) if matches!(code(&error), Some(400 | 403 | 422)) => {
-            refusals.push(Invalid::new(Reason::WriteDenied, "spec", errors::message(&error)));
-        }
-        // The status must be written, and it names this cause.
-        Err(error) if code(&error) == Some(503) && is_unavailable => {}
-        Err(error) => return Err(error),
-    }
-    let invalid = Invalid::joined(&refusals);
+    let path = routing.as_ref().map_or(inputs.scaled.status.path, |routing| routing.path);
+    let (scaling_recheck, error) = match (routing, scaling) {
+        (Ok(_), Ok(scaling)) => (scaling.recheck_after, None),
+        (Err(error), _) | (_, Err(error)) => (None, Some(error)),
+    };
+    let invalid = refusal(inputs, resolution, error)?;
+
+    // A takeover gets a poll of its own only if no poll for the pods repeats the pass anyway.
     let pod_poll = pod_poll(observed);
     let awaits_takeover = invalid.is_none() && path.is_none() && inputs.scaled.route().is_some();
-    if awaits_takeover && pod_poll.is_none() {
-        planned_recheck = Some(FAST_POLL);
-    }
+    let planned_recheck = if awaits_takeover && pod_poll.is_none() { Some(FAST_POLL) } else { scaling_recheck };
 
     let old = inputs.object.status.clone().unwrap_or_default();
     let mut new = build(observed, |next| conditions::ready(inputs, invalid.as_ref(), next), path, &old);
     if new.binding.is_none() {
+        // A refused workload goes on running, so its dependencies must stay awake too.
         let has_replicas = resolution.refused_scale().is_some_and(|scale| scale.replicas > 0);
         new.kept_awake = has_replicas && !inputs.scaled.spec.needs.is_empty();
     }
@@ -74,6 +63,25 @@ pub(super) fn plan(
     })
 }
 
+/// Returns why the service is not ready, including a write that was denied. Any other `error` fails the pass.
+fn refusal(inputs: &Inputs<'_>, resolution: &Resolution, error: Option<kube::Error>) -> kube::Result<Option<Invalid>> {
+    let mut refusals = resolution.refusals().to_vec();
+    if inputs.scaled.route().is_some()
+        && let Err(denial) = &inputs.network.copies_policies
+    {
+        refusals.push(Invalid::new(Reason::WriteDenied, "spec", denial));
+    }
+    if let Some(error) = error {
+        match code(&error) {
+            Some(400 | 403 | 422) => refusals.push(Invalid::new(Reason::WriteDenied, "spec", errors::message(&error))),
+            // The refusal reports this 503 already, and a retry would keep it out of the status.
+            Some(503) if resolution.is_refused_for(&Reason::TargetUnavailable) => {}
+            _ => return Err(error),
+        }
+    }
+    Ok(Invalid::joined(&refusals))
+}
+
 /// Returns how often the pods must be checked for changes that no watch reports.
 fn pod_poll(observed: Observed<'_>) -> Option<Duration> {
     let Observed { inputs, replicas, .. } = observed;
@@ -84,7 +92,7 @@ fn pod_poll(observed: Observed<'_>) -> Option<Duration> {
     let may_time_out = inputs.lacks_pods(replicas)
         || inputs.pods.live().any(|pod| pod.started.is_some() && !pod.was_ready)
         || inputs.pods.stranded.iter().any(|stranded| !stranded.pod.terminating);
-    // The pods of a workload that is not bound are found by their owner, which is known for two kinds.
+    // The pods of a workload that is not bound are found only if it is a Deployment or a StatefulSet.
     let has_unwatched_pods = inputs.services.selection == Selection::None
         || inputs.scaled.status.unbound.as_ref().is_some_and(|unbound| !unbound.target.is_named_by_pods());
     (may_time_out || has_unwatched_pods).then_some(SLOW_POLL)
@@ -202,14 +210,14 @@ fn last_decision(observed: Observed<'_>, old: &Status, time: &str) -> Option<Dec
     if inputs.scaled.spec.is_scaled_by_keda() {
         return None;
     }
-    let decided = old.last_decision.as_ref().map(|decision| decision.desired_replicas);
-    let ordered = latest.progress.order.as_ref().map(|order| Wanted::new(order.wanted.into(), order.reason));
-    if old.binding.is_some()
-        && let Some(Wanted { replicas: desired_replicas, reason }) =
-            wanted::replicas(inputs, latest, replicas).or(ordered)
-        && decided != Some(desired_replicas)
-    {
-        return Some(Decision { desired_replicas, reason: reason.to_owned(), time: time.to_owned() });
+    let previous = old.last_decision.clone();
+    if old.binding.is_none() {
+        return previous;
     }
-    old.last_decision.clone()
+    let as_ordered = latest.progress.order.as_ref().map(|order| Wanted::new(order.wanted.into(), order.reason));
+    let Some(current) = wanted::replicas(inputs, latest, replicas).or(as_ordered) else { return previous };
+    if previous.as_ref().is_some_and(|previous| previous.desired_replicas == current.replicas) {
+        return previous;
+    }
+    Some(Decision { desired_replicas: current.replicas, reason: current.reason.to_owned(), time: time.to_owned() })
 }

@@ -101,7 +101,7 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
         if pod.is_serving() {
             continue;
         }
-        let is_gone = pod.terminating || pod.node_is_down || pod.is_silent();
+        let is_gone = pod.terminating || pod.node_is_down || pod.is_out_of_service();
         // An activator in a crash loop is not waited for.
         let has_crashed_once = pod.exited.is_some() && !pod.has_exited_again && pod.failure.is_none();
         if is_gone || !has_crashed_once {

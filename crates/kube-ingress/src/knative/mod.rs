@@ -89,7 +89,7 @@ pub fn resolve(path: &PathRule, id: &Id, lookup: &mut Lookup<'_>, into: &mut Tra
         if is_resolved {
             continue;
         }
-        match split.service.target(id, lookup) {
+        match split.service.resolve(id, lookup) {
             Ok(target) => {
                 backend.target = target;
                 into.served.upstreams.push(split.service.clone());

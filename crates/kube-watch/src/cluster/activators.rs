@@ -39,14 +39,14 @@ impl Activators {
     pub fn of(pods: &[Arc<PodInfo>]) -> Activators {
         let choices: [fn(&PodInfo) -> bool; 4] = [
             PodInfo::is_serving,
-            |pod| pod.ready && !pod.is_silent() && !pod.unlisted,
-            |pod| pod.was_ready && !pod.is_silent(),
+            |pod| pod.ready && !pod.is_out_of_service() && !pod.unlisted,
+            |pod| pod.was_ready && !pod.is_out_of_service(),
             |pod| pod.was_ready,
         ];
         let choice = choices.into_iter().find(|choice| pods.iter().any(|pod| choice(pod)));
         let (ready, mut departing): (_, Vec<_>) =
             pods.iter().cloned().partition(|pod| choice.is_some_and(|choice| choice(pod)));
-        departing.retain(|pod| pod.terminating && pod.ready && !pod.is_silent());
+        departing.retain(|pod| pod.terminating && pod.ready && !pod.is_out_of_service());
         Activators { ready, departing }
     }
 

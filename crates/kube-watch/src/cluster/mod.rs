@@ -225,7 +225,7 @@ impl Cluster {
     #[doc(hidden)]
     pub fn suspect_nodes(&self) -> BTreeSet<String> {
         let replicas = [names::ACTIVATOR, names::AUTOSCALER].into_iter().flat_map(|account| self.replicas(account));
-        replicas.filter(|pod| pod.is_silent()).filter_map(|pod| pod.node.clone()).collect()
+        replicas.filter(|pod| pod.is_out_of_service()).filter_map(|pod| pod.node.clone()).collect()
     }
 
     #[doc(hidden)]

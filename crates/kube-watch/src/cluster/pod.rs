@@ -194,11 +194,11 @@ impl PodInfo {
     }
 
     pub fn is_serving(&self) -> bool {
-        self.ready && !self.terminating && !self.ips.is_empty() && !self.is_silent()
+        self.ready && !self.terminating && !self.ips.is_empty() && !self.is_out_of_service()
     }
 
     /// Whether the leader has taken this pod of ours out of service.
-    pub fn is_silent(&self) -> bool {
+    pub fn is_out_of_service(&self) -> bool {
         self.in_service == Some(false)
     }
 

@@ -12,7 +12,7 @@ use crate::cluster::scaled::Scaled;
 use crate::routing::forbidden::Forbidden;
 use kube_api::cache::Key;
 use kube_api::name::Name;
-use kube_ingress::backend::{BackendRef, Cover};
+use kube_ingress::backend::{Adoption, BackendRef};
 use kube_ingress::id::Kind;
 use kube_ingress::sources::{Local, Lookup, Sources, Tracked};
 use kube_ingress::table::{Table, Update};
@@ -129,12 +129,13 @@ impl Publisher {
             let route = scaled.route()?;
             let releasing = scaled.deleting || scaled.spec.service_name() != Some(&route.service);
             let target = route.port.target_port.clone();
-            let cover = Cover { revision: name.clone(), port: route.port.name.clone(), target, releasing };
-            Some((Name::new(name.namespace.clone(), route.service.as_str()), cover))
+            let adoption =
+                Adoption { revision: name.clone(), port: route.port.name.clone(), target_port: target, releasing };
+            Some((Name::new(name.namespace.clone(), route.service.as_str()), adoption))
         });
         let covers = &mut self.local.covers;
         // Another ScaledService may have taken the Service since.
-        let is_own = |service: &Name| covers.get(service).is_some_and(|cover| cover.revision == *name);
+        let is_own = |service: &Name| covers.get(service).is_some_and(|adoption| adoption.revision == *name);
         let old = self.covered.remove(name).filter(is_own).and_then(|service| covers.remove_entry(&service));
         if old != new {
             old.iter().chain(&new).for_each(|(service, _)| self.sources.changes.add(&Kind::Service.id(service)));

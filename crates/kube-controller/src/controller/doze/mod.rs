@@ -1,6 +1,6 @@
 //! Makes pods doze and wake: `plan` chooses each pod's next step, and `steps` carries it out.
 //!
-//! It runs beside the passes over the services, so that a slow reclaim or warm-up delays no order.
+//! It runs beside the passes over the services, so that a slow reclaim or warm-up delays none of the autoscaler's orders.
 
 mod annotations;
 mod plan;
@@ -44,7 +44,9 @@ pub(super) async fn run(context: Arc<Context>) {
     loop {
         ordered_to_doze.extend(changes.take());
         ordered_to_doze.retain(|service| has_order_to_doze(&context, service));
-        if context.is_leading() && !context.setup.options.omits_deletion_cost {
+        // The chart value that turns deletion costs off also takes away the right to patch pods.
+        let may_patch_pods = !context.setup.options.omits_deletion_cost;
+        if context.is_leading() && may_patch_pods {
             tasks = next_tasks(&context, &ordered_to_doze, tasks);
         } else {
             tasks.clear();
@@ -85,7 +87,7 @@ fn goals(context: &Context, ordered: &HashSet<Name>) -> Vec<(Arc<PodInfo>, Goal)
     let cluster = &context.cluster;
     let mut pods = cluster.pods.find(Key::new(DOZE_ANNOTATION));
     pods.retain(|pod| !pod.terminating && !pod.finished);
-    let rooms = rooms(context, &pods);
+    let rooms = fit_under_caps(context, &pods);
     for scaled in ordered.iter().filter_map(|name| cluster.scaled.get(name)) {
         pods.extend(cluster.pods_of(&scaled).into_iter().filter(|pod| pod.doze.is_none() && !pod.terminating));
     }
@@ -110,14 +112,14 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     if scaled.pause.is_some() || context.caches.has_hpa(&scaled) {
         return Some(Goal::Wake);
     }
-    // A new leader has no order yet, and a pod that is about to be removed needs no requests.
+    // A new leader has no order yet, and a pod that is about to be removed need not get its CPU and memory back.
     let order = order.filter(|order| order.wanted > 0)?;
     let is_alone = context.cluster.pods_of(&scaled).iter().all(|other| other.terminating || other.uid == pod.uid);
     let ready_for =
         pod.resources.ready_since().and_then(|since| Timestamp::now().duration_since(since).try_into().ok());
     let is_old_enough = pod.dozing().is_some()
         || doze::time_until_allowed(&scaled.settings.revision, ready_for.unwrap_or_default()).is_zero();
-    // A container that starts again needs its requests.
+    // A pod that is not ready may be restarting a container, which needs its full CPU and memory.
     Some(if order.doze && is_alone && pod.ready && is_old_enough { Goal::Doze(room) } else { Goal::Wake })
 }
 
@@ -128,7 +130,7 @@ fn cap(context: &Context, node: &str, swap: u64) -> u64 {
 }
 
 /// Returns for each dozing pod whether it fits under its node's cap.
-fn rooms(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Room> {
+fn fit_under_caps(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Room> {
     let mut nodes = BTreeMap::<_, Vec<_>>::new();
     for pod in pods {
         if let Some((node, dozing)) = pod.node.as_ref().zip(pod.dozing()) {
@@ -137,6 +139,7 @@ fn rooms(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Room> {
     }
     let mut rooms = HashMap::new();
     for (node, mut pods) in nodes {
+        // The oldest pods are evicted first, and the newest knows best how much swap the node has now.
         pods.sort_by_key(|(_, record)| record.since.0);
         let swap = pods.iter().rev().find_map(|(_, record)| record.swap).unwrap_or(0);
         // The records count in thousandths of a byte.

@@ -2,6 +2,7 @@
 //!
 //! Every replica probes, so that a new leader can act at once. The verdict is a condition of the
 //! pod, which all activators see, and which Kubernetes applies to the Services that select it.
+//! That condition is also a readiness gate, so the leader must admit each new activator.
 
 mod verdict;
 
@@ -34,20 +35,19 @@ const STALL: Duration = Duration::from_millis(1500);
 /// What is known of one replica, by its UID.
 struct Heartbeat {
     /// Its last batch of stats or passed probe.
-    last: Instant,
-    /// Since when there has been no silence.
-    since: Instant,
+    last_heard: Instant,
+    heard_steadily_since: Instant,
     /// It has responded that it cannot reach the API server, so it would not learn of new pods.
     is_stale: bool,
 }
 
 impl Heartbeat {
     fn note(&mut self, at: Instant) {
-        if !self.is_stale && at > self.last {
-            if at - self.last >= SILENT_AFTER {
-                self.since = at;
+        if !self.is_stale && at > self.last_heard {
+            if at - self.last_heard >= SILENT_AFTER {
+                self.heard_steadily_since = at;
             }
-            self.last = at;
+            self.last_heard = at;
         }
     }
 }
@@ -87,12 +87,14 @@ async fn evaluate(context: &Context, own: &str, heartbeats: &Mutex<HashMap<Strin
     loop {
         let before = Instant::now();
         sleep(EVALUATE_EVERY).await;
+        let reaches_api_server = *cluster.contact.borrow();
         // The others' silence says nothing while we could not have heard them.
-        let was_not_listening = before.elapsed() > STALL || !*cluster.contact.borrow();
+        let was_not_listening = before.elapsed() > STALL || !reaches_api_server;
         let replicas = observe(context, others(context, own), &mut heartbeats.lock(), was_not_listening);
         let own_pod = cluster.pods.get(&kube_api::name::Name::new(cluster.namespace.as_str(), own));
-        let silent = replicas.iter().map(|replica| &replica.pod).chain(&own_pod).filter(|pod| pod.is_silent());
-        metrics::gauge!(SILENT).set(silent.count() as f64);
+        let out_of_service =
+            replicas.iter().map(|replica| &replica.pod).chain(&own_pod).filter(|pod| pod.is_out_of_service());
+        metrics::gauge!(SILENT).set(out_of_service.count() as f64);
         if context.is_leading() {
             apply_verdict(context, &replicas, own_pod).await;
         }
@@ -103,6 +105,7 @@ async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<
     let own_node = own_pod.as_ref().and_then(|pod| pod.node.as_deref());
     let Verdict { is_cut_off, mut changes } = verdict::decide(replicas, own_node, || reporters(context));
     if is_cut_off {
+        // The leader then offers its Lease to a standby.
         context.leadership.cut_off.notify_waiters();
     }
     for Replica { pod, .. } in replicas {
@@ -112,13 +115,14 @@ async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<
         }
     }
     // A replica that has won the Lease and hears the others is no longer silent.
-    if !is_cut_off && let Some(pod) = own_pod.filter(|pod| pod.is_silent()) {
+    if !is_cut_off && let Some(pod) = own_pod.filter(|pod| pod.is_out_of_service()) {
         changes.push((pod, Change::Admit));
     }
     join_all(changes.iter().map(|(pod, change)| set_in_service(context, pod, *change))).await;
 }
 
-/// The activators of an earlier release have no readiness gate. They keep serving until the new ones' ports are open.
+/// The activators of an earlier release have no readiness gate. They keep serving until the NetworkPolicies exist
+/// that open the new ones' ports.
 fn may_admit(context: &Context, replicas: &[Replica]) -> bool {
     let has_old_activator = replicas.iter().any(|replica| replica.is_activator && !replica.pod.has_gate);
     !has_old_activator || policy_copies::are_complete(context)
@@ -134,16 +138,21 @@ fn observe(
     all.retain(|uid, _| pods.iter().any(|(pod, _)| pod.uid == *uid));
     let now = Instant::now();
     let replica = |(pod, is_activator): (Arc<PodInfo>, bool)| {
-        let heartbeat = all.entry(pod.uid.clone()).or_insert(Heartbeat { last: now, since: now, is_stale: false });
+        let heartbeat = all.entry(pod.uid.clone()).or_insert(Heartbeat {
+            last_heard: now,
+            heard_steadily_since: now,
+            is_stale: false,
+        });
         // A pod that is starting has not had its chance yet.
-        if was_not_listening || !(pod.ready || pod.is_silent()) {
-            heartbeat.last = now;
-            heartbeat.since = now;
+        let is_starting = !pod.ready && !pod.is_out_of_service();
+        if was_not_listening || is_starting {
+            heartbeat.last_heard = now;
+            heartbeat.heard_steadily_since = now;
         } else if let Some(at) = context.cluster.heard.get(&pod.name) {
             heartbeat.note(*at);
         }
-        let silent_for = now.saturating_duration_since(heartbeat.last);
-        let heard_for = heartbeat.last - heartbeat.since;
+        let silent_for = now.saturating_duration_since(heartbeat.last_heard);
+        let heard_for = heartbeat.last_heard - heartbeat.heard_steadily_since;
         Replica { pod, is_activator, silent_for, heard_for, is_stale: heartbeat.is_stale }
     };
     pods.into_iter().map(replica).collect()

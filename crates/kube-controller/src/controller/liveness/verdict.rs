@@ -37,7 +37,7 @@ pub(super) enum Change {
 impl Replica {
     /// Whether it is out of service, but has been heard for long enough.
     fn returns(&self) -> bool {
-        self.pod.is_silent() && self.is_heard() && self.heard_for >= RETURNS_AFTER
+        self.pod.is_out_of_service() && self.is_heard() && self.heard_for >= RETURNS_AFTER
     }
 
     fn cause_of_silence(&self) -> &'static str {

@@ -1,5 +1,7 @@
-//! The mutating webhook. It injects pods, and it keeps what an applied manifest would take from an adopted
-//! workload for a moment: the Service's route through the sidecar, and the replicas. It never denies a request.
+//! The mutating webhook, which never denies a request.
+//!
+//! It adds the sidecar to [`pods`]. It also keeps an applied manifest from undoing an adoption: a Service gets no selector
+//! back, and [`workloads`] keep their replicas.
 
 mod certificate;
 mod pods;
