@@ -25,7 +25,7 @@ pub(crate) struct Candidate {
     pub(crate) api: Api<Lease>,
     pub(crate) identity: String,
     pub(crate) config: ElectionConfig,
-    /// The `holderIdentity` of a released Lease. Its other readers expect either none or an empty one.
+    /// The `holderIdentity` of a released Lease. Knative's election writes an empty one, and the controller's none.
     pub(crate) vacant: Option<String>,
 }
 
@@ -55,6 +55,14 @@ impl Term<'_> {
     }
 }
 
+/// Returns when the term begins, for a renewal that `began` earlier and has just succeeded.
+///
+/// That is normally now, or else this write and the next would both have to fit into one term. But a response that has
+/// taken over `renew_deadline` may be old, as after a pause of this process, so the term is dated back by the excess.
+fn term_start(began: Instant, renew_deadline: Duration) -> Instant {
+    Instant::now().min(began + renew_deadline)
+}
+
 impl Candidate {
     /// Competes for the Lease `name` until it is dropped. `report` gets the holder's identity after
     /// each successful attempt, and `None` at the renew deadline. `wake` starts the next attempt early.
@@ -64,14 +72,12 @@ impl Candidate {
         let mut term = Term { lease: name, ends: None, report: &report };
         loop {
             let began = Instant::now();
-            // An attempt outlasts the term, because a slow API server would never finish one that was started over.
+            // The end of the term does not cancel an attempt, because on a slow API server none would ever finish.
             let pause = match term.during(self.attempt(name, &mut last_seen)).await {
                 Ok((holder, pause)) => {
-                    // The deadline counts from the response, or else two slow writes would have to fit into it.
-                    // A response that is very late may be old, as after a pause of this process.
-                    let renewed = Instant::now().min(began + renew_deadline);
-                    term.ends = (holder == self.identity).then(|| renewed + renew_deadline);
-                    if term.ends.is_none_or(|end| end > Instant::now()) {
+                    term.ends = (holder == self.identity).then(|| term_start(began, renew_deadline) + renew_deadline);
+                    let has_expired_already = term.ends.is_some_and(|end| end <= Instant::now());
+                    if !has_expired_already {
                         report(Some(&holder));
                     }
                     pause

@@ -15,7 +15,7 @@
 //! `kube_watch::routing` hands the result to the activator. Another kind of route needs a cache in `sources`
 //! and a function that returns a `Translation`.
 //!
-//! This crate is no API, and may change in any release. `kubernetes` has the released paths.
+//! This crate is internal, and may change in any release. The crate `kubernetes` has the released API.
 #![doc(hidden)]
 
 pub mod annotations;
@@ -56,7 +56,7 @@ pub struct Origin {
     pub uid: Arc<str>,
     pub generation: i64,
     created: Option<Timestamp>,
-    /// A hash of our part of its status, which would take more memory than its rules.
+    /// The [`fingerprint`] of our part of the object's status. The whole status would take more memory than the rules.
     pub status: Option<Key>,
 }
 
@@ -103,7 +103,7 @@ pub struct Translation {
     pub warnings: Vec<Problem>,
     /// Set for an Ingress that takes part in a canary.
     canaries: Option<Box<canary::Usage>>,
-    /// The keys under which other Ingresses read this one.
+    /// The cache keys of this Ingress. When it changes, every Ingress that has looked one of them up is translated again.
     influence: Box<[Key]>,
 }
 
@@ -153,15 +153,17 @@ pub struct Placement {
     route: Arc<Route>,
 }
 
+/// Where a route is served. The first three are on the two ports that all Ingresses share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListenerId {
-    /// The ports that all Ingresses share.
+    /// An Ingress's paths, which are tried first.
     Ingress,
-    /// The same ports, after every rule.
+    /// An Ingress's default backend, for the requests that match no path.
     DefaultBackend,
-    /// The same, for an Ingress without a default backend that keeps its hosts' unmatched requests.
+    /// Takes the place of a missing default backend, so that a host's unmatched requests pass its guards and do not go
+    /// to a wildcard host. Without any default backend for the host, they get 404.
     Unmatched,
-    /// By its index in the Gateway's spec.
+    /// A Gateway's listener, by its index in the spec.
     Gateway(Name, usize),
     /// A port of the KIngresses.
     Knative(u16),

@@ -31,11 +31,12 @@ const WRITES_MAX: usize = 8;
 /// Stands in for a service's name when the copy itself has changed. No service has an empty name.
 const WHOLE_NAMESPACE: &str = "";
 
-/// The UID of the chart's policy for the activators, if there should be copies. They must
-/// go with it: by themselves they would close the activators' other ports.
+/// Returns the UID of the chart's policy for the activators, or `None` if there should be no copies. That policy owns the
+/// copies, so that they are deleted with it. By themselves they would close the activators' other ports.
 fn owner(context: &Context) -> Option<String> {
-    let chart = context.caches.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR));
-    context.setup.options.callers.as_ref().and(chart).map(|policy| policy.uid.clone())
+    let chart = context.caches.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR))?;
+    let are_copies_on = context.setup.options.callers.is_some();
+    are_copies_on.then(|| chart.uid.clone())
 }
 
 /// Whether a policy exists for every routed service, so that an activator with closed ports can serve.
@@ -64,6 +65,7 @@ pub(super) async fn run(context: Arc<Context>) {
     let changes = cluster.subscribe();
     let policies = Watch::of::<NetworkPolicy>(cluster.watch_client.clone()).in_namespace(&cluster.namespace);
     let watching = context.caches.copies.follow(policies, |name, _| {
+        // The watch has only copies, each of which is named after its namespace.
         let namespace = name.name.strip_prefix(PREFIX).unwrap_or_default();
         changes.add(&Name::new(namespace, WHOLE_NAMESPACE));
     });
@@ -72,13 +74,19 @@ pub(super) async fn run(context: Arc<Context>) {
         tokio::join!(context.synced(), context.caches.policies.synced(), context.caches.copies.synced());
         let mut copies = Copies::new(&context);
         loop {
-            copies.find_stale(changes.take());
+            copies.update_ledger(changes.take());
+            copies.update_basis();
             if context.is_leading() {
                 copies.write_stale().await;
-                sleep(if copies.stale.is_empty() { PAUSE } else { RETRY / 2 }).await;
+                let has_failed = !copies.stale.is_empty();
+                sleep(if has_failed { RETRY / 2 } else { PAUSE }).await;
             }
-            let wait_max = if copies.stale.is_empty() { Duration::MAX } else { PAUSE };
-            let _ = timeout(wait_max, changes.wait()).await;
+            if copies.stale.is_empty() {
+                changes.wait().await;
+            } else {
+                // A write has failed, or this replica is a standby that may soon lead.
+                let _ = timeout(PAUSE, changes.wait()).await;
+            }
         }
     };
     tokio::join!(watching, writing);
@@ -95,6 +103,7 @@ struct Basis {
 
 struct Copies<'a> {
     context: &'a Context,
+    /// The default callers, and whether a copy may use port ranges.
     form: Form<'a>,
     /// `None` before the first search for stale copies.
     basis: Option<Basis>,
@@ -112,31 +121,35 @@ impl<'a> Copies<'a> {
         Copies { context, form, basis: None, closed_ports: BTreeSet::new(), stale: BTreeSet::new() }
     }
 
-    fn find_stale(&mut self, changed_services: impl IntoIterator<Item = Name>) {
-        let context = self.context;
-        let ledger = &context.findings.ports;
+    /// Records the services' ports and callers in the ledger, from which the copies are made.
+    fn update_ledger(&mut self, changed_services: impl IntoIterator<Item = Name>) {
+        let ledger = &self.context.findings.ports;
         let now = Instant::now();
         for name in changed_services {
-            let ports = ports(context, &name);
+            let ports = ports(self.context, &name);
             let has_changed = ledger.lock().set(&name, ports, now);
             if has_changed || &*name.name == WHOLE_NAMESPACE {
                 self.stale.insert(name.namespace);
             }
         }
+        let closed_ports = ledger.lock().closed(now);
+        if self.closed_ports != closed_ports {
+            self.closed_ports = closed_ports;
+            self.stale.insert(ANY_NAMESPACE.into());
+        }
+    }
 
+    /// Makes every copy stale if the basis has changed.
+    fn update_basis(&mut self) {
+        let context = self.context;
+        // Once Cilium has been seen, ranges stay off for the life of this process.
         self.form.has_ranges &= !runs_cilium(context);
         let has_ranges = self.form.has_ranges;
         let has_shared_copy = has_ranges && exists(context, ANY_NAMESPACE);
         let basis = Some(Basis { owner: owner(context), has_ranges, has_shared_copy });
         if self.basis != basis {
             self.basis = basis;
-            self.stale.extend(ledger.lock().namespaces());
-            self.stale.insert(ANY_NAMESPACE.into());
-        }
-
-        let closed_ports = ledger.lock().closed(now);
-        if self.closed_ports != closed_ports {
-            self.closed_ports = closed_ports;
+            self.stale.extend(context.findings.ports.lock().namespaces());
             self.stale.insert(ANY_NAMESPACE.into());
         }
     }
@@ -146,7 +159,7 @@ impl<'a> Copies<'a> {
         let context = self.context;
         let mut writes = Vec::new();
         for namespace in self.stale.clone() {
-            let wanted = self.wanted(&namespace);
+            let wanted = self.desired_copy(&namespace);
             writes.push(async move {
                 let result = write(context, &namespace, wanted).await;
                 (namespace, result)
@@ -162,7 +175,7 @@ impl<'a> Copies<'a> {
     }
 
     /// Returns the spec of the namespace's copy and its owner's UID, or `None` if there should be no copy.
-    fn wanted(&self, namespace: &str) -> Option<(Value, String)> {
+    fn desired_copy(&self, namespace: &str) -> Option<(Value, String)> {
         let basis = self.basis.as_ref()?;
         let spec = match namespace {
             ANY_NAMESPACE => wanted::of_shared(&self.closed_ports, self.form),

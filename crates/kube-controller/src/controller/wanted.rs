@@ -1,4 +1,8 @@
-//! How many replicas a workload should have: the autoscaler's order, unless something overrides it. No I/O.
+//! Decides how many replicas a workload should have. No I/O.
+//!
+//! 1. A pause or an HPA sets the number. Without those, the autoscaler's order does, adjusted for dozing and raised to the
+//!    minimum that the service needs.
+//! 2. Safeguards for data and for other controllers then have the last word.
 
 use super::{adopted_pods, outside, overruled, template};
 use kube_api::resource::Pause;
@@ -25,11 +29,13 @@ impl Wanted {
 /// replicas.
 pub(super) fn replicas(inputs: &Inputs<'_>, latest: &Latest, current: Option<i64>) -> Option<Wanted> {
     let rules = Rules { inputs, latest, current: current? };
-    let wanted = rules.set_by_owner().or_else(|| {
-        let order = latest.progress.order.as_ref()?;
-        Some(rules.with_needed_pods(with_doze(inputs, order, rules.current), order.for_needs.into()))
-    })?;
-    Some(rules.with_safeguards(wanted))
+    if let Some(fixed) = rules.set_by_pause_or_hpa() {
+        return Some(rules.with_safeguards(fixed));
+    }
+    let order = latest.progress.order.as_ref()?;
+    let ordered = with_doze(inputs, order, rules.current);
+    let raised = rules.with_minimums(ordered, order.for_needs.into());
+    Some(rules.with_safeguards(raised))
 }
 
 /// Whether the workload would have a pod even without any load, so that its dependencies must run too.
@@ -42,15 +48,16 @@ pub(super) fn is_kept_awake(inputs: &Inputs<'_>, latest: &Latest, current: Optio
         return current > 0;
     }
     let rules = Rules { inputs, latest, current };
-    let when_idle = rules.set_by_owner().unwrap_or_else(|| rules.with_needed_pods(Wanted::new(0, "idle"), 0));
+    let when_idle = rules.set_by_pause_or_hpa().unwrap_or_else(|| rules.with_minimums(Wanted::new(0, "idle"), 0));
     rules.with_safeguards(when_idle).replicas > 0
 }
 
-/// Returns the order, as a node's cap on dozing pods or its lack of room for a waking one changes it.
+/// Returns the order, adjusted for what has happened to a dozing pod.
 pub(super) fn with_doze(inputs: &Inputs<'_>, order: &Order, current: i64) -> Wanted {
     let ordered = i64::from(order.wanted);
     let mut records = inputs.pods.live().flat_map(|pod| &pod.doze).map(|dozing| &dozing.record);
     if order.doze {
+        // The node has too many dozing pods, and this one must go.
         if records.any(|record| record.evicted) {
             return Wanted::new(0, "doze cap");
         }
@@ -60,6 +67,7 @@ pub(super) fn with_doze(inputs: &Inputs<'_>, order: &Order, current: i64) -> Wan
         }
     } else {
         let awake = inputs.pods.live().filter(|pod| pod.is_serving() && pod.doze.is_none()).count() as i64;
+        // A waking pod cannot get its CPU and memory back on its node, so one more pod starts to replace it.
         if awake < ordered && records.any(|record| record.replace) {
             return Wanted::new(ordered + 1, "no room");
         }
@@ -76,7 +84,7 @@ struct Rules<'a> {
 
 impl Rules<'_> {
     /// Returns the replicas that a pause or an HPA sets, or `None` if they are ours to choose.
-    fn set_by_owner(&self) -> Option<Wanted> {
+    fn set_by_pause_or_hpa(&self) -> Option<Wanted> {
         let Rules { inputs, latest, current } = *self;
         if inputs.workload.has_hpa && current > 0 {
             return Some(Wanted::new(current, "hpa"));
@@ -95,15 +103,15 @@ impl Rules<'_> {
 
     /// Raises an order to the pods that the service needs whatever its load. The first rule that applies wins.
     ///
-    /// `for_needs` of the ordered pods are there only for other services.
-    fn with_needed_pods(&self, order: Wanted, for_needs: i64) -> Wanted {
+    /// `for_dependants` is how many of the ordered pods run only because other services depend on this one.
+    fn with_minimums(&self, order: Wanted, for_dependants: i64) -> Wanted {
         let Rules { inputs, latest, current } = *self;
         let ordered = order.replicas;
         // After a step to zero, the next request would start a second copy beside the one on the lost node.
         if ordered == 0 && current > 0 && one_copy::is_stranded(inputs) {
             return Wanted::new(1, "lost node");
         }
-        // Requests bypass us then, so the order does not know the load.
+        // A route is lost when its Service no longer has the scaled port. Requests then bypass us, so the load is unknown.
         let has_lost_route = inputs.scaled.routes().any(|route| ports::is_lost(inputs, route));
         if has_lost_route && ordered < current.max(1) {
             return Wanted::new(current.max(1), "port");
@@ -113,7 +121,7 @@ impl Rules<'_> {
             return Wanted::new(current, "selector");
         }
         // Only the service's own load counts. Adopted pods of two services that need each other would stay for good.
-        if let Some(hold) = adopted_pods::hold(inputs, latest, ordered - for_needs, current)
+        if let Some(hold) = adopted_pods::hold(inputs, latest, ordered - for_dependants, current)
             && hold.replicas > 0
         {
             return Wanted::new(hold.replicas.max(ordered), "adoption");
@@ -133,12 +141,13 @@ impl Rules<'_> {
         order
     }
 
-    /// Protects a StatefulSet's members and claims, an app that runs once, and replicas that somebody else has set.
+    /// Protects a StatefulSet's members and claims, an app that must have only one copy, and replicas that somebody else has set.
     fn with_safeguards(&self, mut wanted: Wanted) -> Wanted {
         let Rules { inputs, latest, current } = *self;
-        if self.set_by_owner().is_none()
+        if self.set_by_pause_or_hpa().is_none()
             && let Some(members) = stateful::members(inputs, current)
         {
+            // The members run all together or not at all, as far as `maxScale` allows.
             let members = inputs.scaled.spec.scaling.allows_of(members);
             if (1..members).contains(&wanted.replicas) {
                 wanted = Wanted::new(members, "members");

@@ -1,5 +1,8 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
-//! the tasks share slots in such a way that slow or failing services do not delay the others.
+//! the tasks share permits in such a way that slow or failing services do not delay the others.
+//!
+//! A *pass* reconciles everything. A *resync* is a pass that nothing waits for, as after a change of leader. A *sweep* only
+//! rewrites the activators in the slices: it is *urgent* after an activator has failed, and otherwise *planned*.
 //!
 //! A pass that fails is retried at doubling intervals. A refused object is checked again at once when it, its Service,
 //! an HPA or a conflicting ScaledService changes, or when its target gets a pod. Other causes, such as a permission,
@@ -25,11 +28,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// Catches what no watch reports, such as a workload that is deleted at zero.
 const RESYNC: Duration = Duration::from_secs(600);
-/// A pass that takes longer is slow, and goes on without its slot.
-const SLOT_TIME: Duration = Duration::from_secs(1);
+/// A pass that takes longer is slow, and goes on without its permit.
+const PERMIT_TIME: Duration = Duration::from_secs(1);
 /// The first pause after an error. Most are conflicts, from a cache that was a moment behind.
 const RETRY_MIN: Duration = Duration::from_millis(200);
-/// Slices that an urgent sweep writes at a time. A planned one leaves the API server to wake-ups.
+/// Slices that an urgent sweep writes at a time. A planned sweep writes fewer, so that it delays no wake-up.
 const SWEEP_WIDTH: u32 = 16;
 const PLANNED_SWEEP_WIDTH: u32 = 2;
 /// Passes at a time after a change of leader.
@@ -40,9 +43,9 @@ type Dues = watch::Sender<BTreeSet<Due>>;
 
 /// Runs until a pass panics.
 pub(super) async fn run(context: Arc<Context>) {
-    let slots = Arc::new(Slots::new());
+    let permits = Arc::new(Permits::new());
     let mut tasks = JoinSet::new();
-    let mut workers = HashMap::<Name, (Dues, AbortHandle)>::new();
+    let mut by_service = HashMap::<Name, (Dues, AbortHandle)>::new();
     loop {
         tokio::select! {
             () = context.queue.passes.wait() => {}
@@ -53,22 +56,24 @@ pub(super) async fn run(context: Arc<Context>) {
         }
         let passes = context.queue.passes.take().into_iter().map(|name| (name, Due::Pass));
         let mut all: Vec<_> = passes.chain(context.queue.scheduled.take()).collect();
-        // Slots are granted in this order, so services with traffic leave a failed activator first.
+        // Permits are granted in this order: passes, urgent sweeps, planned sweeps, resyncs. Within each, services with
+        // traffic come first.
         all.sort_by_cached_key(|(name, due)| (*due, is_idle(&context, name)));
         for (name, due) in all {
+            // A deleted ScaledService leaves two caches. Orders follow the first, and passes read the second.
             if context.cluster.scaled.get(&name).is_none() {
                 context.progress.lock().remove(&name);
             }
             if context.caches.objects.get(&name).is_none() {
-                if let Some((_, task)) = workers.remove(&name) {
+                if let Some((_, task)) = by_service.remove(&name) {
                     task.abort();
                 }
                 continue;
             }
-            let (dues, _) = workers.entry(name.clone()).or_insert_with(|| {
+            let (dues, _) = by_service.entry(name.clone()).or_insert_with(|| {
                 let dues = Dues::default();
-                let worker = Worker::new(context.clone(), name, dues.clone());
-                (dues, tasks.spawn(worker.run(slots.clone())))
+                let task = ServiceTask::new(context.clone(), name, dues.clone());
+                (dues, tasks.spawn(task.run(permits.clone())))
             });
             dues.send_if_modified(|dues| dues.insert(due));
         }
@@ -82,7 +87,7 @@ fn is_idle(context: &Context, name: &Name) -> bool {
 }
 
 /// The task of one ScaledService.
-struct Worker {
+struct ServiceTask {
     context: Arc<Context>,
     name: Name,
     dues: Dues,
@@ -98,62 +103,70 @@ enum Job {
     Sweep,
 }
 
-impl Worker {
-    fn new(context: Arc<Context>, name: Name, dues: Dues) -> Worker {
-        Worker { context, name, dues, failing: Failing::default(), was_slow: false, next_pass: Instant::now() + RESYNC }
+impl ServiceTask {
+    fn new(context: Arc<Context>, name: Name, dues: Dues) -> ServiceTask {
+        ServiceTask {
+            context,
+            name,
+            dues,
+            failing: Failing::default(),
+            was_slow: false,
+            next_pass: Instant::now() + RESYNC,
+        }
     }
 
-    async fn run(mut self, slots: Arc<Slots>) {
+    async fn run(mut self, permits: Arc<Permits>) {
         loop {
-            match self.next_job(&slots).await {
-                (Job::Pass, slot) => self.pass(slot).await,
-                (Job::Sweep, slot) => self.sweep(slot).await,
+            match self.next_job(&permits).await {
+                (Job::Pass, permit) => self.pass(permit).await,
+                (Job::Sweep, permit) => self.sweep(permit).await,
             }
         }
     }
 
-    /// Waits until a job is due and has a slot.
-    async fn next_job<'s>(&self, slots: &'s Slots) -> (Job, Slot<'s>) {
+    /// Waits until a job is due and has a permit.
+    async fn next_job<'s>(&self, permits: &'s Permits) -> (Job, Permit<'s>) {
         let mut changes = self.dues.subscribe();
         loop {
             let due = changes.borrow_and_update().clone();
             if due.contains(&Due::Pass) || self.next_pass <= Instant::now() {
                 let is_proven = self.is_bound() && !self.was_slow;
-                return (Job::Pass, slots.for_pass(is_proven).await);
+                return (Job::Pass, permits.for_pass(is_proven).await);
             }
             let is_urgent = due.contains(&Due::UrgentSweep);
             let needs_sweep = is_urgent || due.contains(&Due::Sweep);
             // A planned sweep takes several permits, so that fewer of them run at a time.
-            let permits = if is_urgent { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
+            let weight = if is_urgent { 1 } else { SWEEP_WIDTH / PLANNED_SWEEP_WIDTH };
             tokio::select! {
                 biased;
-                slot = slots.sweeps.acquire_many(permits), if needs_sweep => return (Job::Sweep, slot.ok()),
-                slot = slots.resyncs.acquire(), if due.contains(&Due::Resync) => return (Job::Pass, slot.ok()),
-                // Whatever becomes due meanwhile ends the wait for a slower kind of slot.
+                permit = permits.sweeps.acquire_many(weight), if needs_sweep => return (Job::Sweep, permit.ok()),
+                permit = permits.resyncs.acquire(), if due.contains(&Due::Resync) => return (Job::Pass, permit.ok()),
+                // Whatever becomes due meanwhile ends the wait for a slower kind of permit.
                 _ = timeout_at(self.next_pass, changes.changed()) => {}
             }
         }
     }
 
-    async fn sweep(&mut self, slot: Slot<'_>) {
+    async fn sweep(&mut self, permit: Permit<'_>) {
         self.dues.send_modify(|dues| dues.retain(|due| !matches!(due, Due::Sweep | Due::UrgentSweep)));
         let Some(object) = self.object_if_leading() else { return };
         let sweep = Box::pin(within(PASS_DEADLINE, reconcile::sweep(&object, &self.context)));
-        let (result, _) = holding(slot, sweep).await;
+        let (result, _) = holding(permit, sweep).await;
+        // A sweep that fails falls back to a pass, which reports the error if it lasts.
         let was_enough = result.unwrap_or(false);
         if !was_enough {
             self.next_pass = Instant::now();
         }
     }
 
-    async fn pass(&mut self, slot: Slot<'_>) {
-        // The pass sees every change that came while it waited for its slot.
+    async fn pass(&mut self, permit: Permit<'_>) {
+        // The pass sees every change that came while it waited for its permit.
         self.dues.send_modify(BTreeSet::clear);
         self.next_pass = Instant::now() + RESYNC;
         let Some(object) = self.object_if_leading() else { return };
         // It is boxed, so that an idle task does not keep the memory of its requests.
         let pass = Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &self.context)));
-        let (result, was_slow) = holding(slot, pass).await;
+        let (result, was_slow) = holding(permit, pass).await;
         self.was_slow = was_slow;
         if let Err(error) = &result
             && !matches!(code(error), Some(404 | 409))
@@ -174,7 +187,7 @@ impl Worker {
 }
 
 /// Bounds the load on the API server.
-struct Slots {
+struct Permits {
     /// For the passes of services that are bound and whose last pass was not slow.
     proven: Semaphore,
     /// For the passes of all other services.
@@ -184,11 +197,11 @@ struct Slots {
 }
 
 /// It is `None` only if its semaphore is closed, which never happens.
-type Slot<'a> = Option<SemaphorePermit<'a>>;
+type Permit<'a> = Option<SemaphorePermit<'a>>;
 
-impl Slots {
-    fn new() -> Slots {
-        Slots {
+impl Permits {
+    fn new() -> Permits {
+        Permits {
             proven: Semaphore::new(CONCURRENCY),
             unproven: Semaphore::new(CONCURRENCY),
             sweeps: Semaphore::new(SWEEP_WIDTH as usize),
@@ -196,17 +209,17 @@ impl Slots {
         }
     }
 
-    async fn for_pass(&self, is_proven: bool) -> Slot<'_> {
-        let slots = if is_proven { &self.proven } else { &self.unproven };
-        slots.acquire().await.ok()
+    async fn for_pass(&self, is_proven: bool) -> Permit<'_> {
+        let permits = if is_proven { &self.proven } else { &self.unproven };
+        permits.acquire().await.ok()
     }
 }
 
-/// Runs `work`, and holds the slot for at most [`SLOT_TIME`]. Also returns whether the work took longer.
-async fn holding<T>(slot: Slot<'_>, work: impl Future<Output = T>) -> (T, bool) {
+/// Runs `work`, and holds the permit for at most [`PERMIT_TIME`]. Also returns whether the work took longer.
+async fn holding<T>(permit: Permit<'_>, work: impl Future<Output = T>) -> (T, bool) {
     let mut work = std::pin::pin!(work);
-    let in_time = timeout(SLOT_TIME, &mut work).await;
-    drop(slot);
+    let in_time = timeout(PERMIT_TIME, &mut work).await;
+    drop(permit);
     match in_time {
         Ok(output) => (output, false),
         Err(_) => (work.await, true),
@@ -260,15 +273,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn passes_that_hang_delay_a_proven_service_not_at_all_and_a_new_one_briefly() {
-        let slots = Arc::new(Slots::new());
+        let permits = Arc::new(Permits::new());
         let began = Instant::now();
         let mut hanging = JoinSet::new();
-        for slots in std::iter::repeat_n(slots.clone(), CONCURRENCY) {
-            hanging.spawn(async move { holding(slots.for_pass(false).await, sleep(PASS_DEADLINE)).await.1 });
+        for permits in std::iter::repeat_n(permits.clone(), CONCURRENCY) {
+            hanging.spawn(async move { holding(permits.for_pass(false).await, sleep(PASS_DEADLINE)).await.1 });
         }
         tokio::task::yield_now().await;
-        assert_eq!(holding(slots.for_pass(true).await, async { began.elapsed() }).await, (Duration::ZERO, false));
-        assert_eq!(holding(slots.for_pass(false).await, async { began.elapsed() }).await, (SLOT_TIME, false));
+        assert_eq!(holding(permits.for_pass(true).await, async { began.elapsed() }).await, (Duration::ZERO, false));
+        assert_eq!(holding(permits.for_pass(false).await, async { began.elapsed() }).await, (PERMIT_TIME, false));
         assert_eq!(hanging.join_all().await, [true; CONCURRENCY]);
     }
 

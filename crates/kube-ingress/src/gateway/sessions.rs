@@ -18,6 +18,7 @@ pub(super) fn parse(source: &SessionPersistence, rule_id: &str, matches: &[Match
             attributes.extend(max_age.map(|seconds| format!("Max-Age={seconds}")));
             Ok(Sessions::Cookie { name, attributes })
         }
+        Some("Header") if max_age.is_some() => Err("absoluteTimeout is supported only for a cookie".to_owned()),
         Some("Header") => Ok(Sessions::Header(header_name)),
         Some(other) => Err(format!("type: {other:?} is neither Cookie nor Header")),
     }

@@ -22,36 +22,46 @@ pub(super) fn set_redirects(
     lookup: &mut Lookup<'_>,
     result: &mut Translation,
 ) {
-    let is_on_by_default = lookup.sources.options.redirects_to_https;
-    let has_tls = neighbours.has_tls() || (is_on_by_default && has_tls_section(own, host, lookup));
+    let follows_nginx = lookup.sources.options.redirects_to_https;
+    let is_listed_under_tls = neighbours.has_tls();
+    let is_https_host = is_listed_under_tls || (follows_nginx && has_tls_section(own, host, lookup));
     let no_guards = Guards::default();
-    // Rules that shared their guards still do, and with them the passwords that were verified.
-    let mut shared = None::<Arc<Guards>>;
+    // Equal guards get one `Arc`, so that their rules share the cache of verified passwords.
+    let mut last_changed = None::<Arc<Guards>>;
     for index in 0..route.rules.len() {
         let rule = &route.rules[index];
         let guards = rule.guards.as_deref().unwrap_or(&no_guards);
-        let has_login = guards.basic_auth.is_some() || guards.external_auth.is_some();
         let is_exempt = own.annotations().declines_https || rule.matches[0].path_text().starts_with(ACME);
-        let redirect = match guards.https_redirect {
-            Some(HttpsRedirect::Always | HttpsRedirect::Never) => guards.https_redirect,
-            // Credentials are not asked for in clear text, even while the certificate is missing.
-            None if has_tls && guards.basic_auth.is_some() => Some(HttpsRedirect::Always),
-            Some(HttpsRedirect::WithCertificate) if has_tls && has_login => Some(HttpsRedirect::Always),
-            as_written if !is_on_by_default => as_written,
-            _ => (has_tls && !is_exempt).then_some(HttpsRedirect::ExceptChallenges),
+        let is_fixed = matches!(guards.https_redirect, Some(HttpsRedirect::Always | HttpsRedirect::Never));
+        let redirect = if is_https_host && login_needs_https(guards) {
+            Some(HttpsRedirect::Always)
+        } else if follows_nginx && !is_fixed {
+            (is_https_host && !is_exempt).then_some(HttpsRedirect::ExceptChallenges)
+        } else {
+            guards.https_redirect
         };
-        if has_tls && redirect == Some(HttpsRedirect::Never) {
+        // Only guards with basic auth ever have `Never`.
+        if is_https_host && redirect == Some(HttpsRedirect::Never) {
             let text = "the redirect to HTTPS is turned off, so the password is also asked for over plain HTTP";
             result.warnings.push(Problem::new(Reason::ClearTextPassword, text));
         }
         if redirect != guards.https_redirect {
             let changed = Guards { https_redirect: redirect, ..guards.clone() };
-            if shared.as_deref() != Some(&changed) {
-                shared = Some(Arc::new(changed));
+            if last_changed.as_deref() != Some(&changed) {
+                last_changed = Some(Arc::new(changed));
             }
-            Arc::make_mut(route).rules[index].guards.clone_from(&shared);
+            Arc::make_mut(route).rules[index].guards.clone_from(&last_changed);
         }
     }
+}
+
+/// Whether the guards have a login that must redirect even while the host's certificate is missing. Basic auth must
+/// unless it has opted out. External auth must only if it would redirect once the certificate is there.
+fn login_needs_https(guards: &Guards) -> bool {
+    let by_basic_auth = guards.basic_auth.is_some() && guards.https_redirect != Some(HttpsRedirect::Never);
+    let by_external_auth =
+        guards.external_auth.is_some() && guards.https_redirect == Some(HttpsRedirect::WithCertificate);
+    by_basic_auth || by_external_auth
 }
 
 /// Whether any Ingress of the host, or of its wildcard, has a `tls` section. The section need not list the host.
