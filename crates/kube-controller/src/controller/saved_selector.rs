@@ -1,7 +1,8 @@
 //! Updates a Service's saved selector when the pod template changes the labels that it names. No I/O.
 //!
-//! The Service's owner cannot see a saved selector, and so may fail to change it with the template. The status therefore
-//! records the template's labels, and the selector follows once no pod with the old ones serves.
+//! The adoption moves a Service's selector into an annotation. The Service's owner may overlook this *saved* selector,
+//! and fail to change it with the template. The status therefore records the template's labels, and the selector
+//! follows once no pod with the old ones serves.
 
 use super::adopt;
 use super::plan::Write;
@@ -9,7 +10,7 @@ use kube_api::resource::Labels;
 use kube_state::inputs::Inputs;
 use kube_state::objects::ServiceInfo;
 
-/// The selector that the Service's owner means, with the labels that the pod template has changed since.
+/// The selector that the Service's owner intends, including an update that is due but not saved yet.
 pub(super) fn current(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
     followed(inputs, service).or_else(|| service.meant_selector.clone())
 }

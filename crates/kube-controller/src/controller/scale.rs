@@ -1,4 +1,4 @@
-//! Orders, and the writes to the scale subresource.
+//! Receives the autoscaler's orders, and writes a workload's replicas through its scale subresource.
 
 use kube::api::Patch;
 use kube_api::client::calls::{found, patch_params};
@@ -22,7 +22,8 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
         let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
         let Order { wanted, path, doze, .. } = order;
         let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
-        if previous.as_ref().is_some_and(|previous| previous.doze) != doze {
+        let was_dozing = previous.as_ref().is_some_and(|previous| previous.doze);
+        if was_dozing != doze {
             context.cluster.notify(&scaled.name);
         }
         if previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path)) {
@@ -50,14 +51,14 @@ fn is_ours_to_scale(context: &Context, scaled: &Scaled) -> bool {
     context.is_leading() && !is_leaving && scaled.pause.is_none() && !scaled.spec.is_scaled_by_keda()
 }
 
-/// Whether the workload has no pod, and nothing keeps the first one from starting.
+/// Whether the workload is at zero, and may be started without waiting for a reconcile pass.
 pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
     let Some(binding) = &scaled.status.binding else { return false };
     // A write that has not read the replicas might lower them, which can cost a StatefulSet its claims.
     if binding.target.kind == "StatefulSet" {
         return false;
     }
-    // Only a pass knows how many pods may share a claim, because the order can be older than the claim.
+    // Only a pass knows how many pods may share a volume claim, because the order can be older than the claim.
     let workload = context.caches.workload(&scaled.name, &binding.target);
     if workload.is_some_and(|workload| workload.storage.shared_claim.is_some()) {
         return false;
@@ -69,12 +70,12 @@ pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
 }
 
 async fn wake(context: &Context, scaled: &Scaled, wanted: u32) {
-    // The next pass must not take this write for the owner's.
+    // The next pass must not mistake this write for an outside change of the replicas.
     context.progress(&scaled.name, |progress| progress.settled_at = None);
     if let Err(error) = write(context, scaled, wanted.into()).await {
         tracing::warn!(service = %scaled.name, error = message(&error), "wake-up failed; retrying");
     }
-    // The reconcile repeats a failed write, and corrects one that overtook a newer order.
+    // The next pass repeats a failed write, and corrects one that overtook a newer order.
     context.queue.passes.add(&scaled.name);
 }
 

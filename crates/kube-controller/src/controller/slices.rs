@@ -28,7 +28,7 @@ const ENDPOINTS_MAX: usize = 1000;
 pub(super) struct Destination {
     pub(super) path: RequestPath,
     pub(super) pods: Vec<Arc<PodInfo>>,
-    /// The activator ports that accept connections. A Service port with any other leads straight to the app.
+    /// The activator ports that accept connections. A Service port without an open one leads straight to the app.
     pub(super) open_ports: Vec<u16>,
 }
 
@@ -65,7 +65,7 @@ pub(super) fn to_app(inputs: &Inputs<'_>, service: &BoundService, pods: &[Arc<Po
     route(inputs, service, &Destination { path: RequestPath::Direct, pods: pods.to_vec(), open_ports: Vec::new() })
 }
 
-/// Deletes all of ours.
+/// Deletes every slice that Zeroscale manages.
 pub(super) fn delete(existing: &[Arc<SliceInfo>]) -> Vec<Write> {
     writes(existing, Desired::default())
 }
@@ -94,7 +94,8 @@ fn backends<'a>(
     let ScaledPort { target_port, .. } = port.into();
     let route = ports::route_of(inputs.scaled, &service.info, port);
     let route = route.filter(|route| destination.open_ports.contains(&route.activator_port));
-    let has_sidecars = route.is_some_and(|route| inputs.scaled.other_ports().all(|other| other != route));
+    // A sidecar stands in front of the app's main port only.
+    let is_main_port = route.is_some_and(|route| inputs.scaled.other_ports().all(|other| other != route));
     let is_proxied = route.is_some() && destination.path == RequestPath::Activator;
     // A cloud load balancer also sends to endpoints that are not ready, if they pass its health check.
     let shows_pods = service.cause_of(Setting::PinnedPath).is_none();
@@ -103,7 +104,7 @@ fn backends<'a>(
     for pod in &destination.pods {
         let is_serving = pod.is_serving();
         let is_draining = pod.terminating && !pod.node_is_down;
-        let number = if has_sidecars { pod.serving_port(&target_port) } else { pod.app_port(&target_port) };
+        let number = if is_main_port { pod.serving_port(&target_port) } else { pod.app_port(&target_port) };
         if let Some(port) = number
             && (is_serving || is_draining)
         {
@@ -144,6 +145,7 @@ impl Group<'_> {
             ours(&self.service.slices).filter(|slice| slice.name.name.starts_with(&prefix)).collect();
         let endpoints_by_port = self.endpoints_by_port(backends, &existing);
 
+        // The name of a slice with a withdrawal is not reused, so that a returning endpoint lands in another slice.
         let mut taken_names = Vec::new();
         for slice in existing.extract_if(.., |slice| backends.iter().any(|backend| backend.returns_in(slice))) {
             desired.withdrawals.push(self.withdrawal(slice, backends));
@@ -174,7 +176,8 @@ impl Group<'_> {
         format!("{}-zeroscale-{protocol}{}-{family}-", service.info.name.name, port.port).to_ascii_lowercase()
     }
 
-    /// A slice has one port number: activators and pods have different ones, and so may pods during a rollout.
+    /// Groups the endpoints by port number, because a slice has only one. Activators and pods have different numbers,
+    /// and so may pods during a rollout.
     fn endpoints_by_port(
         &self,
         backends: &[Backend<'_>],
@@ -198,7 +201,7 @@ impl Group<'_> {
         endpoints
     }
 
-    /// Leaves the slice as it is, but for the endpoints that return.
+    /// Returns the write that takes the returning endpoints out of `slice`.
     ///
     /// A ready endpoint stays even if its pod has failed. kube-proxy refuses the connections to a Service without
     /// one, whereas those to a crashed activator wait for its restart.
@@ -272,7 +275,7 @@ fn metadata(service: &ServiceInfo, name: Option<String>) -> ObjectMeta {
     labels.insert(SERVICE_LABEL.to_owned(), service.name.name.to_string());
     labels.insert(MANAGER_LABEL.to_owned(), names::MANAGER.to_owned());
     labels.insert(names::NO_BACKUP_LABEL.to_owned(), "true".to_owned());
-    // Not the ScaledService: its foreground deletion would remove the slices while they are needed.
+    // The Service is the owner, because a foreground deletion of the ScaledService would remove the slices too early.
     ObjectMeta { name, labels: Some(labels), owner_references: Some(vec![service.as_owner()]), ..ObjectMeta::default() }
 }
 
@@ -286,7 +289,7 @@ pub(super) fn reference(pod: &PodInfo) -> ObjectReference {
     }
 }
 
-/// Writes the slices that differ, then deletes the rest of ours.
+/// Returns the withdrawals, then the writes of the slices that differ, then the deletions of our other slices.
 fn writes(existing: &[Arc<SliceInfo>], Desired { withdrawals, slices }: Desired) -> Vec<Write> {
     let mut surplus: Vec<_> = ours(existing).collect();
     for withdrawal in &withdrawals {

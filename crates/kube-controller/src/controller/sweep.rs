@@ -18,11 +18,12 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How long the activators must be unchanged before a planned change is written.
 const SETTLE: Duration = Duration::from_secs(5);
-/// The longest wait, which is also that of a change that moves no traffic.
+/// The longest delay of a sweep. A change that moves no traffic may wait this long.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
-/// How long unused services keep an activator that has crashed. Its socket keeper holds their connections meanwhile.
+/// How long the slices of services that have not been used lately keep listing a crashed activator. Its sockets stay
+/// open, so new connections wait for the restart.
 const RESTART_WAIT: Duration = Duration::from_secs(15);
-/// The slices of fewer unused services are rewritten too quickly to delay a restart.
+/// How many unused services make [`RESTART_WAIT`] worthwhile. A sweep of fewer is too short to delay the restart.
 const UNUSED_MIN: usize = 500;
 const UNLISTED_POLL: Duration = Duration::from_millis(500);
 
@@ -81,9 +82,10 @@ fn without_departing(activators: &Activators) -> Activators {
     Activators { ready: activators.ready.clone(), departing: Vec::new() }
 }
 
-/// Whether a listed activator served then and accepts connections now.
+/// Whether an activator was serving when it was listed, and still accepts connections now.
 fn still_accepts(listed: &PodInfo, current: &Activators) -> bool {
     let Some(pod) = current.all().find(|pod| is_same_endpoint(pod, listed)) else { return false };
+    // Activators of earlier releases, which lack the readiness gate, and those with a short grace period may not wait.
     let waits_to_be_unlisted = pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
     listed.is_serving() && (pod.is_serving() || waits_to_be_unlisted)
 }
@@ -114,7 +116,8 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
 
 /// Rewrites the slices of the services in use at once, and the others only if the `crashed` do not return.
 ///
-/// A restarted activator must list all pods first. Thousands of writes would slow that down, and be undone afterwards.
+/// A restarted activator must first read all pods from the API server. Thousands of writes would slow that down, and
+/// be undone afterwards.
 async fn sweep_after_crash(context: &Context, crashed: &[String], mut changes: watch::Receiver<Activators>) {
     let services = context.cluster.scaled.names();
     let (used, unused): (Vec<_>, Vec<_>) = services.into_iter().partition(|name| context.is_used(name));

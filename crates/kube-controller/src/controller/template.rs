@@ -21,8 +21,9 @@ use std::time::Duration;
 pub(super) const CREATE_WAIT: Duration = Duration::from_secs(20);
 /// How long the first pod of a template may fail before it is removed. A Secret or an image often comes a little late.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// The shortest pause before a template that was given up is tried again.
 const PAUSE_MIN: Duration = Duration::from_secs(30);
-/// The kubelet's back-off has the same limit.
+/// The longest such pause. The kubelet's back-off has the same limit.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// Returns the time until the next attempt. The pause is half as long as the template had failed when it was given up.
@@ -31,8 +32,8 @@ fn pause_left(given_up: GivenUp, latest: &Latest) -> Duration {
     pause.saturating_sub(latest.age(Some(given_up.at)))
 }
 
-/// Whether a pod must run although none is ordered. `current` are the replicas.
-pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> bool {
+/// Whether a pod must run although none is ordered.
+pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, replicas: i64) -> bool {
     let Some(workload) = &inputs.workload.info else { return false };
     match trial(workload, inputs.scaled.status.template.as_ref()) {
         Trial::Due => true,
@@ -41,7 +42,7 @@ pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> b
         // With a manual rollout, the workload's counts may never show that a pod has the template.
         Trial::Failed { .. } | Trial::Untried if workload.rollout == Rollout::Manual => false,
         Trial::Failed { given_up, .. } => given_up.is_none_or(|given_up| pause_left(given_up, latest).is_zero()),
-        Trial::Untried => current > 0,
+        Trial::Untried => replicas > 0,
         Trial::Passed | Trial::Manual => false,
     }
 }
@@ -58,7 +59,8 @@ pub(super) fn recheck_after(inputs: &Inputs<'_>, latest: &Latest, status: &Statu
     }
 }
 
-/// Returns the pods of a failed template that has been fixed. A StatefulSet replaces none that has never been ready.
+/// Returns the pods that still have a failed template after its replacement. They are stuck, because a StatefulSet
+/// does not replace a pod that has never been ready.
 pub(super) fn stuck_pods<'a>(inputs: &'a Inputs<'_>) -> impl Iterator<Item = &'a Arc<PodInfo>> {
     let workload =
         inputs.workload.info.as_ref().filter(|workload| inputs.is_stateful() && workload.rollout != Rollout::Manual);
@@ -125,7 +127,7 @@ fn failed(
     }
 }
 
-/// Returns `None` if the failure has only just begun.
+/// Returns when the template began to fail, or `None` if the failure has only just begun.
 fn failing_since(earlier: Option<&TriedTemplate>, pods: &[Arc<PodInfo>]) -> Option<Timestamp> {
     if let Some(since) = earlier.and_then(|tried| tried.failing_since.as_ref()?.parse().ok()) {
         return Some(since);
@@ -177,7 +179,7 @@ fn failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Optio
     if let Some(Stall::Failed(_, text)) = inputs.scaled.stall(pods, latest.time) {
         return Some(text);
     }
-    // A crash is otherwise blamed on the sidecar first, but an older pod shows that the two get along.
+    // A crash is otherwise blamed on the sidecar first, but a ready pod with a sidecar shows that the sidecar works.
     let sidecar_works = inputs.pods.live().any(|pod| pod.ready && pod.sidecar.is_some());
     let app_crashes = |pod: &Arc<PodInfo>| {
         !pod.ready && pod.failure.is_some() && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.failure.is_none())

@@ -1,8 +1,8 @@
 //! Keeps a Service without a selector working while its ScaledService is refused. No I/O.
 //!
-//! Kubernetes writes no endpoints for such an *unbound* Service, so we point it straight at the pods, and scale nothing.
-//! A Service is first listed in the status, so that none is forgotten. It is routed from the next pass on, and is handed
-//! back when the spec no longer names it or it gets a selector.
+//! Kubernetes writes no endpoints for such an *unbound* Service, so we point it straight at the pods and scale nothing.
+//! A Service is first listed in the status, so that none is forgotten. It is routed from the next pass on, and is
+//! handed back when the spec no longer names it or it gets a selector.
 //!
 //! Apart from that, a spec that has never been valid changes neither its workload nor its Services.
 
@@ -16,7 +16,8 @@ use kube_state::objects::Manager;
 use kube_state::resolution::Resolution;
 use kube_watch::cluster::pod_filter::PodFilter;
 
-/// The plan has a `recheck_after` if it changes the ScaledService, which must end the pass.
+/// Plans the next step for each unbound Service. If the plan changes the ScaledService itself, it has a
+/// `recheck_after`, and the caller must end the pass.
 pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
     let Inputs { object, scaled, .. } = *inputs;
     let stored = scaled.status.unbound.as_ref();
@@ -87,7 +88,7 @@ fn route(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
     writes
 }
 
-/// How far a Service has been left to Kubernetes.
+/// The progress of handing a Service back to Kubernetes.
 enum HandBack {
     /// The writes of the next step. A step that only waits has none.
     InProgress(Vec<Write>),

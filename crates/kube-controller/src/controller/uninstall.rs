@@ -12,7 +12,7 @@ use kube_api::name::name_of;
 use kube_api::resource::spec::ScaledService;
 use std::time::{Duration, Instant};
 
-/// Within Helm's default timeout of 5 minutes, so that the advice is shown.
+/// The hook gives up before Helm's default timeout of 5 minutes, so that the user sees its error.
 const WAIT_MAX: Duration = Duration::from_secs(240);
 const POLL: Duration = Duration::from_secs(1);
 const NAMES_MAX: usize = 20;
@@ -20,7 +20,7 @@ const NAMES_MAX: usize = 20;
 /// Resolves once no ScaledService has our finalizer.
 ///
 /// # Errors
-/// Which ones are left, and what to do.
+/// If there is no client for the cluster, or the wait times out. A timeout says what is left and what to do.
 pub fn await_release() -> BoxFuture<'static, Result<(), String>> {
     Box::pin(async move {
         let api = Api::<ScaledService>::all(Clients::in_cluster("--await-release")?.client);

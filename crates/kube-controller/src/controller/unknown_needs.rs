@@ -1,4 +1,4 @@
-//! Warns the pods whose annotation names a ScaledService that does not exist, or too many.
+//! Records a warning event on each pod whose [`NEEDS_ANNOTATION`] has too many names, or that of no ScaledService.
 
 use super::events::{event, record};
 use super::slices::reference;
@@ -23,11 +23,11 @@ pub(super) async fn run(context: Arc<Context>) {
         if !context.is_leading() {
             continue;
         }
-        let before = std::mem::take(&mut warned);
+        let already_warned = std::mem::take(&mut warned);
         for pod in &context.cluster.pods.find(Key::new(NEEDS_ANNOTATION)) {
             let Some(problem) = problem(&context, pod) else { continue };
             warned.insert(pod.uid.clone());
-            if !before.contains(&pod.uid) {
+            if !already_warned.contains(&pod.uid) {
                 let note = format!("{NEEDS_ANNOTATION}: {problem}");
                 record(&context, &reference(pod), &event(EventType::Warning, "UnknownNeed", "Reconcile", &note)).await;
             }

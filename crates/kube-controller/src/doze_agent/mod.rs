@@ -30,7 +30,7 @@ use std::sync::Arc;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
 
-/// Pods that are paged out at a time. More would only share the disk.
+/// How many *reclaims*, each of which pages out one pod, run at a time. More would only share the disk.
 const RECLAIMS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -106,6 +106,7 @@ struct Agent {
     pods: Cache<NodePod>,
     /// By the pod's UID.
     work: Mutex<HashMap<String, Work>>,
+    /// A reclaim holds one permit while it runs.
     turns: Arc<Semaphore>,
 }
 
@@ -124,6 +125,7 @@ pub fn run(options: Options) -> BoxFuture<'static, Result<(), String>> {
         if found.is_empty() {
             return Err(format!("ZEROSCALE_DOZE_CGROUP_ROOT: {} has no memory cgroups", options.root.display()));
         }
+        // An earlier agent may have died during a reclaim, with a swap limit still raised.
         found.iter().for_each(Cgroup::restore_swap_limit);
         let selector = format!("spec.nodeName={}", options.node);
         let changed = Notify::new();

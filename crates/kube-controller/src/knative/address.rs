@@ -12,6 +12,8 @@ use std::net::IpAddr;
 
 const ENDPOINT_SLICE: Kind = Kind { api_version: "discovery.k8s.io/v1", name: "EndpointSlice" };
 
+/// Points the Service of the bucket `name` at `ip`, through an EndpointSlice or an Endpoints object.
+///
 /// Older releases of Knative write Endpoints and may lack the permission for EndpointSlices. The
 /// kind that is already there is updated, so a rollback finds no stale address beside its own.
 pub(super) async fn publish(clients: &Clients, name: &str, ip: IpAddr) -> kube::Result<()> {

@@ -36,7 +36,7 @@ pub enum Holder {
 /// Every bucket, by name.
 pub type Buckets = BTreeMap<Arc<str>, Holder>;
 
-/// The watch only signals that a Lease has changed hands, so a released one is taken at once.
+/// The cached part of a Lease. It serves only to notice a change of holder, so that a released Lease is taken at once.
 #[derive(PartialEq)]
 struct HolderIdentity(Option<String>);
 
@@ -73,7 +73,7 @@ impl Election {
         self.buckets.subscribe()
     }
 
-    /// Runs until it is dropped.
+    /// Competes for every bucket, and publishes this replica's address for those that it wins. Runs until dropped.
     pub(super) async fn campaign(&self) {
         let signals: BTreeMap<Arc<str>, Notify> =
             self.buckets.borrow().keys().map(|bucket| (bucket.clone(), Notify::new())).collect();

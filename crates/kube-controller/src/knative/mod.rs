@@ -1,9 +1,10 @@
 //! The autoscaler in Knative's `autoscaler` Deployment.
 //!
-//! A replica handles the KPA-class PodAutoscalers in the buckets whose Lease it holds. The scaler
-//! gets their views and returns raw decisions; `knative::pa` alone applies bounds and scale-to-zero.
+//! Revisions are hashed into *buckets*, each of which has a Lease. A replica handles the KPA-class PodAutoscalers in
+//! the buckets whose Lease it holds. The scaler gets a *view* of each revision, with its settings and pods, and returns
+//! raw decisions; `knative::pa` alone applies bounds and scale-to-zero.
 //!
-//! It watches PodAutoscalers, Metrics, ServerlessServices, Deployments and the pods of revisions. It writes a
+//! A replica watches PodAutoscalers, Metrics, ServerlessServices, Deployments and the pods of revisions. It writes a
 //! Deployment's replicas and a PodAutoscaler's status, and creates and updates its ServerlessService and its Metric.
 //! A scale-up is written first. The scale to zero follows Knative's steps: the mode `Proxy`, the condition
 //! `Active=False`, a probe that reaches an activator, and the grace period.
@@ -13,7 +14,7 @@
 //! | config maps | `settings` |
 //! | watched objects | `objects`, `parse` |
 //! | bucket Leases, and the address of their holder | `election`, `address` |
-//! | views for the scaler, and a worker per PodAutoscaler | `publish` |
+//! | views for the scaler, and a worker task per PodAutoscaler | `publish` |
 //! | reconciling | `worker`, `plan`, `write`, `probe` |
 
 mod address;

@@ -43,7 +43,7 @@ pub(super) struct Metric {
     configuration: Option<Key>,
 }
 
-/// The fields of all three resources. Those with the same name have the same type.
+/// The fields of a PodAutoscaler, a ServerlessService and a Metric together. Fields with the same name have one type.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fields {
@@ -120,7 +120,7 @@ impl Resource for PodAutoscaler {
                 conditions: conditions(pa::NEEDED, status.conditions, object),
             },
         };
-        // Knative applies this default before it copies the annotations to the Metric.
+        // Knative fills in the default of the metric annotation before it copies the annotations to the Metric.
         let metric = pa.wish().metric().to_owned();
         pa.meta.annotations.insert(keys::METRIC.name.to_owned(), metric);
         Ok(pa)

@@ -18,7 +18,7 @@ pub(super) struct Inputs<'a> {
     pub(super) family: &'a Family,
     pub(super) settings: &'a Settings,
     pub(super) reported: Reported,
-    /// Includes a write that the cache has not seen yet.
+    /// The Deployment's replicas, including a write that the cache has not seen yet.
     pub(super) target: Target,
     /// A probe has just reached an activator.
     pub(super) probe_passed: bool,
@@ -29,6 +29,7 @@ pub(super) struct Inputs<'a> {
 }
 
 pub(super) struct Plan {
+    /// The replicas to write, if they must change.
     pub(super) scale: Option<u32>,
     /// The other writes, in order.
     pub(super) writes: Vec<Write>,
@@ -95,9 +96,9 @@ fn next_metric_status(inputs: &Inputs<'_>, metric: &Metric, now: Moment) -> Opti
     let scrape_error = if is_scraped { inputs.reported.scrape_error } else { None };
     let status = metric.status.after(metric.generation, &scrape_error.into(), now);
 
-    // A schema may prune the annotation, which must not cause one write after another.
+    // The Metric's schema may prune the profile's annotation. Our last write counts as stored, so it is not repeated.
     let stored_profile = metric.profile.or(inputs.written_profile);
-    // Pods that start need the API server more.
+    // A new profile waits until all pods are ready, so that its write does not compete with them at the API server.
     let are_all_ready = ready == inputs.family.pods.len();
     if inputs.learned_profile.supersedes(stored_profile) && are_all_ready {
         return Some((status, inputs.learned_profile.or(metric.profile)));

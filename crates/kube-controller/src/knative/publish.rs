@@ -33,7 +33,7 @@ struct Publisher {
     running: HashMap<Name, (String, AbortHandle)>,
 }
 
-/// Ends only if a worker panics. Dropping it stops all workers.
+/// Publishes a snapshot whenever a view changes. Ends only if a worker panics. Dropping the future stops all workers.
 pub(super) async fn run(
     context: Arc<Context>,
     mut buckets: watch::Receiver<Buckets>,
@@ -87,7 +87,7 @@ impl Publisher {
         };
         let uid = &family.pa().meta.uid;
         match self.running.get(&name) {
-            // It was recreated. One snapshot without it makes the scaler forget the old one's load.
+            // The PodAutoscaler was recreated. One snapshot without it makes the scaler forget the old one's load.
             Some((known, _)) if known != uid => {
                 context.changes.add(&name);
                 return self.remove(&name);
@@ -103,10 +103,15 @@ impl Publisher {
                 self.running.insert(name.clone(), (uid.clone(), task));
             }
         }
+        self.update_view(name, &family);
+    }
+
+    fn update_view(&mut self, name: Name, family: &Family) {
+        let context = &self.context;
         let previous = self.snapshot.revisions.get(&name).map(Arc::as_ref);
-        let view = view(&family, &context.settings.resolve(family.pa(), context.compat), previous, clock::now());
+        let view = view(family, &context.settings.resolve(family.pa(), context.compat), previous, clock::now());
         // Only a new decider reads the profile, so it is looked up once.
-        let profile = previous.map_or_else(|| context.objects.profile(&family), |previous| previous.profile);
+        let profile = previous.map_or_else(|| context.objects.profile(family), |previous| previous.profile);
         let view = ServiceView { profile, ..view };
         if previous != Some(&view) {
             Arc::make_mut(&mut self.snapshot).revisions.insert(name, Arc::new(view));
@@ -122,7 +127,8 @@ impl Publisher {
     }
 }
 
-/// Knative's webhook does not check our annotation, so a wrong one is logged.
+/// Whether the revision's annotation turns on capacity learning. Knative's webhook does not check that annotation, so
+/// a wrong value is logged here.
 fn learns_capacity(family: &Family) -> bool {
     let pa = family.pa();
     let Some(text) = pa.meta.annotations.get(LEARN_CAPACITY.annotation) else { return false };
@@ -148,7 +154,7 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
         // An operator may have chosen a target for the whole cluster.
         has_target: pa.meta.annotations.contains_key(TARGET.annotation)
             || resolved.scale.total != ScaleSpec::KNATIVE.total,
-        // A revision's annotations and limit never change.
+        // A revision's annotations and concurrency limit never change.
         learns_capacity: previous.map_or_else(|| learns_capacity(family), |view| view.spec.learns_capacity),
         windows: resolved.windows,
         bounds: resolved.bounds,

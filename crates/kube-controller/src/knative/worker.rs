@@ -27,8 +27,8 @@ use tokio::time::{Instant, timeout};
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Failed probes are normal while a Service changes its endpoints; this many are logged.
-const PROBE_FAILURES_LOGGED: u32 = 10;
+/// Failed probes are normal while a Service changes its endpoints, so one warning is logged only after this many.
+const WARN_AFTER_PROBE_FAILURES: u32 = 10;
 /// The longest wait for the caches to show our own write.
 const CACHE_LAG_MAX: Duration = Duration::from_secs(1);
 /// After a wake-up, the other writes wait this long for a ready pod. Each makes Knative's controller
@@ -88,8 +88,8 @@ struct Worker {
     woken: Option<Instant>,
     awaited: Option<Awaited>,
     probe_failures: u32,
-    stored_profile: Profile,
-    /// Logged once, until it changes.
+    written_profile: Profile,
+    /// The problem that was logged last, kept so that it is not logged again.
     problem: Option<String>,
 }
 
@@ -117,7 +117,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
         woken: None,
         awaited: None,
         probe_failures: 0,
-        stored_profile: Profile::default(),
+        written_profile: Profile::default(),
         problem: None,
     };
     let mut retry = RETRY_MIN;
@@ -132,7 +132,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
                 // A conflict or a missing object only means that a cache is a moment behind.
                 if !matches!(code(&error), Some(404 | 409)) {
                     metrics::counter!(ERRORS).increment(1);
-                    worker.report(Some(format!("a write failed and will be retried: {}", message(&error))));
+                    worker.log_problem(Some(format!("a write failed and will be retried: {}", message(&error))));
                 }
                 let pause = retry;
                 retry = RETRY_MAX.min(retry * 2);
@@ -144,7 +144,7 @@ pub(super) async fn run(context: Arc<Context>, name: Name, inbox: Arc<Inbox>) {
 }
 
 impl Worker {
-    /// Writes a scale-up at once. Every other write waits for a turn, and is planned again when that has come.
+    /// Writes a scale-up at once. Every other write waits for a permit of [`Limits::writers`], and is planned anew.
     async fn reconcile(&mut self) -> kube::Result<Recheck> {
         let context = self.context.clone();
         let inbox = self.inbox.clone();
@@ -180,7 +180,7 @@ impl Worker {
             return self.scale_to_zero(&family).await;
         }
         self.probe_failures = 0;
-        self.report(plan.fault.map(|fault| fault.to_string()));
+        self.log_problem(plan.fault.map(|fault| fault.to_string()));
         Ok(plan.recheck_after)
     }
 
@@ -197,12 +197,12 @@ impl Worker {
             target: self.target(&family),
             probe_passed,
             learned_profile: self.context.profiles.get().map(|profile_of| profile_of(&self.name)).unwrap_or_default(),
-            written_profile: self.stored_profile,
+            written_profile: self.written_profile,
         };
         match plan(&inputs, clock::to_wall(clock::now()), self.context.compat) {
             Ok(plan) => Some((family, plan)),
             Err(error) => {
-                self.report(Some(error));
+                self.log_problem(Some(error));
                 None
             }
         }
@@ -216,6 +216,7 @@ impl Worker {
         }
     }
 
+    /// Returns [`Self::target`] as a number. Unset replicas and a missing Deployment count as 1.
     fn replicas(&self, family: &Family) -> i64 {
         if let Target::Pods(pods) = self.target(family) { pods.into() } else { 1 }
     }
@@ -257,7 +258,7 @@ impl Worker {
         }
         if let Some((status, profile)) = &plan.metric_status {
             writer.metric_status(status, *profile).await?;
-            self.stored_profile = profile.or(self.stored_profile);
+            self.written_profile = profile.or(self.written_profile);
             Awaited::get_or_begin(&mut self.awaited, family).metric = true;
         }
         Ok(())
@@ -267,6 +268,7 @@ impl Worker {
     async fn scale_to_zero(&mut self, family: &Family) -> kube::Result<Recheck> {
         let context = self.context.clone();
         let inbox = self.inbox.clone();
+        // A successful probe yields a permit to write, which `probed` holds until the plan is applied.
         let probe = async {
             let _permit = context.limits.probes.acquire().await;
             probe::reaches_activator(family.pa()).await?;
@@ -279,7 +281,7 @@ impl Worker {
         };
         if let Err(error) = &probed {
             self.probe_failures = self.probe_failures.saturating_add(1);
-            if self.probe_failures == PROBE_FAILURES_LOGGED {
+            if self.probe_failures == WARN_AFTER_PROBE_FAILURES {
                 tracing::warn!(revision = %self.name, error, "cannot scale to zero");
             }
             return Ok(Some(PROBE_INTERVAL));
@@ -289,7 +291,7 @@ impl Worker {
         Ok(plan.recheck_after)
     }
 
-    fn report(&mut self, problem: Option<String>) {
+    fn log_problem(&mut self, problem: Option<String>) {
         if problem != self.problem
             && let Some(error) = &problem
         {

@@ -41,7 +41,7 @@ impl Writer<'_> {
                 let deployments = ApiResource::erase::<Deployment>(&());
                 let api = Api::<Raw>::namespaced_with(self.client.clone(), &pa.meta.namespace, &deployments);
                 match api.patch_scale(&pa.spec.target.name, &params, &patch).await {
-                    // Older releases grant access to the Deployment, but not to its scale.
+                    // Older releases of Knative grant access to the Deployment, but not to its scale.
                     Err(error) if code(&error) == Some(403) => {
                         api.patch(&pa.spec.target.name, &params, &patch).await.map(drop)
                     }

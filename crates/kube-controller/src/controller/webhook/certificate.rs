@@ -28,7 +28,7 @@ const VALID_DAYS: u32 = 90;
 const ROTATE_AFTER_DAYS: u32 = 30;
 /// How long the old certificate is still served after a rotation.
 const OVERLAP: Duration = Duration::from_secs(60);
-/// Also how soon a `caBundle` that a deployment tool has emptied is restored.
+/// How often the Secret and the `caBundle` are checked. A check also restores a bundle that a deployment tool emptied.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -72,7 +72,7 @@ impl Certificate {
     }
 }
 
-/// Keeps the Secret and the `caBundle` current, and passes on what to serve with.
+/// Keeps the Secret and the `caBundle` current, and calls `serve_with` after each successful check.
 pub(super) async fn maintain(cluster: &Cluster, serve_with: impl Fn(TlsAcceptor)) {
     loop {
         let pause = match sync(cluster).await {
@@ -90,7 +90,7 @@ pub(super) async fn maintain(cluster: &Cluster, serve_with: impl Fn(TlsAcceptor)
     }
 }
 
-/// Updates the Secret and the `caBundle`, and returns what to serve with. Both writes carry a resource version, so of
+/// Updates the Secret and the `caBundle`, and returns the TLS acceptor. Both writes carry a resource version, so of
 /// two replicas only one succeeds.
 async fn sync(cluster: &Cluster) -> Result<TlsAcceptor, BoxError> {
     let configurations = Api::<MutatingWebhookConfiguration>::all(cluster.client.clone());

@@ -24,7 +24,7 @@ impl Webhook {
         if pod.runs_once {
             return Ok(None);
         }
-        let Some((scaled, port)) = service_of(context, &pod) else { return Ok(None) };
+        let Some((scaled, port)) = scaled_service_of(context, &pod) else { return Ok(None) };
         let mut object = avoiding(object.clone(), context.cluster.suspect_nodes());
         if pod.sidecar.is_some() || !wants_sidecar(context, &scaled) {
             return Ok(Some(Mutation { object, warning: None }));
@@ -60,6 +60,7 @@ impl Webhook {
             }
         };
         let mut secrets = Secrets::random()?;
+        // Activators of earlier releases, which lack the readiness gate, would not send the peer secret.
         let has_older_activator = context.cluster.replicas(ACTIVATOR).iter().any(|activator| !activator.has_gate);
         if has_older_activator {
             secrets.peer = None;
@@ -93,7 +94,7 @@ impl Webhook {
 }
 
 /// Returns the pod's ScaledService, and the port that the sidecar stands in front of.
-fn service_of(context: &Context, pod: &PodInfo) -> Option<(Arc<Scaled>, ScaledPort)> {
+fn scaled_service_of(context: &Context, pod: &PodInfo) -> Option<(Arc<Scaled>, ScaledPort)> {
     for scaled in context.cluster.services_of(pod) {
         if let Some(route) = scaled.route() {
             return Some((scaled.clone(), route.port.clone()));
@@ -136,7 +137,7 @@ fn services_leading_to(context: &Context, scaled: &Scaled, pod: &Value) -> Vec<A
     named.chain(context.caches.services_selecting(&scaled.name, &labels)).collect()
 }
 
-/// Makes the scheduler prefer other nodes. It would use a lost one for up to a minute.
+/// Makes the scheduler avoid `nodes`, which may be lost. It would otherwise keep using a lost node for up to a minute.
 fn avoiding(mut pod: Value, nodes: BTreeSet<String>) -> Value {
     if !nodes.is_empty() {
         // The API allows one value in a requirement for a field.

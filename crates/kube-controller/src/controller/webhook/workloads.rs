@@ -1,7 +1,7 @@
 //! Keeps an applied manifest from changing replicas that we have set.
 //!
-//! A manifest may raise the replicas. It may not lower them, as it does to 1 by leaving them out. Neither may it start a
-//! second copy of an app that runs once, beside the one that we are stopping.
+//! A manifest may raise the replicas. It may not lower them, as it does to 1 by leaving them out. Neither may it start
+//! a pod beside the one that we are stopping, if the app must run as a single copy.
 
 use super::Mutation;
 use k8s_openapi::jiff::Timestamp;
@@ -15,9 +15,11 @@ use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long the note of overruled replicas also stands for further attempts with the same number.
+/// How long [`OVERRULED_ANNOTATION`] stays unchanged while further manifests ask for the same replicas.
 const NOTE_LASTS: Duration = Duration::from_secs(10);
 
+/// Returns `object` with corrected replicas, or `None` if it may be stored as it is.
+///
 /// `old` is the stored workload, and `time` is `None` in a dry run.
 pub(super) fn mutate(
     context: &Context,
@@ -64,7 +66,7 @@ fn sets_replicas(context: &Context, scaled: &Scaled) -> bool {
     !is_leaving && !is_left_to_others
 }
 
-/// Whether an app that runs once still has a pod that will stop.
+/// Whether an app that must run as a single copy still has a pod that will stop.
 fn has_old_copy(context: &Context, scaled: &Scaled) -> bool {
     let pods = context.cluster.pods_of(scaled);
     scaled.runs_once() && pods.iter().any(|pod| pod.workload.is_some() && !pod.node_is_down)
