@@ -7,13 +7,13 @@ use kube_state::objects::{Manager, ServiceInfo, SliceInfo};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The merge patch that moves the selector into an annotation, if there is one.
-/// A removed field has no owner, so the user's server-side apply meets no conflict.
+/// Returns the merge patch that moves the Service's selector into an annotation, or `None` if there is none to move. A
+/// removed field has no owner, so the user's server-side apply meets no conflict.
 pub(crate) fn patch(service: &ServiceInfo) -> Option<Value> {
     Some(save(service, service.selector_to_save()?))
 }
 
-/// The merge patch that leaves the Service with only this saved selector.
+/// Returns the merge patch that removes `spec.selector` and saves `selector` in the annotation.
 pub(super) fn save(service: &ServiceInfo, selector: &Labels) -> Value {
     json!({
         "metadata": {
@@ -40,7 +40,7 @@ pub(super) fn take_over(service: &ServiceInfo, slices: &[Arc<SliceInfo>]) -> Vec
     writes
 }
 
-/// Removes our marks, and gives the Service this selector.
+/// Removes our label and annotation, and gives the Service this selector.
 pub(super) fn restore(service: &ServiceInfo, selector: &Labels) -> Write {
     Write::Service(service.name.clone(), restoring_patch(service, selector))
 }

@@ -1,10 +1,10 @@
-//! Pods that served before their Service was taken over. No I/O.
+//! Replaces the *adopted pods*, which served before their Service was taken over. No I/O.
 //!
 //! Connections from that time still lead straight to the app, and nothing tells whether they are in use. So such a
 //! pod goes only once another can take its clients, whose new connections are then counted.
 //!
-//! The adopted pods go one at a time. A spare pod starts, one adopted pod is removed, and a stable window passes in which
-//! the load of its clients shows.
+//! The adopted pods go one at a time. A spare pod starts, one adopted pod is removed, and a stable window passes in
+//! which the load of its clients shows.
 
 use super::plan::{PROXY_DELAY, Plan, SLOW_POLL};
 use kube_api::name::Name;
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// A pod that comes with its ScaledService may be ready a moment before the takeover, and has no clients yet.
 const SERVED_MIN: Duration = Duration::from_secs(10);
 
-/// What these pods need of the replicas.
+/// The replicas that the workload must have while its adopted pods are replaced.
 pub(super) struct Hold {
     pub(super) replicas: i64,
     /// The adopted pod that is to go now.
@@ -67,7 +67,7 @@ pub(super) fn time(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
             progress.adopted = Some((count, now));
         }
     });
-    // Both waits end by time alone.
+    // No watch reports that the stable window or `PROXY_DELAY` has passed, so we poll.
     if !is_settled(inputs, latest, &pods)
         || inputs.pods.live().any(|pod| pod.is_serving() && !is_known_as_ready(latest, pod))
     {
@@ -75,15 +75,17 @@ pub(super) fn time(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
     }
 }
 
-/// A ReplicaSet that has not seen a pod's readiness yet would remove that one first.
+/// Whether the pod has been ready for long enough that its ReplicaSet knows. Until then a scale-in would remove this
+/// pod first.
 fn is_known_as_ready(latest: &Latest, pod: &PodInfo) -> bool {
     pod.is_serving() && latest.age(pod.resources.ready_since()) >= PROXY_DELAY
 }
 
-/// `None` unless the order would leave fewer pods than there were. Each of them is taken to be fully loaded.
+/// Returns the replicas to use instead of `ordered`, or `None` if the order can be followed as it is. The load of an
+/// adopted pod is unknown, so each is taken to be fully loaded.
 pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: i64) -> Option<Hold> {
     let adopted = next(inputs, latest)?;
-    // The spare pod itself can raise the order, because that falls by at most half of the ready pods at a time.
+    // The spare pod itself can raise the order, because an order falls by at most half of the ready pods at a time.
     let has_spare = ordered == adopted.count && current == adopted.count + 1;
     if ordered >= adopted.count && !has_spare {
         return None;
@@ -94,7 +96,8 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: 
     if inputs.needs_restart(Some(&adopted)) {
         return Some(keep(adopted.count));
     }
-    // The order covers the counted load, each adopted pod its own clients, and the spare those of the next that goes.
+    // The ordered pods serve the counted load, and each adopted pod serves its own clients. The spare pod takes the
+    // clients of the next adopted pod that goes.
     let live: Vec<_> = pods.iter().filter(|pod| !pod.terminating).collect();
     let with_spare = ordered + live.len() as i64 + 1;
     if !is_settled(inputs, latest, &pods) {

@@ -23,9 +23,9 @@ use model::world::TroubleKind;
 use policy::scaling::doze;
 use std::time::Duration;
 
-/// Until then a failing probe is just an app that starts.
+/// How long an app may run before a failing probe is reported. Until then the app is taken to be starting.
 const PROBE_WAIT: Duration = Duration::from_secs(30);
-/// Warnings in one message.
+/// The most warnings that one message lists.
 const WARNINGS_MAX: usize = 10;
 
 /// All that a pass knows when it writes the status.
@@ -33,7 +33,7 @@ const WARNINGS_MAX: usize = 10;
 pub(super) struct Observed<'a> {
     pub(super) inputs: &'a Inputs<'a>,
     pub(super) latest: &'a Latest,
-    /// Before this pass has scaled. `None` if the workload does not exist.
+    /// The workload's replicas before this pass has scaled. `None` if the workload does not exist.
     pub(super) replicas: Option<i64>,
     pub(super) symptoms: &'a Symptoms,
 }
@@ -41,7 +41,7 @@ pub(super) struct Observed<'a> {
 /// A condition's status, reason and message.
 pub(super) type State = (ConditionStatus, Reason, String);
 
-/// All but `Ready`, by type. `next` is the status that is about to be written.
+/// Returns every condition except `Ready`. `next` is the status that is about to be written.
 pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionType, State)> {
     let Observed { inputs, replicas, .. } = observed;
     let scaled = inputs.scaled;
@@ -153,7 +153,7 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
     if wants_pods { (Unknown, Reason::Starting, what_is_awaited(inputs)) } else { idle(inputs, next) }
 }
 
-/// Judges by the replicas that we want, or else by the order, or else by the pods that exist.
+/// Whether the workload should have pods. The wanted replicas decide, or else the order, or else the pods that exist.
 fn wants_pods(Observed { inputs, latest, replicas, .. }: Observed<'_>) -> bool {
     if !inputs.scaled.spec.is_scaled_by_keda()
         && let Some(Wanted { replicas: wanted, .. }) = wanted::replicas(inputs, latest, replicas)
@@ -230,21 +230,21 @@ fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
     Some((Unknown, Reason::Starting, format!("Waiting until the old pod {} has stopped", pod.name.name)))
 }
 
-/// `None` without a ready pod.
+/// Returns the `Active` condition of a service with a ready pod, or `None` if it has none.
 fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
     let pods = inputs.routed_pods();
-    let (lost, reached): (Vec<_>, Vec<_>) =
+    let (unreachable, reached): (Vec<_>, Vec<_>) =
         pods.iter().filter(|pod| pod.is_serving()).partition(|pod| inputs.pods.unreachable.contains(&pod.name));
-    let lost = lost.first().map(|pod| {
+    let reach_problem = unreachable.first().map(|pod| {
         let port =
             inputs.scaled.route().and_then(|route| pod.serving_port(&route.port.target_port)).unwrap_or_default();
         let advice = "check that the app listens, and that NetworkPolicies admit the activators";
         format!("the activators cannot reach pod {} on port {port}; {advice}", pod.name.name)
     });
     if reached.is_empty() {
-        return lost.map(|text| (False, Reason::Unreachable, text));
+        return reach_problem.map(|text| (False, Reason::Unreachable, text));
     }
-    if let Some(problem) = lost.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone()) {
+    if let Some(problem) = reach_problem.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone()) {
         return Some((True, Reason::Serving, format!("Some pods are ready, but {problem}")));
     }
     if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()) {

@@ -1,6 +1,6 @@
 //! Why a workload's missing pods cannot be created. No I/O.
 //!
-//! Only a Deployment has a condition for it. Other controllers publish an Event.
+//! Only a Deployment reports the cause in a condition. Other controllers publish an Event.
 
 use super::plan::{Plan, SLOW_POLL};
 use k8s_openapi::api::core::v1::Event;

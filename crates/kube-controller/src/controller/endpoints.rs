@@ -20,9 +20,9 @@ use kube_watch::cluster::pod::PodInfo;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Without it Kubernetes would copy the object into slices that lead past the activators.
+/// Keeps Kubernetes from copying the Endpoints object into slices, which would bypass the activators.
 const SKIP_MIRROR_LABEL: &str = "endpointslice.kubernetes.io/skip-mirror";
-/// Kubernetes truncates its own objects here.
+/// Kubernetes truncates its own Endpoints objects at this many addresses.
 const ADDRESSES_MAX: usize = 1000;
 
 /// Whether an ingress sends requests by the Endpoints object, which must then lead to the activators.
@@ -44,7 +44,7 @@ pub(super) fn writes(inputs: &Inputs<'_>) -> Vec<Write> {
     inputs.services.bound.iter().filter(is_due).filter_map(|service| to_pods(service, &pods)).collect()
 }
 
-/// `None` if the object is current.
+/// Makes every port lead to the pods. Returns `None` if the Endpoints object is current.
 pub(super) fn to_pods(service: &BoundService, pods: &[Arc<PodInfo>]) -> Option<Write> {
     let all: Vec<_> = service.info.ports().collect();
     write(service, of_pods(&service.info, &all, pods))

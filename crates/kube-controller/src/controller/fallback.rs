@@ -1,7 +1,7 @@
 //! Decides when pods go without the sidecar because those with it do not start. No I/O.
 //!
-//! This *fallback* is stored in the status, where the webhook reads it. It holds for one *injection hash*, which stands for
-//! the pod template and the sidecar's settings. A hash is *proven* once a pod has been ready with that sidecar.
+//! This *fallback* is stored in the status, where the webhook reads it. It holds for one *injection hash*, which stands
+//! for the pod template and the sidecar's settings. A hash is *proven* once a pod has been ready with that sidecar.
 
 use super::plan::{Plan, Write};
 use super::template;
@@ -22,9 +22,10 @@ use std::time::Duration;
 
 /// How long until the sidecar is tried again. Causes such as a registry that is down end unannounced.
 const LASTS: SignedDuration = SignedDuration::from_hours(1);
-/// The same for a suspicion, until pods have started without the sidecar and have then failed with it again.
+/// Replaces [`LASTS`] while the sidecar is only suspected. The suspicion is confirmed once pods have started without
+/// the sidecar and have then failed with it again.
 const LASTS_ON_SUSPICION: SignedDuration = SignedDuration::from_mins(2);
-/// How long pods may be denied, for a cause that does not point to a sidecar with which they have worked.
+/// How long the API server may deny new pods before a proven sidecar is blamed, if the denial does not point to it.
 const DENIED_MAX: Duration = Duration::from_secs(60);
 /// How long the sidecar's probe may fail beside an app that serves.
 const STUCK_MAX: Duration = Duration::from_secs(15);
@@ -48,7 +49,7 @@ pub(super) struct Symptoms {
     pub(super) listening: Option<Name>,
 }
 
-/// The app's state, if all that keeps this pod from being ready is the probe of a sidecar that it can do without.
+/// Returns the app's state, if only the probe of an optional sidecar keeps the pod from being ready.
 pub(super) fn waits_for_sidecar(pod: &PodInfo) -> Option<&Starting> {
     let starting = pod.sidecar.as_ref().filter(|sidecar| sidecar.is_optional)?.starting.as_ref();
     starting.filter(|app| app.app_is_ready && app.running_since.is_some())
@@ -147,8 +148,8 @@ fn has_outdated_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
     is_starting && inputs.scaled.route().is_some_and(is_outdated)
 }
 
-/// Replaces the pods that will not start as they are: those with an outdated sidecar or template, and those whose sidecar
-/// is to blame. The latter go only once the fallback is stored, or their successors would get a sidecar too.
+/// Replaces the pods that will not start as they are: those with an outdated sidecar or template, and those whose
+/// sidecar is to blame. The latter go only once the fallback is stored, or their successors would get a sidecar too.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Plan {
     let mut plan = Plan::default();
     let has_helped = |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.is_none();
@@ -178,7 +179,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
 /// Whether the only pod must stop before the next starts. A ReplicaSet would replace a deleted one at once.
 fn restarts_from_zero(inputs: &Inputs<'_>) -> bool {
     let scaled = inputs.scaled;
-    // Under that pause nothing would raise the replicas again.
+    // Under `Pause::Current` nothing would raise the replicas again.
     let comes_back = scaled.pause != Some(Pause::Current);
     scaled.runs_once() && comes_back && !inputs.is_stateful() && inputs.pods.live().count() == 1
 }

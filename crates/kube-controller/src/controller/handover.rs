@@ -27,8 +27,8 @@ use std::time::Duration;
 /// How long to wait for a ready pod, or for a write to be allowed. A broken workload must not block deletion.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Whether the stored binding must change. Meanwhile nothing is taken over or scaled, so no object of the user's changes
-/// before the finalizer and the original replicas are stored.
+/// Whether the stored binding must change. Until it has, nothing is taken over or scaled, so no object of the user's
+/// changes before the finalizer and the original replicas are stored.
 pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resolution) -> bool {
     let Resolution::Valid(new) = resolution else {
         return must_release(object, scaled, resolution.refusals()) || with_new_selector(scaled, resolution).is_some();
@@ -38,10 +38,11 @@ pub(super) fn is_due(object: &ScaledService, scaled: &Scaled, resolution: &Resol
     !is_stored || !has_finalizer(object)
 }
 
-/// Whether the binding must end, with the ScaledService or although that stays.
+/// Whether the binding must end, because the ScaledService is being deleted or one of the `refusals` requires it.
 pub(super) fn must_release(object: &ScaledService, scaled: &Scaled, refusals: &[Invalid]) -> bool {
     let is_refused =
         refusals.iter().any(|refusal| matches!(refusal.reason, Reason::Uninstalling | Reason::SelectorMismatch));
+    // The Services in `status.unbound` need the finalizer even without a binding.
     let has_spare_finalizer = has_finalizer(object) && scaled.status.unbound.is_none();
     scaled.deleting || (is_refused && (scaled.status.binding.is_some() || has_spare_finalizer))
 }
@@ -59,7 +60,7 @@ pub(super) struct Handover<'a> {
     pub(super) inputs: &'a Inputs<'a>,
     pub(super) latest: &'a Latest,
     pub(super) resolution: &'a Resolution,
-    /// Of the stored binding's workload. `None` if it does not exist.
+    /// The replicas of the stored binding's workload, or `None` if it does not exist.
     pub(super) replicas: Option<i64>,
 }
 
@@ -145,7 +146,7 @@ impl Handover<'_> {
                 return plan;
             }
         }
-        // What an earlier binding has left must be handed back before the finalizer goes.
+        // The module `unbound` must hand its Services back before the finalizer goes.
         if scaled.status.unbound.is_some() {
             start_release_timer(&mut plan);
             if self.has_time_left() {
@@ -156,7 +157,8 @@ impl Handover<'_> {
         Plan { recheck_after: None, ..plan }
     }
 
-    /// Hands `services` back without dropping a request: replicas first, then the selectors, and our EndpointSlices last.
+    /// Hands `services` back without dropping a request. It restores the replicas, then the selectors, and deletes our
+    /// EndpointSlices last.
     fn release(&self, binding: &Binding, services: &[&BoundService], plan: &mut Plan) -> Release {
         let Handover { inputs, latest, resolution, replicas } = *self;
         start_release_timer(plan);
@@ -235,8 +237,8 @@ impl Handover<'_> {
         is_wanted && !is_broken && !stays_at_zero
     }
 
-    /// Returns `None` once the Service has its selector. Nothing would write the endpoints of a Service that never had a selector,
-    /// so it gets the workload's.
+    /// Returns the write that gives the Service its selector back, or `None` if there is none to restore. A Service
+    /// that never had a selector gets the workload's, because nothing else would write its endpoints.
     fn restore_selector(&self, service: &ServiceInfo) -> Option<Write> {
         if service.saved_selector.is_none() && !service.lacks_selector() {
             return None;
@@ -249,8 +251,9 @@ impl Handover<'_> {
         (!selector.is_empty()).then(|| adopt::restore(service, &selector))
     }
 
-    /// Restores at least one replica, because nothing would wake the workload again, unless KEDA scales it.
-    /// It removes none, because the load may have grown since the adoption. The owner's own number overrides both.
+    /// Raises the replicas to their original number, and to at least one, because nothing would wake the workload
+    /// again. Higher replicas stay, because the load may have grown since the adoption. A number that the owner has set
+    /// around the deletion overrides both rules. Replicas that KEDA or an active HPA writes are left alone.
     fn restore_replicas(&self, binding: &Binding, plan: &mut Plan) {
         let inputs = self.inputs;
         let Some(current) = self.replicas else { return };
@@ -271,8 +274,8 @@ impl Handover<'_> {
         }
     }
 
-    /// Follows a plan that failed with `error`. The status names it, and after [`WAIT_MAX`] a deletion
-    /// goes on without that write. None of these writes depends on the one before.
+    /// Returns the writes that follow a failed plan. They report `error` in the status, or, once a deletion has waited
+    /// for [`WAIT_MAX`], restore what they can and remove the finalizer. None of them depends on the one before.
     pub(super) fn after_failure(&self, error: &str) -> Vec<Write> {
         let Handover { inputs, latest, replicas, .. } = *self;
         if !inputs.scaled.deleting || self.has_time_left() {

@@ -15,7 +15,7 @@ const LEADER: &str = "zeroscale_autoscaler_leader";
 /// How soon a leader that is cut off may step aside again.
 const STEP_ASIDE_EVERY: Duration = Duration::from_secs(30);
 
-/// Competes for the Lease until it is dropped.
+/// Competes for the Lease until this future is dropped. A leader that seems cut off offers the Lease to a standby.
 pub(super) async fn campaign(context: &Context, identity: &str) {
     metrics::describe_gauge!(LEADER, "1 while this replica holds the Lease.");
     set_leading(context, false);
@@ -24,24 +24,24 @@ pub(super) async fn campaign(context: &Context, identity: &str) {
     let candidate = candidate(context, identity);
     // Nothing watches this Lease, so the candidate only polls it.
     let never = Notify::new();
-    let mut earliest = Duration::ZERO;
+    let mut min_wait = Duration::ZERO;
     loop {
         tokio::select! {
             () = candidate.compete(AUTOSCALER, &never, report) => {}
-            () = cut_off_with_standby(context, identity, earliest) => {}
+            () = cut_off_with_standby(context, identity, min_wait) => {}
         }
         tracing::warn!("this replica seems cut off from the other nodes; offering the Lease to another");
         set_leading(context, false);
         candidate.release(AUTOSCALER).await;
         // Each standby reads the Lease at least once in this time.
         sleep(candidate.config.retry_period * 2).await;
-        earliest = STEP_ASIDE_EVERY;
+        min_wait = STEP_ASIDE_EVERY;
     }
 }
 
-/// Resolves when this replica seems cut off and another could take over, but not before `earliest` has passed.
-async fn cut_off_with_standby(context: &Context, identity: &str, earliest: Duration) {
-    sleep(earliest).await;
+/// Resolves when this replica seems cut off and another could take over, but not before `min_wait` has passed.
+async fn cut_off_with_standby(context: &Context, identity: &str, min_wait: Duration) {
+    sleep(min_wait).await;
     loop {
         context.leadership.cut_off.notified().await;
         if context.cluster.replicas(AUTOSCALER).iter().any(|pod| pod.is_serving() && *pod.name.name != *identity) {
@@ -67,7 +67,7 @@ fn set_leading(context: &Context, leading: bool) {
         return;
     }
     tracing::info!(leading, "leadership changed");
-    // Another leader may have moved the Services meanwhile.
+    // Another leader may have changed the routes and the replicas meanwhile.
     for progress in context.progress.lock().values_mut() {
         progress.proxied_since = None;
         progress.settled_at = None;

@@ -4,9 +4,9 @@
 //! Every autoscaler replica receives all stats and decides, so a standby has
 //! full windows when it takes over. Only the holder of the Lease writes.
 //!
-//! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the time
-//! and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan` of writes.
-//! A *binding* is the part of the status that names the workload and the Service that we have taken over.
+//! A *pass* reconciles one ScaledService (see `reconcile`). It reads `Inputs` from the caches, and `Latest` for the
+//! time and for the `Progress` that earlier passes have left in memory. Functions without I/O turn these into a `Plan`
+//! of writes. A *binding* is the part of the status that names the workload and the Service that we have taken over.
 
 mod adopt;
 mod adopted_pods;
@@ -59,7 +59,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// Orders on their way from the autoscaler, which waits when they are not taken.
+/// The most orders that are queued for the controller. The autoscaler waits while the queue is full.
 const ORDERS_MAX: usize = 1024;
 /// Objects that are reconciled at a time.
 const CONCURRENCY: usize = 8;
@@ -85,8 +85,8 @@ pub struct Config {
     pub ready: CancellationToken,
 }
 
-/// The pause for an object that has been failing `since` then. It doubles with each retry, and
-/// passes that other changes cause do not lengthen it.
+/// Returns the pause before the retry of an object that began to fail at `since`. The pause is as long as the failure
+/// has lasted, so it doubles with each retry, and additional passes do not lengthen it.
 fn backoff(since: tokio::time::Instant) -> Duration {
     since.elapsed().clamp(BACKOFF_MIN, BACKOFF_MAX)
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 /// A kubelet takes a pod on well within this time. Creation times are whole seconds.
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
 
-/// Returns why the pod must stay on its lost node, or `None` if it may be replaced.
+/// Returns why the pod must stay on its lost node, or `None` if it may be replaced. The text continues the message
+/// "node N of pod P is unreachable" of [`problem`].
 fn obstacle(inputs: &Inputs<'_>, Stranded { pod, cause }: &Stranded) -> Option<&'static str> {
     if !is_replaceable(pod) {
         return Some(
@@ -53,6 +54,7 @@ fn should_replace(inputs: &Inputs<'_>, latest: &Latest, stranded: &Stranded) -> 
     if pod.terminating || obstacle(inputs, stranded).is_some() {
         return false;
     }
+    // Kubernetes does not report a suspect node as unreachable yet, so only a pod there needs the checks below.
     if stranded.cause != Cause::Suspect {
         return true;
     }

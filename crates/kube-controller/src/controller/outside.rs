@@ -45,7 +45,8 @@ pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration
     if is_withdrawn(inputs, change) {
         return None;
     }
-    // Requests need the pods that a lowering has taken, and a pause must act at once, so those yield only briefly.
+    // A raise stays for the idle time, unless a pause must act. A lowering takes pods that requests need. So a
+    // lowering, or any change during a pause, stays only briefly, and only if a controller repeats it.
     let period = if change.is_raise && inputs.scaled.pause.is_none() {
         idle_time(&inputs.scaled.settings.revision).max(LEFT_ALONE_MIN)
     } else if change.is_repeated {

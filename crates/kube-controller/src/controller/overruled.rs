@@ -1,7 +1,7 @@
 //! Replicas that the owner has set and Zeroscale has overruled. No I/O.
 //!
-//! A release writes its objects one by one. If it sets the replicas and then pauses or deletes the ScaledService, the
-//! result must be that of the other order.
+//! A *release* of the owner's manifests, such as a Helm upgrade, writes its objects one by one. If it sets the replicas
+//! and then pauses or deletes the ScaledService, the result must be the same as if it had set the replicas last.
 
 use kube_api::workload::Overruled;
 use kube_state::inputs::Inputs;

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Most apps listen sooner, and are spared the connection of [`listening`].
+/// How long an app runs before [`listening`] connects to it. Most apps listen sooner, and are spared that connection.
 const LISTEN_AFTER: Duration = Duration::from_secs(5);
 const ACTIVATOR_ADMIN_PORT: u16 = 9090;
 const UNREACHABLE_POLL: Duration = Duration::from_secs(3);
@@ -38,8 +38,8 @@ pub(super) async fn activators_listen(inputs: &Inputs<'_>) -> bool {
 /// A pod whose app has no probe of its own and accepts connections, although its sidecar is not ready.
 pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Name> {
     let pod = inputs.pods.live().find(|pod| {
-        let Some(sidecar) = fallback::waits_for_sidecar(pod) else { return false };
-        !sidecar.app_has_probe && latest.age(sidecar.running_since) >= LISTEN_AFTER
+        let Some(app) = fallback::waits_for_sidecar(pod) else { return false };
+        !app.app_has_probe && latest.age(app.running_since) >= LISTEN_AFTER
     })?;
     let ip = *pod.ips.first()?;
     let port = pod.app_port(&inputs.scaled.route()?.port.target_port)?;
@@ -47,7 +47,7 @@ pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Na
     accepts.then(|| pod.name.clone())
 }
 
-/// Whether another replica can follow the cluster, or `None` if it does not respond.
+/// Whether another replica can reach the API server, or `None` if it does not respond.
 /// An autoscaler only has to accept a connection.
 pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<bool> {
     let ip = *replica.ips.first()?;

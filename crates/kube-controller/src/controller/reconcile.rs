@@ -1,8 +1,10 @@
 //! One pass over one ScaledService.
 //!
-//! After the `unbound` Services, a pass is either a `handover`, or the `route`, the `replicas`, the replacement of
-//! pods and the `status`. Each is planned after the one before has been written or has failed, so that the replicas
-//! follow the latest order and the real path. A plan writes only what differs, and every write triggers the next pass.
+//! A pass first routes the Services that a refused spec would leave without endpoints (`unbound`). If the binding must
+//! change, the rest of the pass is a `handover`. Otherwise its steps are the `route`, the `replicas`, the replacement
+//! of pods and the `status`. Each step is planned after the one before has been written or has failed, so that the
+//! replicas follow the latest order and the real path. A plan writes only what differs, and every write triggers the
+//! next pass.
 //!
 //! A pass resolves the spec and reads its inputs from the caches once. A plan is a pure function that returns writes.
 //! It gets the latest order and timers anew, and what it needs of an earlier step as an argument.
@@ -27,7 +29,7 @@ use kube_state::resolution::Resolution;
 use kube_state::{bind, read, refusals, subresource};
 use kube_watch::cluster::scaled::Scaled;
 
-/// Returns the last plan that it has carried out.
+/// Runs one pass, and returns the last plan that was carried out.
 pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube::Result<Plan> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
     let name = &scaled.name;
@@ -96,7 +98,7 @@ async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resoluti
         }
         Err(error) => (None, Err(error)),
     };
-    // A conflict, an overloaded API server and a lost connection pass by themselves.
+    // A conflict, an overloaded API server and a lost connection are transient, so they are not reported.
     if let Err(error) = &result
         && let Some(code) = code(error).filter(|code| !matches!(code, 404 | 409 | 429))
     {
@@ -117,7 +119,8 @@ async fn scale_workload(context: &Context, inputs: &Inputs<'_>, replicas: Option
     run_with_probe(context, inputs, |latest, probe_passed| replicas::plan(inputs, latest, replicas, probe_passed)).await
 }
 
-/// Makes a plan and carries it out. If the plan asks for a probe of the activators, and that passes, it is made again.
+/// Makes a plan and carries it out. If the plan asks for a probe of the activators and the probe succeeds, `planner` is
+/// called again with `true`, and its second plan is carried out instead.
 async fn run_with_probe(
     context: &Context,
     inputs: &Inputs<'_>,

@@ -31,7 +31,8 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
         return plan;
     }
     if current == 0 && (inputs.startup.is_held() || one_copy::old_pod(inputs).is_some()) {
-        // Events end the wait. The poll finds a dependency whose start times out.
+        // The first pod waits for a dependency to be ready or for an old pod to stop. The watches report both, so the
+        // poll only has to find a dependency whose start times out.
         return Plan { recheck_after: Some(SLOW_POLL), ..plan };
     }
 

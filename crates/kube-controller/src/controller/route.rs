@@ -11,7 +11,8 @@ use kube_watch::cluster::pod::PodInfo;
 use model::world::Path;
 use std::sync::Arc;
 
-/// Points the Services at the activators or the pods. `probe_passed`: a probe has just reached every activator.
+/// Points the Services at the activators or the pods. `probe_passed` says whether a probe has just reached every
+/// activator.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> Plan {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
@@ -21,7 +22,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     plan.remember(|progress, _| {
         // The grace period starts over unless the slices below are written.
         progress.proxied_since = None;
-        // A release that was called off must not shorten the waits of the next.
+        // A handover that was called off must not shorten the waits of the next one.
         progress.releasing_since = None;
         progress.released_since = None;
     });
@@ -68,7 +69,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
 }
 
 /// Keeps the slices of the Services that have no selector current, and leaves the other Services alone.
-/// It is for the times when [`plan`] must wait, and when a handover does.
+/// It runs while [`plan`] or a handover has to wait.
 pub(super) fn upkeep(inputs: &Inputs<'_>, latest: &Latest) -> Vec<Write> {
     let destination = destination(inputs, latest, open_ports(inputs, latest));
     let mut writes = Vec::new();
@@ -79,7 +80,7 @@ pub(super) fn upkeep(inputs: &Inputs<'_>, latest: &Latest) -> Vec<Write> {
     writes
 }
 
-/// Writes the Service's slices, and its Endpoints object if callers read that.
+/// Writes the Service's slices, and its Endpoints object if an ingress reads that.
 fn point(inputs: &Inputs<'_>, service: &BoundService, destination: &Destination) -> Vec<Write> {
     let mut writes = slices::route(inputs, service, destination);
     if service.info.lacks_selector() && endpoints::lead_to_activators(inputs, service) {
@@ -88,8 +89,8 @@ fn point(inputs: &Inputs<'_>, service: &BoundService, destination: &Destination)
     writes
 }
 
-/// Removes the selector and what Kubernetes has written for it. An Endpoints object that has callers stays for [`point`]
-/// to overwrite, because they would fail while it is missing.
+/// Removes the selector and what Kubernetes has written for it. An Endpoints object that an ingress reads stays for
+/// [`point`] to overwrite, because requests would fail while it is missing.
 fn take_over(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
     let mut writes = adopt::take_over(&service.info, &service.slices);
     if endpoints::lead_to_activators(inputs, service) {
@@ -137,7 +138,7 @@ fn has_counting_sidecar(inputs: &Inputs<'_>, pod: &PodInfo) -> bool {
 
 fn wants_direct_path(inputs: &Inputs<'_>, latest: &Latest) -> bool {
     let scaled = inputs.scaled;
-    // This cannot wait for the next order: KEDA, a pause or a user who scales by hand may already be removing the pods.
+    // KEDA, a pause or a user who scales by hand may remove the pods before the next order could end the direct path.
     if scaled.spec.is_scaled_by_keda() || matches!(scaled.pause, Some(Pause::Current | Pause::At(0))) {
         return false;
     }

@@ -1,4 +1,5 @@
-//! The annotations that change together with a pod's record, so that no scale-in or eviction comes between. No I/O.
+//! Builds one patch for a pod's doze [`Record`] and the annotations that depend on it, so that no scale-in or eviction
+//! comes between their changes. No I/O.
 
 use kube::api::ObjectMeta;
 use kube_api::names::DOZE_ANNOTATION;
@@ -8,8 +9,9 @@ use serde_json::{Value, json};
 
 const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 
-/// The merge patch of the annotations that gives the pod this record, or none. `may_protect` says whether a dozing pod
-/// is to be protected from Karpenter. The record notes whether that annotation is ours, so that a wake-up removes only ours.
+/// Returns the merge patch of the annotations that stores `record`, or removes the record for `None`. With
+/// `may_protect`, a dozing pod also gets [`DO_NOT_DISRUPT`]. The record notes whether we added that annotation, so that
+/// a wake-up never removes the user's own.
 pub(super) fn patch(pod: &ObjectMeta, record: Option<&Record>, may_protect: bool) -> Value {
     let annotation = |key: &str| pod.annotations.as_ref()?.get(key);
     let was_protected = Record::read(pod).is_some_and(|old| old.do_not_disrupt);
@@ -20,7 +22,7 @@ pub(super) fn patch(pod: &ObjectMeta, record: Option<&Record>, may_protect: bool
     if do_not_disrupt != was_protected {
         patch[DO_NOT_DISRUPT] = json!(do_not_disrupt.then_some("true"));
     }
-    // A pod that cannot get its requests back must be the first to go at the next scale-in.
+    // A pod that cannot get its resource requests back must be the first to go at the next scale-in.
     if record.is_some_and(|record| record.replace) {
         patch[DELETION_COST] = SHRUNK_COST.into();
     } else if annotation(DELETION_COST).is_some_and(|cost| cost == SHRUNK_COST) {

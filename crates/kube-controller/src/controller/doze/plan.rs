@@ -1,6 +1,7 @@
 //! Decides, without I/O, the next step for a pod that dozes or wakes, and which resource requests it may lower.
 //!
-//! The steps keep their progress in the pod's [`Record`].
+//! The steps keep their progress in the pod's [`Record`]. In a *reclaim*, the *agent* on the pod's node pages out the
+//! pod's memory. Throughout this module, *requests* are CPU and memory requests.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -82,7 +83,8 @@ fn while_dozing(Dozing { record, requests, resize }: &Dozing, room: Room) -> Opt
     is_paged_out.then_some(Step::Watch)
 }
 
-/// Returns the requests that a dozing pod should have. A pod that waits for room in the swap keeps its memory request.
+/// Returns the requests that a dozing pod should have. A pod that waits for room under its node's [`cap`] keeps its
+/// memory request.
 fn dozing_requests(record: &Record, room: Room) -> Requests {
     let mut target = record.original.clone();
     for (container, requests) in &mut target {
@@ -125,7 +127,7 @@ pub(super) fn after_refusal(record: &Record, goal: Goal, message: &str, now: Tim
     record
 }
 
-/// The record that asks for a second reclaim, if the first warm-up has undone the first.
+/// Returns a record that asks for a second reclaim, if the warm-up has undone the first reclaim.
 pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) -> Option<Record> {
     let is_first_reclaim = record.memory.is_none();
     if !is_first_reclaim || !report.is_paged_out || !doze::needs_second_page_out(report.before, report.total()) {
@@ -134,7 +136,8 @@ pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) ->
     Some(Record { reclaim: Some(MicroTime(now)), memory: Some((report.before, report.total())), ..record.clone() })
 }
 
-/// The record after the agent has found `usage` bytes in memory, if that changes it.
+/// Returns the next record if the pod's memory, `usage` bytes, has outgrown its allowance. The reclaim is repeated if
+/// that is allowed yet. Otherwise the pod gets its memory request back.
 pub(super) fn after_usage(record: &Record, usage: u64, now: Timestamp) -> Option<Record> {
     let (_, after) = record.memory?;
     if usage <= doze::allowance(after) {
@@ -169,7 +172,7 @@ pub(super) struct Lowering<'a> {
 }
 
 impl Lowering<'_> {
-    /// Returns `record` as it is at the end of a reclaim: with the measured memory, the lower requests and any problems.
+    /// Returns `record` as it is after a reclaim: with the measured memory, the lower requests and any problems.
     pub(super) fn apply(self, mut record: Record) -> Record {
         record.reclaim = None;
         record.lowered = Requests::new();
@@ -192,8 +195,8 @@ impl Lowering<'_> {
         if paged_out.is_some_and(|report| report.has_swap_share) {
             record.problems.extend([kept("the memory request stays, because the kubelet has LimitedSwap")]);
         }
-        let usage = paged_out.filter(|report| !report.has_swap_share);
-        self.lower_requests(&mut record, usage);
+        let memory_report = paged_out.filter(|report| !report.has_swap_share);
+        self.lower_requests(&mut record, memory_report);
         record
     }
 

@@ -32,12 +32,12 @@ const AFTER_CONFLICT: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(2);
 const AGENT_POLL: Duration = Duration::from_millis(200);
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Covers the restart of an agent.
+/// How long the node's agent may be silent before we go on without it. This is long enough for the agent to restart.
 const AGENT_WAIT: Duration = Duration::from_secs(10);
 const USAGE_POLL: Duration = Duration::from_secs(10);
 const REPORT_BYTES_MAX: usize = 64 << 10;
 
-/// Repeats the step until its effect shows in the cache, at which the caller stops it.
+/// Repeats the step forever. The caller cancels it once the step's effect shows in the cache.
 pub(super) async fn repeat(context: Arc<Context>, pod: Arc<PodInfo>, step: Step, goal: Goal) {
     let steps = Steps { context: &context, pod: &pod };
     loop {
@@ -136,7 +136,7 @@ impl Steps<'_> {
         self.api().patch_subresource("resize", &self.pod.name.name, &patch_params(), &patch).await.map(drop)
     }
 
-    /// What the agent of the pod's node says of it. No agent is asked about another node's pods.
+    /// Fetches the pod's report from the agent on its node. No agent is asked about another node's pods.
     async fn report(&self) -> Option<Report> {
         let namespace = self.context.setup.options.doze.agent_namespace.as_ref()?;
         let neighbours = self.context.cluster.pods.find(Key::node(self.pod.node.as_ref()?));
@@ -151,7 +151,8 @@ impl Steps<'_> {
         timeout(AGENT_TIMEOUT, exchange).await.ok()?
     }
 
-    /// Waits for as long as the agent responds. The error is a message for users.
+    /// Waits for the report of the reclaim that `record` asks for, for as long as the agent responds. The error is a
+    /// message for users.
     async fn reclaimed(&self, record: &Record) -> Result<Report, &'static str> {
         if self.context.setup.options.doze.agent_namespace.is_none() {
             return Err("the chart value doze.agent.enabled is not set");
@@ -181,7 +182,7 @@ impl Steps<'_> {
                 {
                     problems.insert(reason::WARM_UP_FAILED.to_owned(), message);
                 }
-                // The usage from before the warm-up would be too low for a request.
+                // The usage from before the warm-up would be too low to base a memory request on.
                 let Some(warmed) = self.report().await else { return Ok(()) };
                 report.usage = warmed.usage;
                 problems
@@ -212,7 +213,8 @@ impl Steps<'_> {
         let host = format!("{}.{}.svc", route.service, scaled.name.namespace);
         let mut warm_up =
             WarmUp { address: SocketAddr::new(*self.pod.ips.first()?, app_port), host, secret: None, paths };
-        // A sidecar of a release without the secret would count the requests, and so wake the service.
+        // The warm-up goes through the sidecar only if that has a secret. An older sidecar would count the warm-up as
+        // traffic, and so wake the service.
         if let Some(sidecar) = self.pod.sidecar_for(&route.port.target_port)
             && let Some(Ok(secret)) = sidecar.secret.as_deref().map(str::parse)
         {
@@ -230,7 +232,8 @@ impl Steps<'_> {
         Some(format!("/{}", probe.path.unwrap_or_default().trim_start_matches('/')))
     }
 
-    /// Why the pod's requests must stay. Most causes would keep it from being replaced on a full node.
+    /// Returns why the pod's resource requests must not be lowered. Most causes would keep the pod from being replaced
+    /// if it woke on a full node.
     async fn obstacle(&self, scaled: &Scaled, fresh: &Pod) -> Option<String> {
         let target = &scaled.status.binding.as_ref()?.target;
         let cause = if fresh.status.as_ref()?.qos_class.as_deref() == Some("Guaranteed") {
@@ -258,8 +261,10 @@ impl Steps<'_> {
         let api = Api::<DynamicObject>::namespaced_with(client, &scaled.name.namespace, &resource);
         let manages = |vpa: DynamicObject| {
             let spec = &vpa.data["spec"];
-            let of = &vpa.data["spec"]["targetRef"];
-            of["kind"] == *target.kind && of["name"] == *target.name && spec["updatePolicy"]["updateMode"] != "Off"
+            let managed = &spec["targetRef"];
+            managed["kind"] == *target.kind
+                && managed["name"] == *target.name
+                && spec["updatePolicy"]["updateMode"] != "Off"
         };
         match found(api.list(&Default::default()).await) {
             Ok(all) => all?.into_iter().any(manages).then(|| "a VerticalPodAutoscaler manages them".to_owned()),

@@ -32,9 +32,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// Objects that are written before the table is updated again.
 const BATCH: usize = 64;
-/// Between rounds. It bounds how often a Gateway's count of routes is written.
+/// The pause between two rounds of writes. It bounds how often a Gateway's count of routes is written.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Events expire after an hour, and an Ingress has no other place for its problems.
+/// How often Events are published again. They expire after an hour, and an Ingress has no other place for its problems.
 const REPEAT_EVENTS: Duration = Duration::from_secs(1800);
 /// Most Events for one version of an object.
 const EVENTS_MAX: usize = 8;
@@ -58,7 +58,8 @@ pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
         if !context.is_leading() {
             writer = None;
         } else if writer.is_none() || writer_since.elapsed() > REPEAT_EVENTS {
-            // A new writer knows of no published Event, and a change of the shared Service makes it check every object.
+            // A new writer publishes all Events again. Marking the shared Service as changed makes the writer check
+            // every object.
             writer = Some(Writer::default());
             writer_since = Instant::now();
             update.touched.insert(Kind::Service.id(&shared_service(&sources)));
@@ -83,6 +84,7 @@ struct Writer {
     failures: Failures,
     /// A hash of the problems that were last published as Events.
     warned: HashMap<Id, Key>,
+    /// The number of routes on each listener.
     attached: HashMap<ListenerId, usize>,
     conflicts: HashMap<Id, Vec<Problem>>,
     services: services::Services,
@@ -213,7 +215,8 @@ fn unpublished(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) ->
     (!is_current).then_some((id, report))
 }
 
-/// Reads the object first, because the cache does not hold other controllers' entries.
+/// Writes the report's status and publishes its problems as Events. It reads the object first, because the cache does
+/// not hold other controllers' entries.
 async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
     let client = context.cluster.client.clone();
     let resource = id.kind.resource();
@@ -224,7 +227,7 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
     let Some(object) = found(api.get(&id.name.name).await)? else { return Ok(()) };
     let meta = &object.metadata;
     let old = &object.data["status"];
-    // The watch is about to deliver the newer version.
+    // A report on an earlier version is dropped, because the watch is about to deliver the newer one.
     if (meta.uid.as_deref(), meta.generation) != (Some(&*report.origin.uid), Some(report.origin.generation)) {
         return Ok(());
     }
@@ -234,7 +237,7 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
         api.patch_status(&id.name.name, &patch_params(), &Patch::Merge(patch)).await?;
     }
     for Problem { reason, message } in &report.problems {
-        // The recorder merges Events that differ only in their note.
+        // The recorder merges Events that differ only in their note, so the message is also the action.
         let event = event(EventType::Warning, &reason.to_string(), message, message);
         record(context, &object.object_ref(&resource), &event).await;
     }

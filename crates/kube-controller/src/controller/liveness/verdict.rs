@@ -1,20 +1,21 @@
-//! Decides which replicas are silent, and whether it is rather the leader that is cut off. No I/O.
+//! Decides which replicas of the activator and the autoscaler are silent, or whether the leader itself is cut off. A
+//! replica is *heard* when it sends stats or passes a probe. No I/O.
 
 use kube_watch::cluster::pod::PodInfo;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Three batches of stats and three probes.
+/// A replica counts as silent after this time, in which it has missed three batches of stats and three probes.
 pub(super) const SILENT_AFTER: Duration = Duration::from_secs(3);
-/// How long a replica must be heard before it returns. Its watches catch up meanwhile.
+/// How long a replica must be heard before it returns to service. Its watches catch up meanwhile.
 const RETURNS_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) struct Replica {
     pub(super) pod: Arc<PodInfo>,
     pub(super) is_activator: bool,
     pub(super) silent_for: Duration,
-    /// How long it had been heard without a pause before that.
+    /// How long the replica had been heard without a pause when it was last heard.
     pub(super) heard_for: Duration,
     /// It responds, but cannot reach the API server.
     pub(super) is_stale: bool,
@@ -78,7 +79,8 @@ pub(super) fn decide(
     Verdict { is_cut_off, changes }
 }
 
-/// One silent node is more likely lost itself. Several, with no other heard, are not.
+/// Whether there are several other nodes and none is heard, which suggests that the leader is cut off. A single silent
+/// node is more likely to be lost itself.
 fn hears_no_other_node(replicas: &[Replica], own_node: Option<&str>, mut nodes: BTreeMap<String, bool>) -> bool {
     for replica in replicas.iter().filter(|replica| replica.pod.ready) {
         let is_heard = nodes.entry(replica.pod.node.clone().unwrap_or_default()).or_default();
