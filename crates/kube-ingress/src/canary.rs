@@ -1,4 +1,5 @@
-//! ingress-nginx's canaries: a second Ingress that takes some of a rule's requests.
+//! ingress-nginx's canaries. A *canary* is an Ingress that takes some of the requests of a *main* Ingress with the same
+//! host and path.
 
 use crate::Problem;
 use http::HeaderName;
@@ -10,7 +11,7 @@ use routes::rule::Rule;
 
 #[derive(PartialEq)]
 pub(super) struct Canary {
-    /// The first condition that a request meets decides. Without one, the weight does.
+    /// The first condition that a request meets decides. If the request meets none, the weight decides.
     conditions: Vec<Condition>,
     /// The canary gets `weight` out of `total` requests.
     weight: u32,
@@ -47,7 +48,8 @@ impl Canary {
         self.by_choice(&COOKIE, |value| format!("(^|;) *{}={value} *(;|$)", Pattern::escape(name)))
     }
 
-    /// Lets the client choose with the words `always` and `never`. `pattern` returns what finds a word in the header.
+    /// Lets the client choose with the words `always` and `never`. Given one of them, `pattern` returns the regular
+    /// expression that finds it in the header.
     fn by_choice(&mut self, name: &HeaderName, pattern: impl Fn(&str) -> String) -> Result<(), String> {
         for (value, selects_canary) in [("always", true), ("never", false)] {
             self.conditions.push(Condition {
@@ -59,15 +61,16 @@ impl Canary {
         Ok(())
     }
 
-    /// The rules that replace `main`. They keep its guards and rewrite.
+    /// Returns the rules that replace `main`: one for each condition, and then one that splits the remaining requests
+    /// by weight. All keep the guards and the rewrite of `main`.
     pub(super) fn split(&self, main: &Rule, canary: &Backend) -> Vec<Rule> {
         let mut rules = Vec::new();
         for Condition { header, pattern, selects_canary } in &self.conditions {
             let mut rule = self.weighted(main, canary, if *selects_canary { self.total } else { 0 });
-            for conditions in &mut rule.matches {
-                let mut patterns = conditions.patterns.to_vec();
+            for rule_match in &mut rule.matches {
+                let mut patterns = rule_match.patterns.to_vec();
                 patterns.push((Subject::Header(header.clone()), pattern.clone()));
-                conditions.patterns = patterns.into();
+                rule_match.patterns = patterns.into();
             }
             rules.push(rule);
         }

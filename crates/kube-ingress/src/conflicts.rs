@@ -20,15 +20,16 @@ pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
     let hosts = Hosts::new(routes, options);
     let defaults = hosts.defaults();
     let mut found = Found::new();
-    shadowed(routes, &hosts, &defaults, &mut found);
-    idle_canaries(routes, &mut found);
+    // This step comes first, because it skips the objects that already have a problem.
+    report_shadowed(routes, &hosts, &defaults, &mut found);
+    report_canaries(routes, &mut found);
     for (id, route) in routes {
         let problems = hosts.problems(id, route).into_iter().chain(defaults.problems(id, route));
         for problem in problems.chain(hosts.missing_certificate(route)) {
             add(&mut found, id, problem);
         }
     }
-    incomplete_checks(routes, &hosts, &mut found);
+    report_incomplete_checks(routes, &hosts, &mut found);
     found
 }
 
@@ -40,7 +41,7 @@ fn add(found: &mut Found, id: &Id, problem: Problem) {
 }
 
 /// Reports each object's first match that never wins, because an equal one takes precedence.
-fn shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
+fn report_shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
     let everything = [Match::default()];
     // For each match, the first object that has it, and the number of its rule.
     let mut winners = HashMap::new();
@@ -76,11 +77,12 @@ fn match_key(place: &Placement, condition: &Match) -> Key {
     Key::new((&place.listener, &place.host, std::mem::discriminant(path), text, method, headers, query, patterns))
 }
 
-/// The access checks that another route leads around, or whose auth request nothing serves.
-fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found) {
+/// Reports the access checks that a client can bypass through another route, or whose auth request no rule serves.
+fn report_incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &mut Found) {
     let mut all = Vec::new();
     for &(id, route) in routes {
         for place in hosts.served_placements(id, route) {
+            // An Ingress's paths and defaults have different listener IDs, but are served on the same ports.
             let port = if id.kind == Kind::Ingress { &ListenerId::Ingress } else { &place.listener };
             all.push(Placed { port, host: &place.host, route: &place.route, source: id });
         }
@@ -97,7 +99,7 @@ fn incomplete_checks(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, found: &
 }
 
 /// Reports the canaries with a path that no main Ingress has taken, and the problems that their main Ingresses found.
-fn idle_canaries(routes: &[(&Id, &Translation)], found: &mut Found) {
+fn report_canaries(routes: &[(&Id, &Translation)], found: &mut Found) {
     let mut paired_paths = HashMap::<_, usize>::new();
     for usage in routes.iter().filter_map(|(_, route)| route.canaries.as_ref()) {
         for Pairing { canary, problem } in &usage.pairings {

@@ -1,7 +1,9 @@
 //! Decides what gets the requests that match no path of an Ingress.
 //!
-//! In ingress-nginx they stay with their host, under the annotations of its oldest Ingress. We do the
-//! same for a host that has any of its annotations or an access check.
+//! In ingress-nginx these *unmatched* requests stay with their host, under the annotations of the host's oldest
+//! Ingress. We do the same if an Ingress of the host has an annotation of ingress-nginx or an access check.
+//!
+//! A *default* is a route for unmatched requests. A *catch-all* is an Ingress with only a default backend.
 
 use crate::id::Id;
 use crate::{ListenerId, Placement, Problem, Reason, Translation};
@@ -44,11 +46,11 @@ pub(super) struct Defaults<'a> {
 impl<'a> Defaults<'a> {
     pub(super) fn new(served: Vec<Served<'a>>) -> Defaults<'a> {
         let mut oldest = HashMap::new();
-        for entry in on(&served, ListenerId::Ingress) {
+        for entry in on_listener(&served, ListenerId::Ingress) {
             oldest.entry(&entry.place.host).or_insert(entry.id);
         }
         let mut prevailing = BTreeMap::new();
-        for entry in on(&served, ListenerId::Unmatched) {
+        for entry in on_listener(&served, ListenerId::Unmatched) {
             if oldest.get(&entry.place.host) == Some(&entry.id) && has_effect(&entry.place.route) {
                 prevailing.insert(&entry.place.host, entry);
             }
@@ -68,26 +70,27 @@ impl<'a> Defaults<'a> {
             Arc::new(Route { rules: vec![Rule { is_default: true, ..Rule::default() }], ..Route::default() })
         });
         let mut routes = Vec::from_iter(self.prevailing.values().map(Served::shared_route));
-        // ingress-nginx also prefers a catch-all to a rule for `/` without a host.
+        // ingress-nginx prefers a catch-all even to a rule for `/` without a host. A rule that is marked as a default
+        // would lose to that rule, so the mark is removed.
         if let Some(catch_all) = routes.iter_mut().find(|shared| *shared.host == Host::Any) {
             for rule in &mut Arc::make_mut(&mut catch_all.route).rules {
                 rule.is_default = false;
             }
         }
-        routes.extend(on(&self.served, ListenerId::Ingress).map(|entry| entry.shared_route()));
+        routes.extend(on_listener(&self.served, ListenerId::Ingress).map(|entry| entry.shared_route()));
         routes.extend(self.where_none_prevails(ListenerId::DefaultBackend).map(|entry| entry.shared_route()));
-        let keepers = self.where_none_prevails(ListenerId::Unmatched).map(|entry| (&entry.place.host, entry.id));
-        for (host, id) in BTreeMap::from_iter(keepers) {
+        let kept_hosts = self.where_none_prevails(ListenerId::Unmatched).map(|entry| (&entry.place.host, entry.id));
+        for (host, id) in BTreeMap::from_iter(kept_hosts) {
             routes.push(SharedRoute { id, host, route: NOT_FOUND.clone() });
         }
         routes
     }
 
     fn where_none_prevails(&self, listener: ListenerId) -> impl Iterator<Item = Served<'a>> {
-        on(&self.served, listener).filter(|entry| !self.prevailing.contains_key(&entry.place.host))
+        on_listener(&self.served, listener).filter(|entry| !self.prevailing.contains_key(&entry.place.host))
     }
 
-    /// True for a default backend that another Ingress's annotations keep from its host.
+    /// Whether `place` is a default backend on a host where another Ingress's default prevails.
     pub(super) fn is_overruled(&self, id: &Id, place: &Placement) -> bool {
         place.listener == ListenerId::DefaultBackend
             && self.prevailing.get(&place.host).is_some_and(|winner| winner.id != id)
@@ -117,7 +120,7 @@ impl<'a> Defaults<'a> {
     }
 }
 
-fn on<'a>(served: &[Served<'a>], listener: ListenerId) -> impl Iterator<Item = Served<'a>> {
+fn on_listener<'a>(served: &[Served<'a>], listener: ListenerId) -> impl Iterator<Item = Served<'a>> {
     served.iter().copied().filter(move |entry| entry.place.listener == listener)
 }
 

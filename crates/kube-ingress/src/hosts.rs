@@ -1,7 +1,7 @@
 //! Decides between namespaces whose Ingresses name the same host.
 //!
-//! A host's *owner* is the oldest Ingress with a rule that covers it. With `reserveHosts`, only the owner's namespace is
-//! served on that host. The host's *provider* is the namespace whose certificate it gets.
+//! A host's *owner* is the oldest Ingress with a rule that covers it. With `reserveHosts`, only the owner's namespace
+//! is served on that host. The host's *provider* is the namespace whose certificate it gets.
 
 use crate::defaults::{Defaults, Served, SharedRoute};
 use crate::id::{Id, Kind};
@@ -14,6 +14,7 @@ use std::sync::Arc;
 /// An Ingress that names a host. The older of two claims is the lesser.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Claim<'a> {
+    /// The Ingress's position among all Ingresses, oldest first.
     rank: usize,
     id: &'a Id,
 }
@@ -28,7 +29,7 @@ pub(super) struct Hosts<'a> {
     ingresses: Vec<(&'a Id, &'a Translation)>,
     options: Options,
     /// The oldest Ingress with a rule for exactly this host or wildcard.
-    rules: BTreeMap<&'a Host, Claim<'a>>,
+    claims: BTreeMap<&'a Host, Claim<'a>>,
     certificates: HashMap<&'a Host, Vec<Listed<'a>>>,
 }
 
@@ -52,24 +53,24 @@ impl<'a> Hosts<'a> {
     /// `routes` are sorted by precedence.
     pub(super) fn new(routes: &[(&'a Id, &'a Translation)], options: Options) -> Hosts<'a> {
         let ingresses: Vec<_> = routes.iter().copied().filter(|(id, _)| id.kind == Kind::Ingress).collect();
-        let mut rules = BTreeMap::new();
+        let mut claims = BTreeMap::new();
         let mut certificates = HashMap::<_, Vec<_>>::new();
         for (rank, &(id, ingress)) in ingresses.iter().enumerate() {
             let claim = Claim { rank, id };
             for place in &ingress.served.placements {
                 if place.listener == ListenerId::Ingress && place.host != Host::Any {
-                    rules.entry(&place.host).or_insert(claim);
+                    claims.entry(&place.host).or_insert(claim);
                 }
             }
             for (host, certificate) in &ingress.served.certificates {
                 certificates.entry(host).or_default().push(Listed { claim, certificate });
             }
         }
-        Hosts { ingresses, options, rules, certificates }
+        Hosts { ingresses, options, claims, certificates }
     }
 
     fn owner(&self, host: &Host) -> Option<&'a Id> {
-        covering(host).filter_map(|host| self.rules.get(&host)).min().map(|claim| claim.id)
+        covering(host).filter_map(|host| self.claims.get(&host)).min().map(|claim| claim.id)
     }
 
     /// Returns the certificates that are listed for the host or for its wildcard.
@@ -83,7 +84,8 @@ impl<'a> Hosts<'a> {
         all.filter(|listed| namespace(listed.claim.id) == provider).map(|listed| listed.certificate.clone()).collect()
     }
 
-    /// Returns the owner's namespace if that has a certificate for the host, or else that of the oldest Ingress with one.
+    /// Returns the namespace whose certificate the host gets. That is the owner's namespace if it lists one for the
+    /// host, or else the namespace of the oldest Ingress that does.
     fn provider(&self, host: &Host) -> Option<&'a str> {
         if let Some(owner) = self.owner(host)
             && self.listed(host).any(|listed| namespace(listed.claim.id) == namespace(owner))
@@ -101,8 +103,9 @@ impl<'a> Hosts<'a> {
             let listed = ingress.served.certificates.iter();
             all.extend(listed.filter(|(host, _)| self.provider(host) == Some(namespace(id))).cloned());
         }
-        // Several namespaces may list one wildcard. One that has lost it still uses it for its own hosts.
-        for &host in self.rules.keys() {
+        // Several namespaces may list a certificate for the same wildcard, which has only one provider. The others
+        // still use their wildcard certificates for the exact hosts that they provide for.
+        for &host in self.claims.keys() {
             let (Some(wildcard), Some(provider)) = (wildcard_of(host), self.provider(host)) else { continue };
             if self.listed_by(provider, host).is_empty() && self.provider(&wildcard) != Some(provider) {
                 all.extend(
@@ -149,8 +152,8 @@ impl<'a> Hosts<'a> {
         Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
     }
 
-    /// Returns the listeners of the shared ports. A reserved host has one of its own, so that not even another
-    /// namespace's wildcard gets the requests which its rules leave.
+    /// Returns the listeners of the shared ports. A reserved host has its own listener, so that its unmatched requests
+    /// cannot reach another namespace's wildcard.
     pub(super) fn listeners(&self) -> Vec<Listener> {
         let mut routes = self.defaults().routes();
         let mut listeners = Vec::new();
@@ -163,13 +166,14 @@ impl<'a> Hosts<'a> {
         listeners
     }
 
+    /// Returns a listener for each reserved host, with only the routes of its owner's namespace.
     fn reserved_listeners(&self, routes: &[SharedRoute<'a>]) -> Vec<Listener> {
         let mut by_namespace_and_host = HashMap::<_, Vec<_>>::new();
         for &SharedRoute { id, host, ref route } in routes {
             by_namespace_and_host.entry((namespace(id), host.clone())).or_default().push((host.clone(), route.clone()));
         }
         let mut listeners = Vec::new();
-        for &host in self.rules.keys() {
+        for &host in self.claims.keys() {
             let Some(owner) = self.owner(host) else { continue };
             let patterns = covering(host).chain([Host::Any]);
             let of_owner = patterns.filter_map(|pattern| by_namespace_and_host.get(&(namespace(owner), pattern)));

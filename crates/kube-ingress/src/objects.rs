@@ -23,7 +23,7 @@ pub struct ServiceInfo {
     pub ports: Box<[PortInfo]>,
     pub external_name: Option<Arc<str>>,
     pub(super) prefers_ipv6: bool,
-    /// An annotation that asks for guards.
+    /// The key of an annotation that asks for guards, which have no effect on a Service.
     pub(super) misplaced_guards: Option<Box<str>>,
     /// Set if the Service leads to the activators' ingress ports.
     pub entrance: Option<Box<Entrance>>,
@@ -38,7 +38,7 @@ pub struct PortInfo {
 }
 
 impl PortInfo {
-    /// `None` if the target has a name.
+    /// Returns the `targetPort`, if it is given as a number.
     pub fn target_number(&self) -> Option<u16> {
         match self.target.as_ref()? {
             PortRef::Number(number) => (*number).try_into().ok(),
@@ -123,7 +123,7 @@ impl ServiceInfo {
 #[derive(Debug, PartialEq)]
 pub struct EndpointsInfo {
     service: Name,
-    /// The controller wrote it for a ScaledService.
+    /// Whether our controller wrote the slice for a ScaledService.
     pub(super) is_ours: bool,
     pub(super) ports: Box<[(String, u16)]>,
     pub(super) ready: Vec<IpAddr>,
@@ -138,7 +138,7 @@ impl Entry for EndpointsInfo {
         let label = |key| slice.labels().get(key).map_or("", String::as_str);
         let mut ready = Vec::new();
         let mut draining = Vec::new();
-        // The API server does not check an FQDN slice for loopback or link-local addresses.
+        // An FQDN slice is ignored, because the API server does not check it for loopback or link-local addresses.
         let endpoints = if slice.address_type == "FQDN" { &[] } else { &slice.endpoints[..] };
         for endpoint in endpoints {
             let address = endpoint.addresses.first().and_then(|address| address.parse::<IpAddr>().ok());
@@ -168,7 +168,7 @@ impl Entry for EndpointsInfo {
 
 pub struct SecretInfo {
     pub(super) pair: Arc<Certificate>,
-    /// Checked on first use, because most Secrets of a cluster are not for us.
+    /// Why the pair is unusable, if it is. It is checked on first use, because most Secrets are not for us.
     error: OnceLock<Option<String>>,
 }
 

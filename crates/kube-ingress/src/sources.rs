@@ -68,6 +68,8 @@ impl Sources {
         cache.follow(watch, |name, entry| self.changed(kind, name, entry)).await;
     }
 
+    /// Records a change for the table's next update. An entry that is part of another object is recorded under that
+    /// object's name, as an EndpointSlice is under its Service's.
     pub fn changed(&self, kind: Kind, name: &Name, entry: &impl Entry) {
         self.changes.add(&kind.id(entry.part_of().unwrap_or(name)));
     }
@@ -83,7 +85,7 @@ impl Sources {
 /// What only an activator knows. No status depends on it.
 #[derive(Default)]
 pub struct Local {
-    /// By the name of the Service.
+    /// The ScaledService that has adopted each Service, by the name of the Service.
     pub covers: HashMap<Name, Adoption>,
     /// Knative's revisions. Each covers all ports of the Service of its name.
     pub revisions: HashSet<Name>,
@@ -95,12 +97,12 @@ pub struct Local {
 pub struct Tracked<T> {
     pub value: T,
     read: Box<[Key]>,
-    /// They are watched for as long as they are held.
+    /// The basic auth Secrets that the result uses. Holding them here keeps their watches running.
     secrets: Box<[Arc<UserSecret>]>,
 }
 
 impl<T> Tracked<T> {
-    /// True if it was computed before one of its Secrets had been read.
+    /// True if the result was computed before one of its Secrets had been read.
     pub(super) fn awaits_secrets(&self) -> bool {
         !self.secrets.is_empty() && self.read.contains(&pending_key())
     }
@@ -200,7 +202,8 @@ impl<'a> Lookup<'a> {
         self.depend_on(Kind::Namespace, &name).namespaces.get(&name)
     }
 
-    /// The addresses of an ExternalName. An activator that has none yet awaits them.
+    /// Returns the addresses of an ExternalName. In an activator, a name that is not resolved yet is added to
+    /// `awaited`.
     pub(super) fn addresses(&mut self, host: &Arc<str>) -> &'a [IpAddr] {
         let Some(local) = self.local else { return &[] };
         let found = local.addresses.get(host);
@@ -223,7 +226,8 @@ impl<'a> Lookup<'a> {
         Ok(())
     }
 
-    /// A bad pair is returned with its problem, so that the activator keeps the last good one.
+    /// Returns a Secret's certificate and key. An unusable pair is still returned, with its problem, so that the
+    /// activator keeps the last good one.
     pub(super) fn certificate(&mut self, name: &Name) -> (Option<Arc<Certificate>>, Option<Problem>) {
         let problem = |text: &str| Problem::new(Reason::InvalidCertificateRef, format!("Secret {name} {text}"));
         match self.depend_on(Kind::Secret, name).secrets.get(name) {

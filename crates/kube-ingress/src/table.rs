@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 #[derive(Default)]
 pub struct Table {
-    /// `None` for another controller's.
+    /// `None` for another controller's Gateway.
     gateways: BTreeMap<Name, Tracked<Option<Gateway>>>,
     routes: BTreeMap<Id, Box<Tracked<Translation>>>,
 }
@@ -36,7 +36,8 @@ impl Table {
     /// Applies the changes that `sources` has collected.
     pub fn update(&mut self, sources: &Sources, local: Option<&Local>) -> Update {
         let mut touched = sources.changes.take();
-        // Routes depend on a Gateway's listeners, and not on its status, which changes with every new route.
+        // Gateways are left out, because their status changes with every new route. `update_gateway` adds a Gateway's
+        // key only if its listeners have changed, which is what routes depend on.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
         let mut update = Update { keys, ..Update::default() };
         // An Ingress affects its neighbours on the hosts that it had, and on those that it has now.
@@ -87,7 +88,8 @@ impl Table {
             return;
         };
         if !lookup.awaited.is_empty() {
-            // The new rules would return 503 until DNS has responded. The old ones stay where they are still allowed.
+            // The new rules would return 503 until DNS has responded. Until then the old rules stay, but only on the
+            // listeners that the route is still attached to.
             let listeners: HashSet<_> = new.served.placements.iter().map(|new| &new.listener).collect();
             old.served.placements.retain(|old| listeners.contains(&old.listener));
             new.served = old.served;
@@ -95,7 +97,7 @@ impl Table {
             update.awaited.append(&mut lookup.awaited);
             update.rerouted = true;
         } else if (&new.served, new.origin.created) == (&old.served, old.origin.created) {
-            // The activator recompiles what is behind a new `Arc`.
+            // The old `Arc`s are kept, because the activator would recompile the routes behind new ones.
             new.served = old.served;
             // A canary's warnings are among the conflicts, which are searched only after a reroute.
             update.rerouted |= new.canaries != old.canaries;
@@ -125,6 +127,7 @@ impl Table {
     /// Oldest first, then by namespace and name.
     pub(super) fn by_precedence(&self) -> Vec<(&Id, &Translation)> {
         let mut routes: Vec<_> = self.routes().collect();
+        // The sort is stable, so routes of the same age keep the order of their IDs.
         routes.sort_by_cached_key(|(_, route)| route.origin.created);
         routes
     }
@@ -145,10 +148,10 @@ impl Table {
         let https = Port { public_port: 443, tls: true, certificates, listeners };
         let mut ports = BTreeMap::from([(INGRESS_HTTP_PORT, http), (INGRESS_HTTPS_PORT, https)]);
         for (name, gateway) in self.gateways() {
-            let mut own = BTreeMap::<u16, Port>::new();
+            let mut gateway_ports = BTreeMap::<u16, Port>::new();
             for (index, listener) in gateway.listeners.iter().enumerate() {
                 let Some(number) = listener.activator_port else { continue };
-                let port = own.entry(number).or_default();
+                let port = gateway_ports.entry(number).or_default();
                 let host = listener.host.clone();
                 port.public_port = listener.port;
                 port.tls = listener.tls;
@@ -156,7 +159,7 @@ impl Table {
                 let routes = placed.remove(&ListenerId::Gateway(name.clone(), index)).unwrap_or_default();
                 port.listeners.push(Listener { host, routes });
             }
-            ports.extend(own);
+            ports.extend(gateway_ports);
         }
         ports
     }

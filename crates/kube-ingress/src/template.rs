@@ -24,8 +24,8 @@ impl WrittenBackend {
     }
 }
 
-/// A parsed route whose backends are assumed to be plain upstreams. Where that
-/// holds, the cache and the activator share one copy of it.
+/// A parsed route whose backends are assumed to be plain upstreams, which Zeroscale does not scale. If they all are,
+/// [`Template::resolve`] changes nothing, and the cache and the activator share one copy of the route.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Template {
     route: Arc<Route>,
@@ -40,8 +40,8 @@ impl Template {
 
     /// Adds a rule with its backends, if it is valid.
     pub(super) fn push(&mut self, mut rule: Rule, backends: Vec<WrittenBackend>) -> Result<(), String> {
-        // Most lists have one entry, and a growing Vec would reserve four.
         let mut references = Vec::new();
+        // The stored lists are sized exactly, because most have one entry and a growing Vec would reserve four.
         rule.matches.shrink_to_fit();
         rule.backends.reserve_exact(backends.len());
         for WrittenBackend { field, service, weight, filters } in backends {

@@ -20,13 +20,14 @@ impl SessionCookie {
             reader.ignore("affinity", "only `cookie` is supported");
             return None;
         }
-        // Whatever these say, a session stays with its pod until that pod is gone or unreachable.
+        // These two are taken only so that they are not reported as unsupported. Whatever they say, a session stays
+        // with its pod until that pod is gone or unreachable.
         reader.text("affinity-mode");
         reader.text("session-cookie-change-on-failure");
 
         let name = reader.or_ignore("session-cookie-name", |text| valid_name(text).map(|_| text.to_owned()));
         let path = reader.or_ignore("session-cookie-path", |text| attribute("Path", text));
-        // Both are seconds, and browsers prefer `Max-Age`.
+        // Both annotations are in seconds. `max-age` wins, as `Max-Age` does over `Expires` in a browser.
         let lifetime = reader.count("session-cookie-max-age").or(reader.count("session-cookie-expires"));
         let mut other_attributes = Vec::from_iter(lifetime.map(|seconds| format!("Max-Age={seconds}")));
         other_attributes.extend(reader.or_ignore("session-cookie-domain", |text| attribute("Domain", text)));
@@ -49,7 +50,8 @@ pub(crate) fn valid_name(text: &str) -> Result<HeaderName, String> {
     parse(text, "a valid name")
 }
 
-/// Returns a cookie's `Path` for a rule's path, which may be a regular expression. Browsers match it by whole segments.
+/// Returns a cookie's `Path` for a rule's path, which may be a regular expression. Browsers match `Path` by whole
+/// segments, so only the literal segments at the start are kept: `/a/b+c` gives `/a`.
 pub(crate) fn path_attribute(rule_path: &str) -> String {
     let is_literal = |letter: char| letter.is_ascii_alphanumeric() || "/-_.~%@:".contains(letter);
     let (literal, rest) = rule_path.split_at(rule_path.find(|letter| !is_literal(letter)).unwrap_or(rule_path.len()));

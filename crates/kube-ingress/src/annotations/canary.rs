@@ -1,4 +1,4 @@
-//! Reads a canary's annotations, and compares its others with those of its main Ingress.
+//! Reads the `canary-*` annotations, and compares a canary's other annotations with those of its main Ingress.
 
 use super::Annotations;
 use super::reader::{Reader, flag, parse};
@@ -13,7 +13,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<Canary> {
     match flag(reader.text("canary")?) {
         Ok(true) => {}
         Ok(false) => return None,
-        // It still counts as a canary, because as a main Ingress it could get all requests.
+        // An Ingress with an invalid value counts as a canary, because as a main Ingress it could get all requests.
         Err(error) => reader.close("canary", &error),
     }
     let mut total = reader.count("canary-weight-total").unwrap_or(WEIGHT_TOTAL_MIN);

@@ -33,7 +33,7 @@ pub(super) fn read(reader: &mut Reader<'_>, namespace: &str) -> Guards {
         guards.limit_status = Some(StatusCode::SERVICE_UNAVAILABLE);
     }
     // `satisfy: any` lets one check stand in for another, which matters only if there are several.
-    if reader.text("satisfy").is_some_and(|mode| mode != "all") && count_checks(&guards) > 1 {
+    if reader.text("satisfy").is_some_and(|mode| mode != "all") && count_access_checks(&guards) > 1 {
         reader.close("satisfy", "only `all` is supported");
     }
     guards.https_redirect = https_redirect(reader, &guards);
@@ -66,7 +66,7 @@ fn max_body_bytes(reader: &mut Reader<'_>) -> Option<u64> {
     (bytes > 0).then_some(bytes)
 }
 
-fn count_checks(guards: &Guards) -> usize {
+fn count_access_checks(guards: &Guards) -> usize {
     let checks_address = guards.allow.is_some() || guards.deny.is_some();
     usize::from(checks_address) + usize::from(guards.basic_auth.is_some()) + usize::from(guards.external_auth.is_some())
 }
@@ -79,7 +79,7 @@ fn https_redirect(reader: &mut Reader<'_>, guards: &Guards) -> Option<HttpsRedir
     let has_login = guards.basic_auth.is_some() || guards.external_auth.is_some();
     match asked {
         Some(true) => Some(HttpsRedirect::WithCertificate),
-        // Basic auth redirects unless it is told not to.
+        // Only basic auth redirects by itself, so only basic auth needs an explicit `Never`.
         Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
         // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
         None => has_login.then_some(HttpsRedirect::WithCertificate),
@@ -110,7 +110,8 @@ fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
     })
 }
 
-/// Returns the list as a header's value, or `None` if it is empty.
+/// Returns the annotation's list as a header's value, or `None` for an empty list. `default` stands in for a missing or
+/// invalid annotation.
 fn cors_list(reader: &mut Reader<'_>, name: &str, default: &str) -> Option<http::HeaderValue> {
     match reader.or_ignore(name, |text| Cors::list(&List::of(text))) {
         Some(given) => given,
@@ -167,7 +168,7 @@ fn external_auth(reader: &mut Reader<'_>, namespace: &str) -> Option<ExternalAut
     let mut auth = reader.or_close("auth-url", ExternalAuth::new)?;
     auth.namespace = namespace.into();
     reader.or_ignore("auth-method", |name| auth.set_method(name));
-    // If these were not replaced, a client could send them.
+    // An invalid list closes the routes, because a client could forge the headers that the auth server should set.
     reader.or_close("auth-response-headers", |names| auth.set_response_headers(&List::of(names)));
     let parameter = reader.text("auth-signin-redirect-param").unwrap_or("rd");
     reader.or_ignore("auth-signin", |url| auth.set_sign_in(url, parameter));

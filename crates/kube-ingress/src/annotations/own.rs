@@ -13,8 +13,8 @@ use routes::guards::{Guards, UserSource};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The fields of the guards that keep clients out, as the name of an annotation might spell them.
-const ACCESS_FIELDS: [&str; 3] = ["allow", "guards", "responses"];
+/// An annotation `zeroscale.dev/NAME` with one of these names, or a similar one, may be meant to keep clients out.
+const ACCESS_NAMES: [&str; 3] = ["allow", "guards", "responses"];
 
 /// Reads the annotation. Without it, the guards are empty. A misspelled key is an error, so that the route closes.
 pub(crate) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) -> Result<Guards, Problem> {
@@ -26,19 +26,20 @@ pub(crate) fn guards(annotations: &BTreeMap<String, String>, namespace: &str) ->
     guards.and_then(|guards| in_namespace(guards, namespace)).map_err(|error| Problem::closing(GUARDS, error))
 }
 
-/// Whether the annotation has `httpsRedirect`. The guards do not tell `false` from a missing key.
+/// Whether the annotation sets `httpsRedirect`. In the parsed [`Guards`], `false` looks the same as a missing key.
 pub(super) fn mentions_redirect(annotations: &BTreeMap<String, String>) -> bool {
     let written = annotations.get(GUARDS).and_then(|text| parse(text).ok());
     written.is_some_and(|guards| !guards["httpsRedirect"].is_null())
 }
 
+/// Whether `key` has our prefix and looks like a request for an access check. This includes [`GUARDS`] itself.
 fn may_control_access(key: &str) -> bool {
     key.strip_prefix("zeroscale.dev/").is_some_and(|name| {
-        ACCESS_FIELDS.contains(&name) || input::closest(name, ACCESS_FIELDS).is_some() || names_access_check(name)
+        ACCESS_NAMES.contains(&name) || input::closest(name, ACCESS_NAMES).is_some() || names_access_check(name)
     })
 }
 
-/// The warning for a route's other annotations with our prefix, none of which has a meaning.
+/// Returns a warning for the first annotation with our prefix that [`guards`] neither reads nor rejects.
 pub(crate) fn unknown(annotations: &BTreeMap<String, String>) -> Option<Problem> {
     let key = annotations.keys().find(|key| key.starts_with("zeroscale.dev/") && !may_control_access(key))?;
     Some(Problem::new(Reason::AnnotationIgnored, format!("{key}: no effect; a route has only {GUARDS}")))
@@ -68,7 +69,8 @@ pub fn ignored_on(object: impl std::fmt::Display, key: &str) -> Problem {
     Problem::new(Reason::GuardsIgnored, format!("{key} on {object} keeps nobody out; it is read only on {places}"))
 }
 
-/// Parses the text with the reader that `up` uses for this annotation, which takes it as a field of a file.
+/// Parses YAML or JSON as `zeroscale up` does for this annotation. That parser expects a field of a file, so the text
+/// is wrapped in one.
 fn parse(text: &str) -> Result<serde_json::Value, String> {
     let node = Node { line: 1, value: Value::Text(text.into()) };
     let errors = Errors::default();

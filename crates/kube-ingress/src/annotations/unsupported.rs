@@ -30,12 +30,14 @@ const TUNING: [&str; 10] = [
     "session-cookie-hash",
 ];
 
-/// So many names fit an Event.
+/// The number of annotation names that fit in the message of one Kubernetes Event.
 const NAMES_PER_EVENT: usize = 12;
 
-/// Reports the annotations that nothing has read. Returns whether one of them closes the Ingress's whole hosts.
+/// Reports the annotations that nothing has read, and closes the routes if any may control access. Returns true if the
+/// routes that other Ingresses have on the same hosts must close too.
 pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, String>) -> bool {
     let mut unread = std::mem::take(&mut reader.unread);
+    // With client certificates switched off, the other `auth-tls-*` annotations keep nobody out.
     if unread.get("auth-tls-verify-client") == Some(&"off") {
         unread.retain(|name, _| !name.starts_with("auth-tls-"));
     }
@@ -46,7 +48,7 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
         reader.close(name, why_unread(name));
     }
     for (key, value) in annotations {
-        if is_foreign_check(key, value) {
+        if is_other_controllers_check(key, value) {
             reader.problems.push(Problem::closing(key, "it is another controller's, and may control access"));
         }
     }
@@ -81,7 +83,7 @@ fn applies_to_whole_host(name: &str) -> bool {
     name.starts_with("auth-tls-") || name == "ssl-passthrough"
 }
 
-fn is_foreign_check(key: &str, value: &str) -> bool {
+fn is_other_controllers_check(key: &str, value: &str) -> bool {
     let Some((_, name)) = key.split_once('/') else { return false };
     !key.starts_with(PREFIX) && is_controllers_access_check(key) && !is_off(name, value.trim())
 }

@@ -1,4 +1,4 @@
-//! Puts manifests into the caches that the watches would fill, with our classes in place of theirs.
+//! Puts manifests into the caches that the watches would fill. Every Ingress and Gateway is given our class.
 
 use super::report::Findings;
 use super::{assumed, is_ingress, is_judged, kind_of, name_of};
@@ -18,7 +18,8 @@ use serde_json::Value;
 pub(super) const API_VERSION: &str = "networking.k8s.io/v1";
 const PATH_TYPES: [&str; 3] = ["Exact", "Prefix", "ImplementationSpecific"];
 
-/// Also returns an entry for each object that is judged, with what keeps it from being applied.
+/// Returns the filled caches, and findings with an entry for each object that gets a verdict. If an object cannot be
+/// applied, its entry says why.
 pub(super) fn load(objects: &[Value], options: Options) -> (Sources, Findings) {
     let sources = Sources { options, ..Sources::default() };
     let mut findings = Findings::default();
@@ -44,7 +45,7 @@ pub(super) fn translate(sources: &Sources) -> Table {
 
 fn add(sources: &Sources, object: &Value) -> Result<(), String> {
     let name = &name_of(object);
-    let global_name = &Name::new("", name.name.clone());
+    let cluster_scoped = &Name::new("", name.name.clone());
     if is_ingress(object) {
         return store(sources, &sources.ingresses, Kind::Ingress, name, decode_ingress(object).map(with_our_class));
     }
@@ -58,12 +59,12 @@ fn add(sources: &Sources, object: &Value) -> Result<(), String> {
                 Err("spec.gatewayClassName: is required".to_owned())
             }
         }
-        "GatewayClass" => store(sources, &sources.classes, Kind::GatewayClass, global_name, decode(object)),
+        "GatewayClass" => store(sources, &sources.classes, Kind::GatewayClass, cluster_scoped, decode(object)),
         "HTTPRoute" => store(sources, &sources.http_routes, Kind::HttpRoute, name, decode(object)),
         "GRPCRoute" => store(sources, &sources.grpc_routes, Kind::GrpcRoute, name, decode(object)),
         "ReferenceGrant" => store(sources, &sources.grants, Kind::ReferenceGrant, name, decode(object)),
         "Namespace" => {
-            store(sources, &sources.namespaces, Kind::Namespace, global_name, decode(object).map(with_name_label))
+            store(sources, &sources.namespaces, Kind::Namespace, cluster_scoped, decode(object).map(with_name_label))
         }
         "Secret" => store(sources, &sources.users.given, Kind::Secret, name, decode(object)),
         "Service" => store(sources, &sources.services, Kind::Service, name, decode(object)),
@@ -72,7 +73,7 @@ fn add(sources: &Sources, object: &Value) -> Result<(), String> {
     }
 }
 
-/// An object that does not decode removes an earlier one of its name.
+/// Caches a decoded object. If decoding failed, removes any earlier object of that name and returns the error.
 fn store<T: Entry>(
     sources: &Sources,
     cache: &Cache<T>,

@@ -32,7 +32,7 @@ use std::sync::Arc;
 /// The kinds of the Ingress's API group. Any other is taken for a mistyped Ingress.
 const KINDS: [&str; 6] = ["ClusterCIDR", "IPAddress", "Ingress", "IngressClass", "NetworkPolicy", "ServiceCIDR"];
 
-/// Takes every Ingress and Gateway among the objects as one of our class.
+/// Judges the objects as if every Ingress and Gateway among them had our class.
 pub fn check(objects: &[Value], options: Options) -> Report {
     let (sources, mut findings) = load::load(objects, options);
     let table = load::translate(&sources);
@@ -44,7 +44,7 @@ pub fn check(objects: &[Value], options: Options) -> Report {
         findings.add(id, route.invalid.iter().chain(&route.unresolved).chain(&route.warnings).cloned());
         findings.add(id, parent_problems(id, route, &table));
         findings.add(id, conflicts.remove(id).unwrap_or_default());
-        findings.add(id, takes_any_host(route));
+        findings.add(id, default_backend_warning(route));
     }
     nginx::compare(objects, &table, options, &mut findings);
     policies::find(objects, &table, &mut findings);
@@ -132,10 +132,14 @@ fn parent_problems(id: &Id, route: &Translation, table: &Table) -> Vec<Problem> 
     problems
 }
 
-/// The Ingress API prescribes this, so it is no Event. It matters to those who come from ingress-nginx.
-fn takes_any_host(ingress: &Translation) -> Option<Problem> {
-    let has = |listener| ingress.served.placements.iter().any(|at| at.listener == listener && at.host == Host::Any);
-    let differs = has(ListenerId::DefaultBackend) && !has(ListenerId::Ingress) && !ingress.served.is_catch_all;
+/// Returns a warning if the default backend also gets the requests for hosts that the Ingress does not name. The
+/// Ingress API prescribes that, so a cluster reports no Event for it, but ingress-nginx behaves differently.
+fn default_backend_warning(ingress: &Translation) -> Option<Problem> {
+    let takes_any_host =
+        |listener| ingress.served.placements.iter().any(|at| at.listener == listener && at.host == Host::Any);
+    let differs = takes_any_host(ListenerId::DefaultBackend)
+        && !takes_any_host(ListenerId::Ingress)
+        && !ingress.served.is_catch_all;
     let text = "spec.defaultBackend: it also gets the requests for other hosts, which ingress-nginx would not give it";
     differs.then(|| Problem::new(Reason::NoHost, text))
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Unlike `kube::core::Object` it decodes without a spec, which some releases allow.
+/// An object with the spec `S`. Unlike `kube::core::Object`, it decodes without a spec, which some releases allow.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Object<S> {
@@ -52,7 +52,8 @@ impl<S> kube::Resource for Object<S> {
     }
 }
 
-/// Any reference to an object or a kind. A route's status repeats its parents' as they were written.
+/// A reference to an object or a kind. Absent fields are not serialized, because a route's status must repeat its
+/// `parentRefs` as they were written.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Reference {
@@ -70,12 +71,13 @@ pub struct Reference {
 }
 
 impl Reference {
-    /// A group or kind that is left out defaults to the expected one.
+    /// Whether the reference is to the `expected` kind. A group or kind that is left out counts as matching.
     pub(crate) fn is(&self, expected: Kind) -> bool {
         self.group.as_deref().is_none_or(|group| group == expected.group())
             && self.kind.as_deref().is_none_or(|kind| kind == expected.name())
     }
 
+    /// Returns the name of the object referred to. Its namespace defaults to that of `referrer`.
     pub(crate) fn name_from(&self, referrer: &Name) -> Name {
         Name::new(self.namespace.as_deref().map_or_else(|| referrer.namespace.clone(), Into::into), &*self.name)
     }
@@ -144,7 +146,7 @@ pub struct GrantSpec {
     pub(crate) to: Vec<Reference>,
 }
 
-/// Of an HTTPRoute or a GRPCRoute.
+/// The spec of an HTTPRoute or a GRPCRoute.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct RouteSpec {
@@ -184,7 +186,7 @@ pub(crate) struct Match {
     pub(crate) query_params: Vec<Pair>,
 }
 
-/// A header, query parameter, path or address. Not each has every field.
+/// A header, query parameter, path or address. Each uses only some of the fields.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Pair {

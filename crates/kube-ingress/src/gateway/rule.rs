@@ -21,8 +21,11 @@ use std::time::Duration;
 
 const REGEX: &str = "RegularExpression";
 
-/// Adds the rule to the template. If only its action is unsupported, its
-/// requests get 500: passing them to another rule could skip an access check.
+/// Adds the rule to the template. Even on an error a stand-in may be added, because passing the requests to another
+/// rule could skip an access check:
+///
+/// - If a match is invalid and the rule may control access, a wider rule refuses the requests.
+/// - If only the *action*, which is everything but the matches, is unsupported, the requests get 500.
 pub(super) fn add(
     template: &mut Template,
     id: &Id,
@@ -72,24 +75,25 @@ fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule,
         let sessions = sessions::parse(persistence, &format!("{id} {field}"), &rule.matches);
         rule.sessions = Some(Arc::new(sessions.map_err(|error| format!("sessionPersistence.{error}"))?));
     }
-    let (cors_filters, others): (Vec<_>, Vec<_>) = source.filters.iter().partition(|filter| filter.r#type == "CORS");
-    (rule.filters, rule.redirect) = filters(others)?;
+    let (cors_filters, other_filters): (Vec<_>, Vec<_>) =
+        source.filters.iter().partition(|filter| filter.r#type == "CORS");
+    (rule.filters, rule.redirect) = filters(other_filters)?;
     if let Some(filter) = cors_filters.first() {
-        let others = rule.guards.as_deref().cloned().unwrap_or_default();
-        rule.guards = Some(Arc::new(Guards { cors: cors(&filter.cors)?, ..others }));
+        let other_guards = rule.guards.as_deref().cloned().unwrap_or_default();
+        rule.guards = Some(Arc::new(Guards { cors: cors(&filter.cors)?, ..other_guards }));
     }
     rule.request_timeout = timeout("timeouts.request", &source.timeouts.request)?;
     rule.backend_timeout = timeout("timeouts.backendRequest", &source.timeouts.backend_request)?;
     let mut backends = Vec::new();
-    for (index, source) in source.backend_refs.iter().enumerate() {
-        let (filters, None) = filters(&source.filters)? else {
+    for (index, backend_ref) in source.backend_refs.iter().enumerate() {
+        let (filters, None) = filters(&backend_ref.filters)? else {
             return Err(format!("backendRefs[{index}].filters: RequestRedirect is supported only on a rule"));
         };
         let field = format!("{field}.backendRefs[{index}]");
         backends.push(WrittenBackend {
             field,
-            service: backend(id, &source.reference),
-            weight: source.weight.unwrap_or(1),
+            service: backend(id, &backend_ref.reference),
+            weight: backend_ref.weight.unwrap_or(1),
             filters,
         });
     }
@@ -140,7 +144,7 @@ fn condition(source: &api::Match) -> Result<Match, String> {
             None => result.query.push((pair.name.as_str().into(), pair.value.as_str().into())),
         }
     }
-    // Equal matches are found by comparison.
+    // Sorting makes matches that differ only in this order compare equal, so that their conflict is found.
     result.headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
     result.query.sort();
     Ok(Match { patterns: patterns.into(), ..result })
@@ -181,7 +185,7 @@ fn pattern(field: &str, r#type: Option<&str>, text: &str) -> Result<Option<Patte
     }
 }
 
-/// `None` without origins, which allows nobody.
+/// Returns `None` if the filter lists no origins, and so allows none.
 fn cors(source: &api::Cors) -> Result<Option<Cors>, String> {
     if source.allow_origins.is_empty() {
         return Ok(None);

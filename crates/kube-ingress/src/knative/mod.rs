@@ -24,7 +24,7 @@ use serde_json::Value;
 use std::sync::Arc;
 
 pub const CLASS_ANNOTATION: &str = "networking.knative.dev/ingress.class";
-/// Certificate authorities fetch these in clear text, before a certificate exists.
+/// Certificate authorities fetch the paths with this prefix in clear text, before a certificate exists.
 pub const ACME_PATHS: &str = "/.well-known/acme-challenge/";
 /// The fields of the status that we write.
 pub const STATUS_FIELDS: [&str; 4] = ["conditions", "observedGeneration", "privateLoadBalancer", "publicLoadBalancer"];
@@ -110,13 +110,13 @@ pub fn resolve_locally(
 ) -> bool {
     let name = &split.service.service;
     let Some(service) = lookup.service(name) else { return false };
-    let private = format!("{}.{}.svc.", names::PRIVATE_INGRESS, lookup.sources.namespace);
+    let private_prefix = format!("{}.{}.svc.", names::PRIVATE_INGRESS, lookup.sources.namespace);
     if lookup.local.is_some_and(|local| local.revisions.contains(name)) {
         // With `system-internal-tls` the split names the port `https`, which says nothing about the app.
         let is_h2c = service.ports.iter().any(|port| port.name == "http2");
         backend.filters.protocol = Some(if is_h2c { Protocol::H2c } else { Protocol::Http1 });
         backend.target = Target::Revision(name.clone());
-    } else if service.external_name.as_ref().is_some_and(|external| external.starts_with(&private)) {
+    } else if service.external_name.as_ref().is_some_and(|external| external.starts_with(&private_prefix)) {
         let host = host.map(|host| bare_host(host.as_str()).into());
         backend.target = Target::Port { number: PRIVATE_HTTP_PORT, host };
     } else {
@@ -126,6 +126,7 @@ pub fn resolve_locally(
     true
 }
 
+/// Returns a rule that redirects the same requests to HTTPS. A rule for [`ACME_PATHS`] is returned unchanged.
 pub fn to_https(rule: &Rule) -> Rule {
     if rule.matches.iter().any(|condition| condition.path.text().starts_with(ACME_PATHS)) {
         return rule.clone();

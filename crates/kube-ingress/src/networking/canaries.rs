@@ -26,7 +26,8 @@ pub(super) fn split(
     let mut paired_paths = BTreeSet::new();
     for peer in &peers {
         let Some(canary) = &peer.annotations().canary else { continue };
-        // The canary's own translation reports its problems, so only the upstreams of this one are kept.
+        // Only the upstreams are kept from this scratch translation. The canary reports the same problems when it is
+        // translated itself.
         let mut of_canary = Translation::default();
         let mut canary_rules = Vec::new();
         for rules in peer.rules_at(listener, host) {
@@ -61,7 +62,8 @@ fn has_same_path(one: &Rule, other: &Rule) -> bool {
     one.matches[0].path_text() == other.matches[0].path_text() && one.is_default == other.is_default
 }
 
-/// As in ingress-nginx, a canary without pods gets nothing. One that we scale is woken instead.
+/// Whether the canary's backend can take requests. As in ingress-nginx, a plain upstream needs an endpoint. A backend
+/// that we scale needs none, because a request wakes it.
 fn can_serve(target: &Target, canary: &Translation, lookup: &mut Lookup<'_>) -> bool {
     match target {
         Target::Upstream(id) => {
@@ -72,7 +74,8 @@ fn can_serve(target: &Target, canary: &Translation, lookup: &mut Lookup<'_>) -> 
     }
 }
 
-/// A canary's requests are treated as its main Ingress says.
+/// Returns what to report on a canary that asks for more than `main` does. Its requests are served under the
+/// annotations of `main`, so its additions cannot take effect.
 fn problem(canary: &Annotations, main: &IngressInfo) -> Option<Problem> {
     let id = &main.id;
     if canary.checks_more_than(main.annotations()) {

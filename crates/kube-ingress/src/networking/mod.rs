@@ -1,7 +1,7 @@
 //! Translates a `networking.k8s.io/v1` Ingress.
 //!
-//! [`spec`] parses one Ingress by itself. ingress-nginx merges all Ingresses of a host, its [`neighbours`], so each route is
-//! then adjusted to them: by [`paths`], [`https`] and [`canaries`].
+//! [`spec`] parses one Ingress by itself. ingress-nginx merges all Ingresses of a host, which we call [`neighbours`],
+//! so [`paths`], [`https`] and [`canaries`] then adjust each route to the neighbours.
 
 mod canaries;
 mod https;
@@ -40,6 +40,8 @@ pub struct IngressInfo {
 
 /// An Ingress with annotations is parsed again at each translation, because Secrets and other Ingresses change them.
 #[derive(PartialEq)]
+/// What is needed to parse an annotated Ingress again at each translation. The effect of its annotations depends on
+/// Secrets and on other Ingresses, which may have changed.
 struct Annotated {
     annotations: Annotations,
     source: IngressSpec,
@@ -67,6 +69,8 @@ impl Entry for IngressInfo {
         IngressInfo { id, origin, spec: Some(spec), annotated }
     }
 
+    /// Returns the keys under which [`Lookup`] finds this Ingress by host. An Ingress is *influential* if it can change
+    /// how the host's other Ingresses are served.
     fn keys(&self) -> Vec<Key> {
         let own = self.annotations();
         let is_influential =
@@ -133,7 +137,7 @@ impl IngressInfo {
                 continue;
             }
             for host in &rules.hosts {
-                let route = self.beside_others(rules, host, route.clone(), lookup, &mut result);
+                let route = self.adjust_to_neighbours(rules, host, route.clone(), lookup, &mut result);
                 result.served.placements.push(Placement {
                     listener: rules.listener.clone(),
                     host: host.clone(),
@@ -154,7 +158,8 @@ impl IngressInfo {
         result
     }
 
-    /// Parses the rules with the users of basic auth, and with the hosts that a neighbour makes regular expressions.
+    /// Parses the rules with what only other objects can tell: the users of basic auth, and the hosts whose paths are
+    /// regular expressions.
     fn parse_again(
         &self,
         annotated: &Annotated,
@@ -171,7 +176,7 @@ impl IngressInfo {
     }
 
     /// Adjusts a route to the host's other Ingresses.
-    fn beside_others(
+    fn adjust_to_neighbours(
         &self,
         rules: &HostRules,
         host: &Host,
@@ -189,10 +194,24 @@ impl IngressInfo {
             result.warnings.append(&mut fitter.problems);
         }
         https::set_redirects(self, host, &neighbours, &mut route, lookup, result);
+        self.apply_host_settings(host, &mut route, lookup, result);
+        // Canaries come last, because their rules are copies of the finished main rules.
+        canaries::split(self, &rules.listener, host, &mut route, lookup, result);
+        route
+    }
+
+    /// Applies the host's server snippet, and closes the route if another Ingress closes the whole host.
+    fn apply_host_settings(
+        &self,
+        host: &Host,
+        route: &mut Arc<Route>,
+        lookup: &mut Lookup<'_>,
+        result: &mut Translation,
+    ) {
         let authorities = self.host_authorities(host, lookup);
         // ingress-nginx uses only a host's first server snippet.
         if let Some(snippet) = authorities.iter().find_map(|peer| peer.annotations().snippets.server.as_ref()) {
-            for rule in &mut Arc::make_mut(&mut route).rules {
+            for rule in &mut Arc::make_mut(route).rules {
                 snippet.pass_down(&self.annotations().snippets.location, rule);
             }
         }
@@ -202,16 +221,14 @@ impl IngressInfo {
             let cause = "it has an access check for the whole host, which is not supported";
             result.invalid.insert(0, Problem::closing(&other.id.to_string(), cause));
             let closed = Guards::closed();
-            for rule in &mut Arc::make_mut(&mut route).rules {
+            for rule in &mut Arc::make_mut(route).rules {
                 rule.guards = Some(closed.clone());
             }
         }
-        canaries::split(self, &rules.listener, host, &mut route, lookup, result);
-        route
     }
 
-    /// Returns the Ingresses whose settings for the whole host apply to this one, oldest first. A newer Ingress of another
-    /// namespace is not among them, so that it cannot take the host down.
+    /// Returns the Ingresses whose settings for the whole host apply to this one, oldest first. A newer Ingress of
+    /// another namespace is not among them, so that it cannot take the host down.
     fn host_authorities(&self, host: &Host, lookup: &mut Lookup<'_>) -> Vec<Arc<IngressInfo>> {
         let mut peers = lookup.influential_ingresses(host);
         peers.retain(|peer| peer.shares_namespace(&self.id) || peer.origin.created <= self.origin.created);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(super) struct Neighbours<'a> {
     own: &'a IngressInfo,
     host: &'a Host,
-    /// The Ingresses with an access check or with regular expressions, oldest first.
+    /// The Ingresses with an access check, regular expressions or a server snippet, oldest first.
     influential: Vec<Arc<IngressInfo>>,
     /// All Ingresses of the host, oldest first. The list is read only if one of them has an access check, and is empty
     /// otherwise, so that most Ingresses do not depend on each other.
@@ -45,7 +45,8 @@ impl<'a> Neighbours<'a> {
         self.influential.iter().map(Arc::as_ref).filter(|peer| self.has_regex_path(peer))
     }
 
-    /// A path does not count if an older Ingress has taken it.
+    /// Whether `peer` makes one of its paths a regular expression. On a host with an access check, a path does not
+    /// count if an older Ingress has it too.
     fn has_regex_path(&self, peer: &IngressInfo) -> bool {
         let mut paths = peer.paths(self.host);
         paths.any(|(text, kind)| {
@@ -53,13 +54,15 @@ impl<'a> Neighbours<'a> {
         })
     }
 
-    /// Whether an Ingress of our own namespace has asked for regular expressions. Another namespace must not widen our paths.
+    /// Whether an Ingress in the namespace of `own` makes the host's paths regular expressions. Other namespaces do not
+    /// count, because they must not widen the paths of `own`.
     pub(super) fn is_regex(&self) -> bool {
         self.regex_sources().any(|source| source.shares_namespace(&self.own.id))
     }
 
-    /// True if ingress-nginx may take the paths for regular expressions. It also compares a rewrite's
-    /// target with the `/` that it adds to a host, and with the slash that it appends to a prefix.
+    /// Whether ingress-nginx may take the host's paths for regular expressions, as it does when a rewrite's target
+    /// differs from a path. Besides the written paths, ingress-nginx compares the `/` that it adds to a host and each
+    /// prefix with a slash appended, so this errs towards true.
     pub(super) fn may_be_regex(&self) -> bool {
         self.influential.iter().any(|peer| {
             let paths = peer.paths(self.host).map(|(text, _)| text);
@@ -67,7 +70,8 @@ impl<'a> Neighbours<'a> {
         })
     }
 
-    /// The older Ingress that has the same path, for which ingress-nginx drops ours.
+    /// Returns the older Ingress with the same path, for which ingress-nginx drops the path of `own`. Always `None` on
+    /// a host without an access check.
     pub(super) fn taken_by(&self, path: (&str, PathType)) -> Option<&IngressInfo> {
         self.older_with(self.own, path).map(|older| &**older)
     }
@@ -99,7 +103,8 @@ impl<'a> Neighbours<'a> {
         })
     }
 
-    /// True if the host is listed under `tls`, with or without a certificate. Known only if it has an access check.
+    /// Whether an Ingress lists the host under `tls`, with or without a certificate. Always false on a host without an
+    /// access check.
     pub(super) fn has_tls(&self) -> bool {
         self.all.iter().flat_map(|peer| &peer.spec).any(|spec| spec.lists_under_tls(self.host))
     }

@@ -1,8 +1,8 @@
 //! Fits an Ingress's paths to its host, so that no request skips a check that ingress-nginx would make.
 //!
-//! Once one Ingress of a host uses regular expressions, ingress-nginx reads all paths of that host as such: `/admin` then
-//! also matches `/ADMIN` and `/admins`. The Ingress API does not. If such a host has an access check, we call it *ambiguous*,
-//! and choose the safe reading for each path:
+//! Once one Ingress of a host uses regular expressions, ingress-nginx reads all paths of that host as such: `/admin`
+//! then also matches `/ADMIN` and `/admins`. The Ingress API does not. If such a host has an access check, we call it
+//! *ambiguous*, and choose the safe reading for each path:
 //!
 //! - A *guarded* path, which has an access check, is widened to what ingress-nginx would match.
 //! - An *open* path is narrowed to what is written.
@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 pub(super) struct Fitter<'a> {
     annotations: &'a Annotations,
-    host: &'a Neighbours<'a>,
+    neighbours: &'a Neighbours<'a>,
     /// The host has an access check, and its paths may be regular expressions in ingress-nginx.
     is_ambiguous: bool,
     /// The `Exact` paths of all Ingresses of an ambiguous host.
@@ -31,10 +31,10 @@ pub(super) struct Fitter<'a> {
 }
 
 impl<'a> Fitter<'a> {
-    pub(super) fn new(annotations: &'a Annotations, host: &'a Neighbours<'a>) -> Fitter<'a> {
-        let is_ambiguous = host.has_check() && host.may_be_regex();
-        let exact_paths = if is_ambiguous { host.exact_paths() } else { HashSet::new() };
-        Fitter { annotations, host, is_ambiguous, exact_paths, problems: Vec::new() }
+    pub(super) fn new(annotations: &'a Annotations, neighbours: &'a Neighbours<'a>) -> Fitter<'a> {
+        let is_ambiguous = neighbours.has_check() && neighbours.may_be_regex();
+        let exact_paths = if is_ambiguous { neighbours.exact_paths() } else { HashSet::new() };
+        Fitter { annotations, neighbours, is_ambiguous, exact_paths, problems: Vec::new() }
     }
 
     /// Returns the rules to serve. Each of `rules` has one match, whose `pathType` is at the same index of `types`.
@@ -57,11 +57,12 @@ impl<'a> Fitter<'a> {
         fitted
     }
 
+    /// Returns the matches for a guarded path.
     fn guarded(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
         let mut written = rule.matches[0].clone();
         let text = rule.matches[0].path_text();
         // This rule must not take requests from another check, which may be stricter.
-        if self.host.is_checked_around(text) {
+        if self.neighbours.is_checked_around(text) {
             written = by_segments(written);
         }
         // A rule without backends stands in for an invalid path, and is wide already.
@@ -71,6 +72,8 @@ impl<'a> Fitter<'a> {
         self.widen(written, text, kind)
     }
 
+    /// Returns matches that cover ingress-nginx's reading of `text`: a regular expression that ignores case and is open
+    /// at the end.
     fn widen(&mut self, written: Match, text: &str, kind: PathType) -> Vec<Match> {
         let is_only_below = self.yields_to_exact(text, kind);
         let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
@@ -87,8 +90,8 @@ impl<'a> Fitter<'a> {
     /// Returns the match for an open path, or `None` if the path is dropped.
     fn open(&mut self, written: &Match, kind: PathType) -> Option<Match> {
         let text = written.path_text();
-        // Equal paths can become different matches, of which ours might rank higher.
-        if let Some(older) = self.host.taken_by((text, kind))
+        // Equal paths can become different matches. This one is dropped, because it might outrank the older one.
+        if let Some(older) = self.neighbours.taken_by((text, kind))
             && (self.is_ambiguous || older.annotations().controls_access())
         {
             let message = format!("an equal path {text} in {} takes precedence", older.id);
@@ -104,13 +107,14 @@ impl<'a> Fitter<'a> {
             self.note_difference(text, "matches it as it is written");
         }
         let is_prefix_with_slash = kind == PathType::Prefix && text != "/" && text.ends_with('/');
-        if is_prefix_with_slash && self.host.is_guarded((text, PathType::Exact)) {
+        if is_prefix_with_slash && self.neighbours.is_guarded((text, PathType::Exact)) {
             // The prefix `/admin/` would also take `/admin`, which is redirected to the guarded path.
             return Match { path: PathMatch::StartsWith(text.into()), ..written.clone() };
         }
-        if self.host.has_check() { by_segments(written.clone()) } else { written.clone() }
+        if self.neighbours.has_check() { by_segments(written.clone()) } else { written.clone() }
     }
 
+    /// Returns the match for an open path on an ambiguous host, or `None` if the path is dropped.
     fn narrow(&mut self, written: &Match, kind: PathType) -> Option<Match> {
         let text = written.path_text();
         if text == "/" && kind == PathType::Exact {
@@ -145,7 +149,7 @@ impl<'a> Fitter<'a> {
 
     /// Warns of a path that ingress-nginx reads otherwise, unless the route has a warning already.
     fn note_difference(&mut self, text: &str, ours: &str) {
-        let Some(source) = self.host.regex_sources().next() else { return };
+        let Some(source) = self.neighbours.regex_sources().next() else { return };
         if self.problems.is_empty() {
             let theirs = format!("ingress-nginx reads {text} as a regular expression, because of {}", source.id);
             self.problems.push(Problem::new(Reason::PathDiffers, format!("{theirs}; Zeroscale {ours}")));
@@ -153,7 +157,7 @@ impl<'a> Fitter<'a> {
     }
 }
 
-/// A dot is common in plain paths, so it does not count.
+/// Whether the path has no operator of regular expressions. A dot is common in plain paths, so it does not count.
 fn has_no_operator(text: &str) -> bool {
     !text.contains(['*', '+', '?', '(', '[', '{', '|', '$', '\\'])
 }
@@ -166,7 +170,8 @@ fn by_segments(conditions: Match) -> Match {
     }
 }
 
-/// nginx redirects `/admin` to a path `/admin/`. Otherwise it would go to another rule, and many apps serve both alike.
+/// For a path such as `/admin/`, returns a rule that redirects `/admin` to it, as nginx does. Otherwise `/admin` would
+/// go to another rule, although many apps serve both paths alike.
 fn slash_redirect(conditions: &Match) -> Option<Rule> {
     let (PathMatch::Exact(text) | PathMatch::StartsWith(text)) = &conditions.path else { return None };
     let path = PathMatch::Exact(text.strip_suffix('/').filter(|bare| !bare.is_empty())?.into());

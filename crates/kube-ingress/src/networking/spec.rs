@@ -31,11 +31,12 @@ pub(super) struct TlsEntry {
 
 /// The paths of one entry of `rules`, or what takes the requests that they leave.
 #[derive(PartialEq)]
+/// The paths of one entry of `spec.rules`, or the default for the requests that match no path.
 pub(super) struct HostRules {
     pub(super) listener: ListenerId,
     pub(super) hosts: Vec<Host>,
     pub(super) template: Template,
-    /// The `pathType` of each of the template's rules. A rule with a regular expression no longer shows it.
+    /// The `pathType` of each of the template's rules, which cannot be told from a match that is a regular expression.
     pub(super) types: Box<[PathType]>,
 }
 
@@ -63,7 +64,7 @@ impl Spec {
         })
     }
 
-    /// True if it has a default backend and no rules.
+    /// True if the Ingress has a default backend and no rules.
     pub(super) fn is_catch_all(&self) -> bool {
         self.routes.iter().all(|rules| rules.listener == ListenerId::DefaultBackend)
     }
@@ -76,7 +77,7 @@ impl Spec {
 pub(super) struct Parser<'a> {
     id: &'a Id,
     annotations: &'a Annotations,
-    /// The annotations' guards, with their users.
+    /// The annotations' guards, with the users of basic auth filled in.
     guards: Option<Arc<Guards>>,
     /// An Ingress of the namespace makes the paths of these hosts regular expressions.
     regex_hosts: &'a BTreeSet<Host>,
@@ -94,46 +95,47 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn parse(mut self, source: &IngressSpec) -> Spec {
-        let mut named = BTreeSet::new();
+        let mut rule_hosts = BTreeSet::new();
         for (index, rule) in source.rules.iter().flatten().enumerate() {
-            named.extend(self.add_rule(&format!("spec.rules[{index}]"), rule));
+            rule_hosts.extend(self.add_rule(&format!("spec.rules[{index}]"), rule));
         }
-        if named.is_empty() {
-            named.insert(Host::Any);
+        if rule_hosts.is_empty() {
+            rule_hosts.insert(Host::Any);
         }
         for (index, tls) in source.tls.iter().flatten().enumerate() {
             let hosts = match tls.hosts.as_deref().unwrap_or_default() {
-                [] => named.iter().cloned().collect(),
+                [] => rule_hosts.iter().cloned().collect(),
                 hosts => hosts.iter().filter_map(|host| self.host(&format!("spec.tls[{index}].hosts"), host)).collect(),
             };
             let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
             self.spec.tls.push(TlsEntry { hosts, secret });
         }
-        self.add_default(source.default_backend.as_ref(), named);
+        self.add_default(source.default_backend.as_ref(), rule_hosts);
         self.spec.routes.shrink_to_fit();
         self.spec
     }
 
-    /// Adds what takes the requests that no path of the `named` hosts matches.
-    fn add_default(&mut self, to: Option<&IngressBackend>, mut named: BTreeSet<Host>) {
+    /// Adds what takes the requests that no path of `rule_hosts` matches.
+    fn add_default(&mut self, to: Option<&IngressBackend>, mut rule_hosts: BTreeSet<Host>) {
         let mut backends = Vec::new();
         let listener = if let Some(to) = to {
             let backend = backend(self.id, to, self.annotations.protocol);
             backends.push(WrittenBackend::only("spec.defaultBackend", backend));
-            // ingress-nginx gives other hosts only to an Ingress without rules.
+            // By the Ingress API, a default backend also serves the hosts that no rule names. In ingress-nginx it does
+            // so only for an Ingress without rules, whose `rule_hosts` has `Host::Any` already.
             if !self.annotations.is_nginx {
-                named.insert(Host::Any);
+                rule_hosts.insert(Host::Any);
             }
             ListenerId::DefaultBackend
         } else {
-            named.retain(|host| *host != Host::Any && self.annotations.keeps_hosts());
+            rule_hosts.retain(|host| *host != Host::Any && self.annotations.keeps_hosts());
             ListenerId::Unmatched
         };
         let rule = self.annotations.rule("/", None, self.guards.as_ref());
         let rule = Rule { matches: vec![Match::default()], is_default: true, ..rule };
         let mut template = Template::new(self.id);
-        if !named.is_empty() && template.push(rule, backends).is_ok() {
-            let hosts = named.into_iter().collect();
+        if !rule_hosts.is_empty() && template.push(rule, backends).is_ok() {
+            let hosts = rule_hosts.into_iter().collect();
             self.spec.routes.push(HostRules { listener, hosts, template, types: [].into() });
         }
     }
@@ -162,7 +164,7 @@ impl<'a> Parser<'a> {
     fn conditions(&mut self, field: &str, host: &Host, path: &HTTPIngressPath, text: &str) -> Result<Match, String> {
         let Annotations { is_nginx, canary, .. } = self.annotations;
         if canary.is_some() {
-            // Only its text is compared with the main Ingress's.
+            // A canary's path is never matched against requests. Only its text is compared with the main Ingress's.
             return Ok(Match::of_pattern(Pattern::covering(text)));
         }
         if self.annotations.asks_for_regex(text) || (*is_nginx && self.regex_hosts.contains(host)) {
@@ -182,8 +184,8 @@ impl<'a> Parser<'a> {
         Ok(Match { path, ..Match::default() })
     }
 
-    /// Returns whether a rule was added. An invalid path is dropped, unless it has an access check: then a closed rule keeps
-    /// its requests from going to an open one.
+    /// Returns whether a rule was added. An invalid path is dropped, unless it has an access check: then a closed rule
+    /// keeps its requests from going to an open one.
     fn add_path(&mut self, template: &mut Template, field: &str, host: &Host, path: &HTTPIngressPath) -> bool {
         let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
         let backend = WrittenBackend::only(field, backend(self.id, &path.backend, self.annotations.protocol));
