@@ -107,23 +107,28 @@ fn template_trial(inputs: &Inputs<'_>, next: &Status) -> Option<State> {
 /// The word for `status.state`.
 pub(super) fn summary(status: &Status) -> &'static str {
     let reason = |kind| status.condition(&kind).map(|condition| &condition.reason);
-    let is_refused = status.condition(&ConditionType::Ready).is_some_and(|ready| ready.status == False);
-    match reason(ConditionType::Active) {
-        None if is_refused => "Refused",
-        None => "Pending",
-        Some(_) if reason(ConditionType::Paused) == Some(&Reason::Paused) => "Paused",
-        Some(active) if active.failure().is_some() => "Failing",
-        Some(_) if reason(ConditionType::Ready) == Some(&Reason::TemplateFailed) => "Failing",
-        Some(Reason::Serving) => "Awake",
-        Some(Reason::Dozing) => "Dozing",
-        Some(_) if outages::refusal(status).is_some() => "Refused",
-        Some(Reason::Idle) => "Asleep",
-        Some(Reason::Paused) => "Paused",
-        Some(_) => "Starting",
+    let Some(active) = reason(ConditionType::Active) else {
+        let is_refused = status.condition(&ConditionType::Ready).is_some_and(|ready| ready.status == False);
+        return if is_refused { "Refused" } else { "Pending" };
+    };
+    if reason(ConditionType::Paused) == Some(&Reason::Paused) {
+        return "Paused";
+    }
+    if active.failure().is_some() || reason(ConditionType::Ready) == Some(&Reason::TemplateFailed) {
+        return "Failing";
+    }
+    match active {
+        Reason::Serving => "Awake",
+        Reason::Dozing => "Dozing",
+        // Pods go on serving after a refusal, so the refusal is the summary only without them.
+        _ if outages::refusal(status).is_some() => "Refused",
+        Reason::Idle => "Asleep",
+        Reason::Paused => "Paused",
+        _ => "Starting",
     }
 }
 
-/// Returns the `Active` condition. The first explanation that applies wins.
+/// Returns the `Active` condition. The first explanation that applies wins, and problems come before `Serving`.
 fn active(observed: Observed<'_>, next: &Status) -> State {
     let Observed { inputs, symptoms, .. } = observed;
     let wants_pods = wants_pods(observed);
@@ -137,6 +142,7 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
     if let Some(Stall::Unschedulable(text)) = &inputs.pods.stall {
         return (Unknown, Reason::Unschedulable, text.clone());
     }
+    // A missing need can be why the start fails, so the need is reported first.
     if wants_pods && let Some(state) = start_with_needs(inputs) {
         return state;
     }
@@ -153,7 +159,8 @@ fn active(observed: Observed<'_>, next: &Status) -> State {
     if wants_pods { (Unknown, Reason::Starting, what_is_awaited(inputs)) } else { idle(inputs, next) }
 }
 
-/// Whether the workload should have pods. The wanted replicas decide, or else the order, or else the pods that exist.
+/// Whether the workload should have pods. Where we do not set its replicas, the autoscaler's last order decides. Before
+/// the first order, the pods that exist do.
 fn wants_pods(Observed { inputs, latest, replicas, .. }: Observed<'_>) -> bool {
     if !inputs.scaled.spec.is_scaled_by_keda()
         && let Some(Wanted { replicas: wanted, .. }) = wanted::replicas(inputs, latest, replicas)

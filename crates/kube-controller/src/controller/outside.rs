@@ -45,11 +45,12 @@ pub(super) fn time_left(inputs: &Inputs<'_>, latest: &Latest) -> Option<Duration
     if is_withdrawn(inputs, change) {
         return None;
     }
-    // A raise stays for the idle time, unless a pause must act. A lowering takes pods that requests need. So a
-    // lowering, or any change during a pause, stays only briefly, and only if a controller repeats it.
-    let period = if change.is_raise && inputs.scaled.pause.is_none() {
+    let is_paused = inputs.scaled.pause.is_some();
+    let period = if change.is_raise && !is_paused {
+        // Somebody wants these pods, so they stay as long as they would after a request.
         idle_time(&inputs.scaled.settings.revision).max(LEFT_ALONE_MIN)
     } else if change.is_repeated {
+        // Undoing the change at once would start a tight loop with the controller that repeats it.
         LEFT_ALONE_MIN
     } else {
         return None;
@@ -77,6 +78,6 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, wanted: i64) -> Option<
 pub(super) fn is_undone_by(latest: &Latest, current: i64, wanted: i64) -> bool {
     let Some(change) = latest.progress.outside_change else { return false };
     let is_in_force = !change.is_undone && current == i64::from(change.to.replicas);
-    let goes_back = if change.is_raise { wanted < current } else { wanted >= current };
+    let goes_back = if change.is_raise { wanted < current } else { wanted > current };
     is_in_force && goes_back
 }

@@ -4,6 +4,7 @@ use super::IngressInfo;
 use crate::annotations::Annotations;
 use crate::canary::Pairing;
 use crate::sources::Lookup;
+use crate::template::Template;
 use crate::{ListenerId, Problem, Reason, Translation};
 use routes::rule::Route;
 use routes::rule::Rule;
@@ -28,25 +29,22 @@ pub(super) fn split(
         let Some(canary) = &peer.annotations().canary else { continue };
         // Only the upstreams are kept from this scratch translation. The canary reports the same problems when it is
         // translated itself.
-        let mut of_canary = Translation::default();
+        let mut scratch = Translation::default();
         let mut canary_rules = Vec::new();
         for rules in peer.rules_at(listener, host) {
-            let mut template = rules.template.clone();
-            // As in ingress-nginx, a canary need not repeat that its backend speaks TLS.
-            if main.annotations().protocol.has_tls() {
-                template.set_protocol(main.annotations().protocol);
-            }
-            canary_rules.extend_from_slice(&template.resolve(&peer.id, lookup, &mut of_canary).rules);
+            let template = with_tls_of(main, &rules.template);
+            canary_rules.extend_from_slice(&template.resolve(&peer.id, lookup, &mut scratch).rules);
         }
         for canary_rule in &canary_rules {
             let Some(index) = route.rules.iter().position(|rule| has_same_path(rule, canary_rule)) else { continue };
+            // The oldest canary keeps its path even while it gets no requests, so that a newer one does not come and go.
             let is_first_for_path = paired_paths.insert(canary_rule.matches[0].path_text().to_owned());
             if !is_first_for_path {
                 continue;
             }
             if !peer.annotations().checks_more_than(main.annotations())
                 && let Some(backend) = canary_rule.backends.first()
-                && can_serve(&backend.target, &of_canary, lookup)
+                && can_serve(&backend.target, &scratch, lookup)
             {
                 let replacement = canary.split(&route.rules[index], backend);
                 Arc::make_mut(route).rules.splice(index..=index, replacement);
@@ -54,8 +52,18 @@ pub(super) fn split(
             let pairing = Pairing { canary: peer.id.name.clone(), problem: problem(peer.annotations(), main) };
             result.canaries.get_or_insert_default().pairings.push(pairing);
         }
-        result.served.upstreams.append(&mut of_canary.served.upstreams);
+        result.served.upstreams.append(&mut scratch.served.upstreams);
     }
+}
+
+/// Returns a canary's template. As in ingress-nginx, a canary need not repeat that its backend speaks TLS.
+fn with_tls_of(main: &IngressInfo, template: &Template) -> Template {
+    let mut template = template.clone();
+    let protocol = main.annotations().protocol;
+    if protocol.has_tls() {
+        template.set_protocol(protocol);
+    }
+    template
 }
 
 fn has_same_path(one: &Rule, other: &Rule) -> bool {

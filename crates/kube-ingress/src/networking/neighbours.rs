@@ -16,7 +16,7 @@ pub(super) struct Neighbours<'a> {
     influential: Vec<Arc<IngressInfo>>,
     /// All Ingresses of the host, oldest first. The list is read only if one of them has an access check, and is empty
     /// otherwise, so that most Ingresses do not depend on each other.
-    all: Vec<Arc<IngressInfo>>,
+    all_if_checked: Vec<Arc<IngressInfo>>,
 }
 
 impl<'a> Neighbours<'a> {
@@ -31,13 +31,13 @@ impl<'a> Neighbours<'a> {
         };
         let influential = served(lookup.influential_ingresses(host));
         let has_check = influential.iter().any(|peer| peer.annotations().controls_access());
-        let all = if has_check { served(lookup.ingresses(host)) } else { Vec::new() };
-        Neighbours { own, host, influential, all }
+        let all_if_checked = if has_check { served(lookup.ingresses(host)) } else { Vec::new() };
+        Neighbours { own, host, influential, all_if_checked }
     }
 
     /// Whether any Ingress of the host has an access check.
     pub(super) fn has_check(&self) -> bool {
-        !self.all.is_empty()
+        !self.all_if_checked.is_empty()
     }
 
     /// Returns the Ingresses that make the host's paths regular expressions.
@@ -61,8 +61,8 @@ impl<'a> Neighbours<'a> {
     }
 
     /// Whether ingress-nginx may take the host's paths for regular expressions, as it does when a rewrite's target
-    /// differs from a path. Besides the written paths, ingress-nginx compares the `/` that it adds to a host and each
-    /// prefix with a slash appended, so this errs towards true.
+    /// differs from a path. ingress-nginx also compares paths that it adds by itself. `/` stands for all of those here,
+    /// so the result errs towards true.
     pub(super) fn may_be_regex(&self) -> bool {
         self.influential.iter().any(|peer| {
             let paths = peer.paths(self.host).map(|(text, _)| text);
@@ -78,26 +78,29 @@ impl<'a> Neighbours<'a> {
 
     /// True if an Ingress with an access check has this path.
     pub(super) fn is_guarded(&self, path: (&str, PathType)) -> bool {
-        let mut guarded = self.all.iter().filter(|peer| peer.annotations().controls_access());
+        let mut guarded = self.all_if_checked.iter().filter(|peer| peer.annotations().controls_access());
         guarded.any(|peer| peer.paths(self.host).any(|other| other == path))
     }
 
     fn older_with(&self, ingress: &IngressInfo, path: (&str, PathType)) -> Option<&Arc<IngressInfo>> {
-        let mut older = self.all.iter().take_while(|peer| peer.precedence() < ingress.precedence());
+        let mut older = self.all_if_checked.iter().take_while(|peer| peer.precedence() < ingress.precedence());
         older.find(|peer| peer.paths(self.host).any(|other| other == path))
     }
 
+    /// Returns the exact paths of all Ingresses. Always empty on a host without an access check.
     pub(super) fn exact_paths(&self) -> HashSet<&str> {
-        let paths = self.all.iter().flat_map(|peer| peer.paths(self.host));
+        let paths = self.all_if_checked.iter().flat_map(|peer| peer.paths(self.host));
         paths.filter(|(_, kind)| *kind == PathType::Exact).map(|(text, _)| text).collect()
     }
 
     /// Whether another Ingress's access check would get the requests that merely start like `path`, such as `/api-keys`
     /// for `/api`.
     pub(super) fn is_checked_around(&self, path: &str) -> bool {
-        let mut guarded = self.all.iter().filter(|peer| peer.id != self.own.id && peer.annotations().controls_access());
+        let mut guarded =
+            self.all_if_checked.iter().filter(|peer| peer.id != self.own.id && peer.annotations().controls_access());
         guarded.any(|peer| {
-            let is_oldest = peer.id == self.all[0].id;
+            // ingress-nginx applies the oldest Ingress's annotations to the requests that match no path.
+            let is_oldest = peer.id == self.all_if_checked[0].id;
             let gets_unmatched = is_oldest || peer.has_rules_at(&ListenerId::DefaultBackend, self.host);
             gets_unmatched || peer.paths(self.host).any(|(text, _)| path.starts_with(text.trim_end_matches('/')))
         })
@@ -106,6 +109,6 @@ impl<'a> Neighbours<'a> {
     /// Whether an Ingress lists the host under `tls`, with or without a certificate. Always false on a host without an
     /// access check.
     pub(super) fn has_tls(&self) -> bool {
-        self.all.iter().flat_map(|peer| &peer.spec).any(|spec| spec.lists_under_tls(self.host))
+        self.all_if_checked.iter().flat_map(|peer| &peer.spec).any(|spec| spec.lists_under_tls(self.host))
     }
 }

@@ -29,9 +29,8 @@ pub(super) struct TlsEntry {
     pub(super) secret: Option<Name>,
 }
 
-/// The paths of one entry of `rules`, or what takes the requests that they leave.
-#[derive(PartialEq)]
 /// The paths of one entry of `spec.rules`, or the default for the requests that match no path.
+#[derive(PartialEq)]
 pub(super) struct HostRules {
     pub(super) listener: ListenerId,
     pub(super) hosts: Vec<Host>,
@@ -40,7 +39,7 @@ pub(super) struct HostRules {
     pub(super) types: Box<[PathType]>,
 }
 
-/// ingress-nginx reads `ImplementationSpecific` as `Prefix`.
+/// Decides whether two paths are the same. For that, ingress-nginx reads `ImplementationSpecific` as `Prefix`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum PathType {
     Exact,
@@ -110,27 +109,29 @@ impl<'a> Parser<'a> {
             let secret = tls.secret_name.as_deref().map(|name| Name::new(self.id.name.namespace.clone(), name));
             self.spec.tls.push(TlsEntry { hosts, secret });
         }
-        self.add_default(source.default_backend.as_ref(), rule_hosts);
+        if let Some(to) = &source.default_backend {
+            self.add_default_backend(to, rule_hosts);
+        } else if self.annotations.keeps_hosts() {
+            // Unmatched requests for these hosts must not fall through to a wildcard host.
+            rule_hosts.remove(&Host::Any);
+            self.add_default_rule(ListenerId::Unmatched, rule_hosts, Vec::new());
+        }
         self.spec.routes.shrink_to_fit();
         self.spec
     }
 
-    /// Adds what takes the requests that no path of `rule_hosts` matches.
-    fn add_default(&mut self, to: Option<&IngressBackend>, mut rule_hosts: BTreeSet<Host>) {
-        let mut backends = Vec::new();
-        let listener = if let Some(to) = to {
-            let backend = backend(self.id, to, self.annotations.protocol);
-            backends.push(WrittenBackend::only("spec.defaultBackend", backend));
-            // By the Ingress API, a default backend also serves the hosts that no rule names. In ingress-nginx it does
-            // so only for an Ingress without rules, whose `rule_hosts` has `Host::Any` already.
-            if !self.annotations.is_nginx {
-                rule_hosts.insert(Host::Any);
-            }
-            ListenerId::DefaultBackend
-        } else {
-            rule_hosts.retain(|host| *host != Host::Any && self.annotations.keeps_hosts());
-            ListenerId::Unmatched
-        };
+    fn add_default_backend(&mut self, to: &IngressBackend, mut rule_hosts: BTreeSet<Host>) {
+        // By the Ingress API, a default backend also serves the hosts that no rule names. In ingress-nginx it does so
+        // only for an Ingress without rules, whose `rule_hosts` has `Host::Any` already.
+        if !self.annotations.is_nginx {
+            rule_hosts.insert(Host::Any);
+        }
+        let backend = WrittenBackend::only("spec.defaultBackend", backend(self.id, to, self.annotations.protocol));
+        self.add_default_rule(ListenerId::DefaultBackend, rule_hosts, vec![backend]);
+    }
+
+    /// Adds the rule for the requests that no path of `rule_hosts` matches.
+    fn add_default_rule(&mut self, listener: ListenerId, rule_hosts: BTreeSet<Host>, backends: Vec<WrittenBackend>) {
         let rule = self.annotations.rule("/", None, self.guards.as_ref());
         let rule = Rule { matches: vec![Match::default()], is_default: true, ..rule };
         let mut template = Template::new(self.id);

@@ -49,9 +49,10 @@ pub(super) fn mutate(
 
     let mut mutated = object.clone();
     mutated["spec"]["replicas"] = kept.into();
-    if (asked_for < running || is_stopping)
-        && let Some(time) = time
-    {
+    // The annotation tells the controller that the owner wants other replicas than it has set. Replicas that are kept
+    // only to protect claims say nothing of that.
+    let contradicts_controller = asked_for < running || is_stopping;
+    if contradicts_controller && let Some(time) = time {
         let overruled = Overruled { replicas: asked_for.try_into().ok()?, time };
         mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = note(overruled, old).into();
     }
@@ -66,7 +67,8 @@ fn sets_replicas(context: &Context, scaled: &Scaled) -> bool {
     !is_leaving && !is_left_to_others
 }
 
-/// Whether an app that must run as a single copy still has a pod that will stop.
+/// Whether an app that must run as a single copy still has a pod to wait for. Scaling to zero does not end a pod
+/// that no workload owns or one whose node is down, so neither counts.
 fn has_old_copy(context: &Context, scaled: &Scaled) -> bool {
     let pods = context.cluster.pods_of(scaled);
     scaled.runs_once() && pods.iter().any(|pod| pod.workload.is_some() && !pod.node_is_down)
