@@ -3,7 +3,9 @@
 //! In ingress-nginx these *unmatched* requests stay with their host, under the annotations of the host's oldest
 //! Ingress. We do the same if an Ingress of the host has an annotation of ingress-nginx or an access check.
 //!
-//! A *default* is a route for unmatched requests. A *catch-all* is an Ingress with only a default backend.
+//! Paths are placed on [`ListenerId::Ingress`]. A *default* is a route for unmatched requests, and is placed on
+//! [`ListenerId::DefaultBackend`] or, without a backend, on [`ListenerId::Unmatched`]. A *catch-all* is an Ingress with
+//! only a default backend. No other default can prevail for [`Host::Any`].
 
 use crate::id::Id;
 use crate::{ListenerId, Placement, Problem, Reason, Translation};
@@ -66,9 +68,6 @@ impl<'a> Defaults<'a> {
     /// Returns all routes of the shared ports. Between equal matches the first wins, so the order is: the prevailing
     /// defaults, the paths, the default backends, and a 404 for each host that keeps its unmatched requests.
     pub(super) fn routes(&self) -> Vec<SharedRoute<'a>> {
-        static NOT_FOUND: LazyLock<Arc<Route>> = LazyLock::new(|| {
-            Arc::new(Route { rules: vec![Rule { is_default: true, ..Rule::default() }], ..Route::default() })
-        });
         let mut routes = Vec::from_iter(self.prevailing.values().map(Served::shared_route));
         // ingress-nginx prefers a catch-all even to a rule for `/` without a host. A rule that is marked as a default
         // would lose to that rule, so the mark is removed.
@@ -79,9 +78,12 @@ impl<'a> Defaults<'a> {
         }
         routes.extend(on_listener(&self.served, ListenerId::Ingress).map(|entry| entry.shared_route()));
         routes.extend(self.where_none_prevails(ListenerId::DefaultBackend).map(|entry| entry.shared_route()));
-        let kept_hosts = self.where_none_prevails(ListenerId::Unmatched).map(|entry| (&entry.place.host, entry.id));
-        for (host, id) in BTreeMap::from_iter(kept_hosts) {
-            routes.push(SharedRoute { id, host, route: NOT_FOUND.clone() });
+        let mut kept_hosts = BTreeMap::new();
+        for entry in self.where_none_prevails(ListenerId::Unmatched) {
+            kept_hosts.entry(&entry.place.host).or_insert(entry);
+        }
+        for (host, oldest) in kept_hosts {
+            routes.push(SharedRoute { id: oldest.id, host, route: not_found(&oldest.place.route) });
         }
         routes
     }
@@ -124,8 +126,20 @@ fn on_listener<'a>(served: &[Served<'a>], listener: ListenerId) -> impl Iterator
     served.iter().copied().filter(move |entry| entry.place.listener == listener)
 }
 
+/// Returns the route that responds with 404 for a default that does not prevail. As in ingress-nginx, the host's
+/// redirect to HTTPS comes first.
+fn not_found(default: &Arc<Route>) -> Arc<Route> {
+    static NOT_FOUND: LazyLock<Arc<Route>> = LazyLock::new(|| {
+        Arc::new(Route { rules: vec![Rule { is_default: true, ..Rule::default() }], ..Route::default() })
+    });
+    let mut guards = default.rules.iter().filter_map(|rule| rule.guards.as_ref());
+    let redirects_to_https = guards.any(|guards| guards.https_redirect.is_some());
+    if redirects_to_https && !has_effect(default) { default.clone() } else { NOT_FOUND.clone() }
+}
+
 /// Whether the placement has the prefix `/` for any host.
 fn is_root_without_host(place: &Placement) -> bool {
+    // An Exact `/` has the same text, but covers no other path.
     let is_root_prefix = |rule: &Rule| rule.matches[0].path_text() == "/" && rule.matches[0].covers("/any");
     place.host == Host::Any && place.listener == ListenerId::Ingress && place.route.rules.iter().any(is_root_prefix)
 }
@@ -135,7 +149,7 @@ fn has_path_on(ingress: &Translation, host: &Host) -> bool {
     places.any(|place| place.host == *host && place.listener == ListenerId::Ingress && !place.route.rules.is_empty())
 }
 
-/// True if a route without backends does more than respond with 404.
+/// True if a route without backends checks access or rewrites.
 fn has_effect(route: &Route) -> bool {
     route.rules.iter().any(|rule| rule.controls_access() || rule.rewrite.is_some())
 }

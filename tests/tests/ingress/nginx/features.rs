@@ -44,6 +44,20 @@ async fn only_an_acme_challenge_escapes_the_redirect() {
     }
 }
 
+#[tokio::test]
+async fn a_request_that_matches_no_path_is_redirected_like_the_others() {
+    let ours = Ours::start().await;
+    let options = Options { redirects_to_https: true, ..Options::default() };
+    for (annotation, status) in
+        [(("use-regex", "true"), 308), (("force-ssl-redirect", "true"), 308), (("ssl-redirect", "false"), 404)]
+    {
+        let mut web = ingress("web", &[annotation]);
+        web["spec"]["rules"][0]["http"]["paths"][0]["path"] = json!("/api");
+        let connection = &mut ours.serve_objects(&[web], options, |_| ours.apps.clone()).await;
+        assert_eq!(get(connection, "web/other", &[]).await.status, status, "{annotation:?}");
+    }
+}
+
 /// Responds with `body`. At `/close` the response has no length, and ends with the socket.
 async fn respond_with(stream: impl AsyncRead + AsyncWrite + Unpin, body: &str) {
     let mut lines = BufReader::new(stream).lines();
