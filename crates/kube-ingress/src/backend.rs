@@ -4,6 +4,8 @@
 //! gives the same status.
 
 use crate::annotations::own;
+use crate::backend_ref::BackendProtocol;
+pub use crate::backend_ref::BackendRef;
 use crate::id::{Id, Kind};
 use crate::objects::{EndpointsInfo, PortInfo, ServiceInfo};
 use crate::sources::Lookup;
@@ -36,52 +38,7 @@ impl Adoption {
     }
 }
 
-/// A port of a Service.
-#[derive(Debug, PartialEq)]
-pub struct BackendRef {
-    /// Its name as an upstream.
-    pub id: Arc<str>,
-    pub service: Name,
-    port: PortRef,
-    protocol: BackendProtocol,
-}
-
-/// What a route says that its backend speaks.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum BackendProtocol {
-    /// Clear text, in the HTTP version that the Service's port declares.
-    #[default]
-    Http,
-    Grpc,
-    Https,
-    Grpcs,
-}
-
-impl BackendProtocol {
-    pub(super) fn has_tls(self) -> bool {
-        matches!(self, BackendProtocol::Https | BackendProtocol::Grpcs)
-    }
-}
-
-/// A backend as it was written, or why it cannot be a Service's port.
-pub(super) type Parsed = Result<Arc<BackendRef>, Problem>;
-
 impl BackendRef {
-    pub(super) fn new(service: Name, port: PortRef, protocol: BackendProtocol) -> Arc<BackendRef> {
-        let suffix = match protocol {
-            BackendProtocol::Http => "",
-            BackendProtocol::Grpc => "/grpc",
-            BackendProtocol::Https => "/https",
-            BackendProtocol::Grpcs => "/grpcs",
-        };
-        let id = format!("{service}:{port}{suffix}").into();
-        Arc::new(BackendRef { id, service, port, protocol })
-    }
-
-    pub(super) fn with_protocol(&self, protocol: BackendProtocol) -> Arc<BackendRef> {
-        BackendRef::new(self.service.clone(), self.port.clone(), protocol)
-    }
-
     fn port_of<'a>(&self, service: &'a ServiceInfo) -> Option<&'a PortInfo> {
         service.ports.iter().find(|port| match &self.port {
             PortRef::Number(number) => i64::from(port.number) == *number,

@@ -5,7 +5,8 @@
 //!
 //! Paths are placed on [`ListenerId::Ingress`]. A *default* is a route for unmatched requests, and is placed on
 //! [`ListenerId::DefaultBackend`] or, without a backend, on [`ListenerId::Unmatched`]. A *catch-all* is an Ingress with
-//! only a default backend. No other default can prevail for [`Host::Any`].
+//! only a default backend. A default *prevails* if it beats the default backends of its host. For [`Host::Any`], only a
+//! catch-all can.
 
 use crate::id::Id;
 use crate::{ListenerId, Placement, Problem, Reason, Translation};
@@ -41,7 +42,7 @@ pub(super) struct Defaults<'a> {
     served: Vec<Served<'a>>,
     /// The oldest Ingress with a rule for the host.
     oldest: HashMap<&'a Host, &'a Id>,
-    /// The defaults that beat any default backend of their host, because they guard or redirect its unmatched requests.
+    /// The defaults that prevail, because they check or rewrite their host's unmatched requests.
     prevailing: BTreeMap<&'a Host, Served<'a>>,
 }
 
@@ -53,7 +54,7 @@ impl<'a> Defaults<'a> {
         }
         let mut prevailing = BTreeMap::new();
         for entry in on_listener(&served, ListenerId::Unmatched) {
-            if oldest.get(&entry.place.host) == Some(&entry.id) && has_effect(&entry.place.route) {
+            if oldest.get(&entry.place.host) == Some(&entry.id) && checks_or_rewrites(&entry.place.route) {
                 prevailing.insert(&entry.place.host, entry);
             }
         }
@@ -108,8 +109,9 @@ impl<'a> Defaults<'a> {
             {
                 messages.push(format!("the requests for {host} that match no longer path go to {}", winner.id));
             }
-            let wants_only_unmatched =
-                place.listener == ListenerId::Unmatched && has_effect(&place.route) && !has_path_on(ingress, host);
+            let wants_only_unmatched = place.listener == ListenerId::Unmatched
+                && checks_or_rewrites(&place.route)
+                && !has_path_on(ingress, host);
             if wants_only_unmatched
                 && let Some(oldest) = self.oldest.get(host)
                 && *oldest != id
@@ -134,7 +136,8 @@ fn not_found(default: &Arc<Route>) -> Arc<Route> {
     });
     let mut guards = default.rules.iter().filter_map(|rule| rule.guards.as_ref());
     let redirects_to_https = guards.any(|guards| guards.https_redirect.is_some());
-    if redirects_to_https && !has_effect(default) { default.clone() } else { NOT_FOUND.clone() }
+    // A check or a rewrite may apply only where its default prevails.
+    if redirects_to_https && !checks_or_rewrites(default) { default.clone() } else { NOT_FOUND.clone() }
 }
 
 /// Whether the placement has the prefix `/` for any host.
@@ -149,7 +152,6 @@ fn has_path_on(ingress: &Translation, host: &Host) -> bool {
     places.any(|place| place.host == *host && place.listener == ListenerId::Ingress && !place.route.rules.is_empty())
 }
 
-/// True if a route without backends checks access or rewrites.
-fn has_effect(route: &Route) -> bool {
+fn checks_or_rewrites(route: &Route) -> bool {
     route.rules.iter().any(|rule| rule.controls_access() || rule.rewrite.is_some())
 }

@@ -5,7 +5,7 @@
 //!
 //! | step | module |
 //! | --- | --- |
-//! | watch objects and parse each once | `sources`, `id`, `objects`, `users` |
+//! | watch objects and parse each once | `sources`, `id`, `objects`, `users`, `backend_ref` |
 //! | read an Ingress's annotations | `annotations` |
 //! | resolve one object's references, without I/O | `networking`, `canary`, `gateway`, `knative`, `template`, `backend` |
 //! | redo only what a change affects | `table` |
@@ -20,6 +20,7 @@
 
 pub mod annotations;
 pub mod backend;
+mod backend_ref;
 mod canary;
 pub mod check;
 mod conflicts;
@@ -37,7 +38,7 @@ pub mod table;
 mod template;
 mod users;
 
-use backend::BackendRef;
+use backend_ref::BackendRef;
 use gateway::api::Reference;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -105,19 +106,6 @@ pub struct Translation {
     canaries: Option<Box<canary::Usage>>,
     /// The cache keys of this Ingress. When it changes, every Ingress that has looked one of them up is translated again.
     influence: Box<[Key]>,
-}
-
-impl Translation {
-    /// Gives the hosts of the `tls` entry at `field` the certificate in `secret`.
-    fn add_certificate(&mut self, field: &str, hosts: &[Host], secret: &Name, lookup: &mut sources::Lookup<'_>) {
-        let (certificate, problem) = lookup.certificate(secret);
-        if let Some(problem) = problem {
-            self.unresolved.push(problem.at(&format!("{field}.secretName")));
-        }
-        if let Some(certificate) = certificate {
-            self.served.certificates.extend(hosts.iter().map(|host| (host.clone(), certificate.clone())));
-        }
-    }
 }
 
 /// What a route object adds to the activator's configuration.

@@ -8,7 +8,7 @@ use crate::knative::KnativeIngress;
 use crate::networking::IngressInfo;
 use crate::objects::{EndpointsInfo, GrantInfo, NamespaceInfo, SecretInfo, ServiceInfo};
 use crate::users::{UserSecret, UserSecrets};
-use crate::{Options, Problem, Reason};
+use crate::{Options, Problem, Reason, Translation};
 use kube_api::cache::{Cache, Entry, Key};
 use kube_api::changes::Changes;
 use kube_api::name::Name;
@@ -224,6 +224,17 @@ impl<'a> Lookup<'a> {
             return Err(Problem::new(Reason::RefNotPermitted, format!("no ReferenceGrant allows the use of {to}")));
         }
         Ok(())
+    }
+
+    /// Gives the hosts of the `tls` entry at `field` the certificate in `secret`.
+    pub(super) fn add_certificate(&mut self, field: &str, hosts: &[Host], secret: &Name, result: &mut Translation) {
+        let (certificate, problem) = self.certificate(secret);
+        if let Some(problem) = problem {
+            result.unresolved.push(problem.at(&format!("{field}.secretName")));
+        }
+        if let Some(certificate) = certificate {
+            result.served.certificates.extend(hosts.iter().map(|host| (host.clone(), certificate.clone())));
+        }
     }
 
     /// Returns a Secret's certificate and key. An unusable pair is still returned, with its problem, so that the

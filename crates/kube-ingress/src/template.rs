@@ -1,7 +1,7 @@
 //! A parsed route whose backends are not resolved yet.
 
 use crate::Translation;
-use crate::backend::{BackendProtocol, Parsed};
+use crate::backend_ref::{BackendProtocol, Parsed};
 use crate::id::Id;
 use crate::sources::Lookup;
 use routes::rule::{Route, Rule};

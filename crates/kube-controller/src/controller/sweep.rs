@@ -39,6 +39,7 @@ pub(super) async fn follow(context: Arc<Context>) {
         let crashed = restarting(&listed, &context.cluster.replicas(ACTIVATOR));
         listed = list_current(&context, &mut changes, due);
         match crashed {
+            // The clone leaves a change during the wait unseen here, so that change gets its own sweep.
             Some(crashed) => sweep_after_crash(&context, &crashed, changes.clone()).await,
             None => context.schedule_all(due),
         }
@@ -68,7 +69,8 @@ async fn next_settled_change(listed: &Activators, changes: &mut watch::Receiver<
     }
 }
 
-/// Returns how long the change from the `listed` to the `current` activators may wait for the next.
+/// Returns how long the change from the `listed` to the `current` activators may wait for the next. A change
+/// that breaks the slices may not wait at all.
 pub(super) fn settle(listed: &Activators, current: &Activators) -> Duration {
     let moves_no_traffic = without_departing(listed) == without_departing(current);
     if moves_no_traffic {
@@ -94,8 +96,8 @@ fn is_same_endpoint(pod: &PodInfo, other: &PodInfo) -> bool {
     pod.uid == other.uid && pod.ips == other.ips
 }
 
-/// Returns the UIDs of the listed activators that have crashed and are about to restart, if that is all that has
-/// failed. `pods` are the activators' pods now.
+/// Returns the UIDs of the listed activators that have crashed and are about to restart, given their `pods` now.
+/// Returns `None` if no restart is worth waiting for: none has crashed, or another is gone or keeps failing.
 pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<Vec<String>> {
     let mut crashed = Vec::new();
     for listed_pod in &listed.ready {

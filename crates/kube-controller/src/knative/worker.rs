@@ -56,6 +56,13 @@ pub(super) struct Reported {
     pub(super) scrape_error: Option<ScrapeError>,
 }
 
+/// The probe that shows an activator in the path, which the last pod waits for.
+#[derive(Clone, Copy, PartialEq)]
+enum Probe {
+    NotSent,
+    Passed,
+}
+
 /// How others reach a worker. Notifications coalesce.
 #[derive(Default)]
 pub(super) struct Inbox {
@@ -66,7 +73,8 @@ pub(super) struct Inbox {
 impl Inbox {
     pub(super) fn decided(&self, decision: Status) {
         let previous = self.reported.lock().decision.replace(decision);
-        if previous.is_none_or(|mut previous| previous.inform(Some(decision))) {
+        let is_news = previous.is_none_or(|mut previous| previous.inform(Some(decision)));
+        if is_news {
             self.changed.notify_one();
         }
     }
@@ -151,13 +159,14 @@ impl Worker {
         let mut turn = pin!(context.limits.writers.acquire());
         let mut permit = None;
         let (family, plan) = loop {
-            let Some((family, plan)) = self.plan(false) else { return Ok(None) };
+            let Some((family, plan)) = self.plan(Probe::NotSent) else { return Ok(None) };
             if let Some(pods) = plan.scale.filter(|&pods| i64::from(pods) > self.replicas(&family)) {
                 let _permit = context.limits.scale_ups.acquire().await;
                 self.scale(&family, pods).await?;
                 continue;
             }
-            if let Some(pause) = self.pause(&family) {
+            self.forget_finished_waits(&family);
+            if let Some(pause) = self.pause() {
                 return Ok(Some(pause));
             }
             let needs_turn = plan.scale.is_some() || !plan.writes.is_empty() || plan.metric_status.is_some();
@@ -185,7 +194,7 @@ impl Worker {
     }
 
     /// `None` before the scaler's first evaluation, and while an object is invalid or gone.
-    fn plan(&mut self, probe_passed: bool) -> Option<(Family, Plan)> {
+    fn plan(&mut self, probe: Probe) -> Option<(Family, Plan)> {
         let reported = *self.inbox.reported.lock();
         reported.decision?;
         let family = self.context.objects.of(&self.name)?;
@@ -195,7 +204,7 @@ impl Worker {
             settings,
             reported,
             target: self.target(&family),
-            probe_passed,
+            probe_passed: probe == Probe::Passed,
             learned_profile: self.context.profiles.get().map(|profile_of| profile_of(&self.name)).unwrap_or_default(),
             written_profile: self.written_profile,
         };
@@ -221,10 +230,13 @@ impl Worker {
         if let Target::Pods(pods) = self.target(family) { pods.into() } else { 1 }
     }
 
-    /// How long everything but a scale-up must wait.
-    fn pause(&mut self, family: &Family) -> Option<Duration> {
+    fn forget_finished_waits(&mut self, family: &Family) {
         self.awaited.take_if(|awaited| awaited.is_visible_in(family) || awaited.since.elapsed() >= CACHE_LAG_MAX);
         self.woken.take_if(|woken| family.ready() > 0 || woken.elapsed() >= WAKE_QUIET);
+    }
+
+    /// How long everything but a scale-up must wait.
+    fn pause(&self) -> Option<Duration> {
         let lag = self.awaited.as_ref().map(|awaited| CACHE_LAG_MAX.saturating_sub(awaited.since.elapsed()));
         lag.or(self.woken.map(|woken| WAKE_QUIET.saturating_sub(woken.elapsed())))
     }
@@ -286,7 +298,7 @@ impl Worker {
             }
             return Ok(Some(PROBE_INTERVAL));
         }
-        let Some((family, plan)) = self.plan(true) else { return Ok(None) };
+        let Some((family, plan)) = self.plan(Probe::Passed) else { return Ok(None) };
         within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
         Ok(plan.recheck_after)
     }

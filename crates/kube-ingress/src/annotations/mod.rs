@@ -10,7 +10,7 @@ pub mod reader;
 mod snippets;
 mod unsupported;
 
-use crate::backend::BackendProtocol;
+use crate::backend_ref::BackendProtocol;
 use crate::canary::Canary;
 use crate::{Problem, Reason};
 use affinity::SessionCookie;

@@ -1,7 +1,7 @@
 //! Parses one rule of an HTTPRoute or GRPCRoute.
 
 use super::{api, sessions};
-use crate::backend::{BackendProtocol, BackendRef, Parsed};
+use crate::backend_ref::{BackendProtocol, BackendRef, Parsed};
 use crate::id::{Id, Kind};
 use crate::template::{Template, WrittenBackend};
 use crate::{Problem, Reason};

@@ -72,7 +72,7 @@ impl KnativeIngress {
             }
         }
         for (field, hosts, secret) in &spec.tls {
-            result.add_certificate(field, hosts, secret, lookup);
+            lookup.add_certificate(field, hosts, secret, &mut result);
         }
         result
     }

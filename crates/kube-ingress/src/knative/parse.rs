@@ -1,7 +1,7 @@
 //! Checks a KIngress's spec, and converts what does not depend on other objects.
 
 use super::api;
-use crate::backend::{BackendProtocol, BackendRef};
+use crate::backend_ref::{BackendProtocol, BackendRef};
 use crate::{Problem, Reason};
 use http::uri::Authority;
 use http::{HeaderName, HeaderValue};

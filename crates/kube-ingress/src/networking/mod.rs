@@ -38,10 +38,9 @@ pub struct IngressInfo {
     annotated: Option<Box<Annotated>>,
 }
 
-/// An Ingress with annotations is parsed again at each translation, because Secrets and other Ingresses change them.
-#[derive(PartialEq)]
 /// What is needed to parse an annotated Ingress again at each translation. The effect of its annotations depends on
 /// Secrets and on other Ingresses, which may have changed.
+#[derive(PartialEq)]
 struct Annotated {
     annotations: Annotations,
     source: IngressSpec,
@@ -148,7 +147,7 @@ impl IngressInfo {
         for (index, TlsEntry { hosts, secret }) in spec.tls.iter().enumerate() {
             // Without a Secret, the hosts rely on another Ingress's certificate.
             if let Some(secret) = secret {
-                result.add_certificate(&format!("spec.tls[{index}]"), hosts, secret, lookup);
+                lookup.add_certificate(&format!("spec.tls[{index}]"), hosts, secret, &mut result);
             }
             result
                 .served

@@ -8,6 +8,17 @@
 //! - An *open* path is narrowed to what is written.
 //!
 //! Both become patterns that rank by the length of their text, which is ingress-nginx's order.
+//!
+//! | Path on an ambiguous host | Guarded | Open |
+//! | --- | --- | --- |
+//! | Prefix `/`, or a regular expression by its own Ingress's annotations | unchanged | unchanged |
+//! | Prefix `/admin` | also `(?i)/admin` | `/admin(/\|$)` |
+//! | Exact `/admin` | also `(?i)/admin` | `/admin$` |
+//! | Prefix `/admin` beside an Exact `/admin` | `(?i)/admin/` | `/admin/` |
+//!
+//! On any other host with an access check, `/api` is only kept from taking requests such as `/api-keys` from a check.
+//!
+//! The tests in `tests/tests/ingress/nginx` compare generated hosts with real nginx.
 
 use super::neighbours::Neighbours;
 use super::spec::PathType;
@@ -50,6 +61,8 @@ impl<'a> Fitter<'a> {
                 fitted.push(Rule { matches, ..rule.clone() });
             }
         }
+        // An Ingress with an annotation of ingress-nginx or an access check gets nginx's redirects. Only a rule's first
+        // match can be a literal path, and a pattern gets no redirect.
         if self.annotations.keeps_hosts() {
             let redirects: Vec<_> = fitted.iter().filter_map(|rule| slash_redirect(&rule.matches[0])).collect();
             fitted.extend(redirects);
@@ -59,32 +72,37 @@ impl<'a> Fitter<'a> {
 
     /// Returns the matches for a guarded path.
     fn guarded(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
-        let mut written = rule.matches[0].clone();
         let text = rule.matches[0].path_text();
-        // This rule must not take requests from another check, which may be stricter.
-        if self.neighbours.is_checked_around(text) {
-            written = by_segments(written);
-        }
-        // A rule without backends stands in for an invalid path, and is wide already.
-        if !self.is_ambiguous || self.is_read_alike(text) || rule.backends.is_empty() {
+        let written = self.without_others_requests(&rule.matches[0]);
+        // The stand-in for an invalid path is wide already.
+        let is_stand_in = rule.backends.is_empty();
+        if !self.is_ambiguous || self.is_read_alike(text) || is_stand_in {
             return vec![written];
         }
-        self.widen(written, text, kind)
+
+        let is_only_below = self.yields_to_exact(text, kind);
+        let Some(wide) = as_in_nginx(text, is_only_below) else {
+            // The text is no valid expression, so the written reading is its only one.
+            return vec![written];
+        };
+        if written.path_pattern().is_some() {
+            // The parser has read the text as an expression too, so there is no literal reading to guard.
+            return vec![wide];
+        }
+        if is_only_below && has_no_operator(text) {
+            // `wide` covers all that is below the path, and the path itself belongs to the Exact rule.
+            return vec![wide];
+        }
+        // Both are needed, because a path such as `/c++` does not match itself as an expression.
+        self.note_difference(text, "guards it both as that and as it is written");
+        vec![written, wide]
     }
 
-    /// Returns matches that cover ingress-nginx's reading of `text`: a regular expression that ignores case and is open
-    /// at the end.
-    fn widen(&mut self, written: Match, text: &str, kind: PathType) -> Vec<Match> {
-        let is_only_below = self.yields_to_exact(text, kind);
-        let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
-        let Ok(wide) = Pattern::ranked_as(text, &format!("(?i){text}{slash}")) else { return vec![written] };
-        let replaces_written = written.path_pattern().is_some() || (is_only_below && has_no_operator(text));
-        if replaces_written {
-            return vec![Match::of_pattern(wide)];
-        }
-        // As an expression, a path such as `/c++` does not match itself.
-        self.note_difference(text, "guards it both as that and as it is written");
-        vec![written, Match::of_pattern(wide)]
+    /// Keeps a guarded `/api` from taking `/api-keys` away from another check, which may be stricter. The match from
+    /// [`as_in_nginx`] needs no such care, because it wins only where it would in ingress-nginx.
+    fn without_others_requests(&self, written: &Match) -> Match {
+        let is_contested = self.neighbours.is_checked_around(written.path_text());
+        if is_contested { by_segments(written.clone()) } else { written.clone() }
     }
 
     /// Returns the match for an open path, or `None` if the path is dropped.
@@ -123,6 +141,7 @@ impl<'a> Fitter<'a> {
             return None;
         }
         let is_only_below = self.yields_to_exact(text, kind);
+        // `/v[12]` relies on a neighbour's `use-regex`, and would match nothing useful if it were taken literally.
         let is_meant_as_regex = written.path_pattern().is_some() && !has_no_operator(text) && !is_only_below;
         if self.is_read_alike(text) || is_meant_as_regex {
             return Some(written.clone());
@@ -155,6 +174,13 @@ impl<'a> Fitter<'a> {
             self.problems.push(Problem::new(Reason::PathDiffers, format!("{theirs}; Zeroscale {ours}")));
         }
     }
+}
+
+/// Returns ingress-nginx's reading of `text`: a regular expression that ignores case and is open at the end.
+fn as_in_nginx(text: &str, is_only_below: bool) -> Option<Match> {
+    let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
+    let pattern = Pattern::ranked_as(text, &format!("(?i){text}{slash}")).ok()?;
+    Some(Match::of_pattern(pattern))
 }
 
 /// Whether the path has no operator of regular expressions. A dot is common in plain paths, so it does not count.

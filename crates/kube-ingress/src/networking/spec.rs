@@ -1,7 +1,7 @@
 //! Parses an Ingress's rules, default backend and TLS entries.
 
 use crate::annotations::Annotations;
-use crate::backend::{BackendProtocol, BackendRef, Parsed};
+use crate::backend_ref::{BackendProtocol, BackendRef, Parsed};
 use crate::id::Id;
 use crate::template::{Template, WrittenBackend};
 use crate::{ListenerId, Problem, Reason};
