@@ -247,6 +247,9 @@ impl ServerCertVerifier for AcceptAny {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider().signature_verification_algorithms.supported_schemes()
+        let mut schemes = ring::default_provider().signature_verification_algorithms.supported_schemes();
+        // ring cannot verify P-521, which etcd's own certificates use, but nothing is verified here.
+        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        schemes
     }
 }

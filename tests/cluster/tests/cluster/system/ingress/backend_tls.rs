@@ -37,9 +37,9 @@ fn nginx_and_etcd_serve_over_tls_through_a_rollout() {
     let etcd = format!("exec etcd --data-dir=/tmp/data --unsafe-no-fsync --auto-tls {urls}");
     deploy(&ns, "etcd", &etcd, "GRPCS", "/etcdserverpb.KV");
 
+    let any_certificate = "--insecure-transport=false --insecure-skip-tls-verify";
     // etcdctl logs each retry, so its output shows a call that failed at first.
-    let put =
-        format!("etcdctl --endpoints https://{HOST}:443 --insecure-skip-tls-verify --command-timeout 60s put k v 2>&1");
+    let put = format!("etcdctl --endpoints https://{HOST}:443 {any_certificate} --command-timeout 60s put k v 2>&1");
     ns.until_status(&format!("{HOST}/"), 308);
     ns.until_prints(&format!("https://{HOST}/"), "over-https");
     until("etcd through the ingress", || ns.try_exec(&put, b"").is_ok());
