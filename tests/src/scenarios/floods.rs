@@ -241,7 +241,8 @@ async fn rapid_resets(sidecar: SocketAddr, method: &'static str, streams: u32, w
 
 /// Rapid reset.
 pub async fn ten_thousand_streams_opened_and_reset_leave_nothing_behind(through: Through) -> Report {
-    let flood = Flood::prepare(through, &[("CONTAINER_CONCURRENCY", "10")]).await;
+    // Abandoned requests can have all the slots. The queue must then hold a hundred streams, and the other client too.
+    let flood = Flood::prepare(through, &[("CONTAINER_CONCURRENCY", "10"), ("ZEROSCALE_QUEUE_DEPTH", "110")]).await;
     let app = flood.app.clone();
     for when in [Resets::AtOnce, Resets::Later] {
         for method in ["GET", "POST"] {
