@@ -96,12 +96,13 @@ impl Admission {
         if !self.has_streaks {
             return None;
         }
-        let waited = self.now.since(self.oldest_since()?);
+        let oldest = self.queue.oldest()?;
+        let waited = self.now.since(self.queue.get(oldest)?.arrived);
         if waited < WAIT_MAX {
             return None;
         }
         let pod = self.choose_pod_where(self.rule, draw, Pod::is_free)?;
-        Some((pod, self.queue.oldest()?))
+        Some((pod, oldest))
     }
 
     /// Chooses by `rule` among the pods for which `is_eligible` holds.

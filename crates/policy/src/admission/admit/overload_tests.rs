@@ -322,3 +322,74 @@ fn without_a_limit_a_refusing_pod_gets_only_its_turn_and_a_slow_pod_is_still_spa
     assert_eq!(shares(&mut state), [4, 2, 0]);
     assert!(!state.has_errors());
 }
+
+/// Fills a pod of one slot, and queues a request for it.
+fn pin_behind_another(state: &mut Admission, pod: PodKey, now: Moment) -> (Slot, Ticket) {
+    let Some(Verdict::Go(slot)) = state.ask_pinned(pod, now) else { panic!("the pod is full") };
+    let Some(Verdict::Wait(ticket)) = state.ask_pinned(pod, now) else { panic!("the request does not wait") };
+    (slot, ticket)
+}
+
+#[test]
+fn with_a_limit_pods_take_turns_despite_refusals_and_pinned_requests() {
+    let woken = &mut Vec::new();
+    let mut state = Admission::new(LARGE, Rule::RoundRobin);
+    let [refusing, healthy, full] = [(); 3].map(|()| state.add_pod(Some(1), woken));
+    pin_behind_another(&mut state, full, at(0));
+    for expected in [refusing, healthy].repeat(5) {
+        let slot = state.try_take(at(0), 0).unwrap();
+        assert_eq!(slot.pod, expected);
+        state.note_refusal(refusing, woken);
+        state.release(slot, woken);
+        state.advance(at(0), woken);
+    }
+}
+
+#[test]
+fn an_ejected_pod_serves_only_its_pinned_requests_however_long_others_are_pinned() {
+    let woken = &mut Vec::new();
+    let (mut state, pods) = with_pods(2, 1);
+    pin_behind_another(&mut state, pods[1], at(0));
+    let mut now = at(60_000);
+    while state.note_error(pods[0], now).is_none() {
+        (0..3).for_each(|_| state.note_success(pods[1], woken));
+        now = now + Duration::from_millis(100);
+    }
+    let Verdict::Wait(unpinned) = state.ask(now, 0) else { panic!("the request does not wait") };
+    state.advance(now, woken);
+    assert_eq!(state.claim(unpinned), Claim::Pending);
+    let (slot, pinned) = pin_behind_another(&mut state, pods[0], now);
+    state.release(slot, woken);
+    assert_eq!(*woken, [pinned]);
+}
+
+#[test]
+fn pinned_requests_do_not_change_the_order_of_the_others() {
+    let order = |with_pinned: bool| {
+        let woken = &mut Vec::new();
+        let (mut state, _) = with_pods(1, 4);
+        let mut running = VecDeque::from_iter((0..4).map(|_| state.try_take(at(0), 0).unwrap()));
+        // Client 0 has many requests, and each of the others has one.
+        for number in [0; 30].into_iter().chain(1..30).chain([0; 30]) {
+            state.ask_for(client(number), at(0), 0, woken);
+        }
+        let mut order = Vec::new();
+        while let Some(slot) = running.pop_front() {
+            if with_pinned {
+                let first = state.pin_to_new_pod(Some(1), at(0));
+                let Some(Verdict::Wait(ticket)) = state.ask_pinned(first.pod, at(0)) else { panic!("no wait") };
+                state.identify(ticket, client(0));
+                state.release(first, &mut Vec::new());
+                state.abandon(ticket, &mut Vec::new());
+            }
+            state.release(slot, woken);
+            if let Some(Claim::Go(next)) = woken.pop().map(|ticket| state.claim(ticket)) {
+                order.push(next.seq);
+                running.push_back(next);
+            }
+        }
+        order
+    };
+    assert_eq!(order(false).len(), 89);
+    assert_eq!(order(true), order(false));
+}
