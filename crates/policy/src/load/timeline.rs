@@ -355,6 +355,18 @@ mod tests {
     }
 
     #[test]
+    fn only_this_periods_time_above_the_capacity_is_overfull() {
+        let mut timeline = Timeline::new(ms(0));
+        timeline.set_capacity(1);
+        timeline.enter(ms(0), Kind::Direct);
+        timeline.enter(ms(750), Kind::Direct);
+        assert_eq!(timeline.overfull_share(ms(1000)), 0.25);
+        timeline.report(ms(1000));
+        timeline.leave(ms(1500), Kind::Direct);
+        assert_eq!(timeline.overfull_share(ms(2000)), 0.5);
+    }
+
+    #[test]
     fn a_report_counts_for_the_reporters_second_despite_clock_skew() {
         for skew in -50..=900 {
             assert_eq!(report_time(ms(7000 + skew)), ms(7000 + skew.max(0)));

@@ -182,6 +182,15 @@ mod tests {
     }
 
     #[test]
+    fn downtime_is_not_filled_with_a_load_that_had_ended() {
+        for (silent, filled) in [(0, 8.0), (2, 8.0), (3, 0.0), (30, 0.0)] {
+            let mut load = empty();
+            SavedLoad { seconds: vec![(8.0, 2.0); 5], silent }.put_into(&mut load, second(100), second(110));
+            assert_eq!(load.second(105).unwrap_or_default().0, filled, "after {silent} s without a report");
+        }
+    }
+
+    #[test]
     fn nothing_is_saved_of_empty_windows() {
         let saved = SavedLoad::of(&mut empty(), Duration::from_secs(60), second(5));
         let mut other = empty();

@@ -562,6 +562,27 @@ mod tests {
     }
 
     #[test]
+    fn an_edit_of_the_burst_capacity_switches_the_path_at_once() {
+        let mut state = ZeroState::new(second(0), Compat::Better);
+        for (excess_burst_capacity, path) in [(0, Path::Direct), (-1, Path::Activator), (0, Path::Direct)] {
+            let spec = ScaleSpec { target_burst_capacity: excess_burst_capacity.into(), ..SPEC };
+            let input = ZeroInput { ready: 3, excess_burst_capacity, ..input(3, &BOUNDS, &spec) };
+            assert_eq!(state.step(&input, second(1)).path, path);
+        }
+    }
+
+    #[test]
+    fn an_order_of_zero_pods_forgets_a_lack_of_capacity() {
+        let spec = ScaleSpec { target_burst_capacity: 211.0, ..SPEC };
+        let mut state = ZeroState::new(second(0), Compat::Better);
+        for (want, excess_burst_capacity) in [(3, 1), (3, -1), (0, 1), (3, 1)] {
+            let input = ZeroInput { ready: 3, excess_burst_capacity, ..input(want, &BOUNDS, &spec) };
+            state.update_path(&input, want, second(1));
+        }
+        assert_eq!(state.path, Path::Direct);
+    }
+
+    #[test]
     fn turning_idle_schedules_the_next_step_at_once() {
         let activity = Activity::restore(Active::Yes, second(0), true);
         let mut state = ZeroState::restore(activity, Path::Direct, Compat::Better);

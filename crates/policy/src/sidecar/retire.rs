@@ -109,6 +109,8 @@ mod tests {
             ("all are full", Second { mean_load: 190.0, ..hot }, [120, 0, 0]),
             ("all are full, without an activator", Second { mean_load: 190.0, ..direct }, [0, 0, 0]),
             ("a rise that the mean lacks", Second { load_at_mean: 50.0, ..direct }, [0, 0, 0]),
+            ("down to a fair load", Second { mean_load: 120.0, ..direct }, [50, 1, 0]),
+            ("a load that has evened out", Second { mean_load: 190.0, load_at_mean: 400.0, ..hot }, [120, 0, 0]),
             ("a flood", Second { load: 9000.0, ..hot }, [256, 6, 2]),
         ] {
             let kinds = [Connection::Http1, Connection::Http2 { requests: 50 }, Connection::Http2 { requests: 200 }];

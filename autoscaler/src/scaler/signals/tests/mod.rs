@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::service::Snapshot;
+use model::world::Path;
 use policy::hpa::{Behavior, Policy, PolicyKind, Resource, ResourceTarget, Rules, Select};
 use policy::load::collect::Silence;
 use policy::signal::{
@@ -76,6 +77,21 @@ fn a_worker_follows_its_queue_from_zero_and_back_after_the_cooldown() {
     rig.queue = Some(Ok(0.0));
     assert_eq!(rig.run(9), [12]);
     assert_eq!(rig.run(1), [12, 0]);
+}
+
+#[test]
+fn spare_capacity_takes_a_service_to_the_direct_path_but_never_a_worker() {
+    for (signals, path) in [(service(), Path::Direct), (worker(), Path::Activator)] {
+        let mut rig = running(signals, 4);
+        rig.spec.scale.target_burst_capacity = 1.0;
+        rig.publish();
+        rig.requests = 1.0;
+        rig.run(10);
+        rig.autoscaler.tick();
+        let mut paths = Vec::new();
+        rig.autoscaler.evaluate_due(usize::MAX, rig.now, |order| paths.push(order.path));
+        assert_eq!(paths, [path]);
+    }
 }
 
 #[test]

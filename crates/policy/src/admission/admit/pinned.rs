@@ -103,6 +103,21 @@ mod tests {
     }
 
     #[test]
+    fn pinned_requests_count_as_queued_and_only_a_drain_refuses_them() {
+        let (mut admission, [pod]) = with_pods(1);
+        admission.note_full(pod);
+        assert!(!admission.is_worth_asking(pod));
+        let verdicts = [(); 21].map(|()| admission.ask_pinned(pod, NOW));
+        assert_eq!(verdicts[20], Some(Verdict::Refuse(Refused::QueueFull)));
+        assert_eq!(admission.oldest_since(), Some(NOW));
+        assert!(admission.is_worth_asking(pod));
+        for (why, left) in [(Refused::RevisionRemoved, 20), (Refused::Draining, 0)] {
+            admission.refuse_all(why, &mut Vec::new());
+            assert_eq!(admission.waiting(), left, "{why:?}");
+        }
+    }
+
+    #[test]
     fn a_pinned_request_gets_only_its_pod_and_nothing_is_left_behind() {
         for seed in 0..300 {
             let mut random = fastrand::Rng::with_seed(seed);

@@ -7,6 +7,10 @@ fn at(second: i64) -> Moment {
     Moment::from_unix_millis(second * 1000)
 }
 
+fn no_load(spec: &ServiceSpec) -> Collection {
+    Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default())
+}
+
 #[test]
 fn a_profile_survives_as_text_and_nonsense_is_ignored() {
     let profile =
@@ -73,7 +77,7 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
     let most = |starting, desired| {
         let mut backlog = Backlog::new(&spec.windows);
         backlog.assume(Profile::parse("request=100ms,start=15s"));
-        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
+        let mut load = no_load(&spec);
         let inputs = ScaleInputs { ready: 0, starting, pods: true, floor: None, in_path_for: None };
         let sizes = (1..=5_u8).map(|second| {
             load.add(at(second.into()), 200.0 * f64::from(second), 200.0);
@@ -89,10 +93,60 @@ fn pods_that_are_ordered_but_not_yet_created_are_not_cancelled() {
 fn a_restarted_autoscaler_sees_a_backlog_only_beyond_the_ready_pods() {
     let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
     for (in_flight, has_backlog) in [(20.0, false), (21.0, true)] {
-        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
+        let mut load = no_load(&spec);
         load.add(at(1), in_flight, 10.0);
         let inputs = ScaleInputs { ready: 2, starting: 0, pods: true, floor: None, in_path_for: None };
         assert_eq!(Backlog::new(&spec.windows).evaluate(&spec, &inputs, 3, &mut load, at(1)).is_some(), has_backlog);
+    }
+}
+
+#[test]
+fn a_service_that_scales_on_its_rate_gets_no_guess() {
+    for (metric, profile, case) in [
+        (Metric::Concurrency, "", Some(Case::Unmeasured)),
+        (Metric::Rps, "", None),
+        (Metric::Rps, "request=100ms", Some(Case::Waking)),
+    ] {
+        let mut spec = ServiceSpec::named("");
+        spec.scale.metric = metric;
+        let mut backlog = Backlog::new(&spec.windows);
+        backlog.assume(Profile::parse(profile));
+        let mut load = no_load(&spec);
+        load.add(at(1), 5000.0, 5000.0);
+        let inputs = ScaleInputs { ready: 0, starting: 1, pods: true, floor: None, in_path_for: None };
+        backlog.evaluate(&spec, &inputs, 1, &mut load, at(1));
+        assert_eq!(backlog.sizing.map(|sizing| sizing.case), case, "{metric:?} with {profile:?}");
+    }
+}
+
+#[test]
+fn a_start_that_is_overdue_adds_at_most_ten_pods() {
+    let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
+    let mut backlog = Backlog::new(&spec.windows);
+    backlog.assume(Profile::parse("request=1ms,start=1s"));
+    backlog.starting_since = Some(at(0));
+    let mut load = no_load(&spec);
+    let inputs = ScaleInputs { ready: 0, starting: 1, pods: true, floor: None, in_path_for: None };
+    for second in 1..=20_u8 {
+        load.add(at(second.into()), 200.0 * f64::from(second), 200.0);
+        backlog.evaluate(&spec, &inputs, 1, &mut load, at(second.into()));
+    }
+    assert_eq!(backlog.sizing.map(|sizing| (sizing.case, sizing.pods)), Some((Case::SlowStart, 10)));
+}
+
+#[test]
+fn only_a_backlog_that_began_at_zero_gives_up_its_pods_when_it_has_drained() {
+    let spec = ServiceSpec { container_concurrency: 10, ..ServiceSpec::named("") };
+    for (ready_at_first, kept) in [(0, 10), (1, 40)] {
+        let mut backlog = Backlog::new(&spec.windows);
+        let mut load = no_load(&spec);
+        for second in 1..=20 {
+            let ready = if second == 1 { ready_at_first } else { 40 };
+            load.add(at(second), if second <= 5 { 1000.0 } else { 1.0 }, 100.0);
+            let inputs = ScaleInputs { ready, starting: 0, pods: true, floor: None, in_path_for: None };
+            backlog.evaluate(&spec, &inputs, 40, &mut load, at(second));
+        }
+        assert_eq!(backlog.sizing.map(|sizing| (sizing.case, sizing.max_pods)), Some((Case::Drained, kept)));
     }
 }
 
@@ -102,7 +156,7 @@ fn absurd_loads_and_clock_steps_do_not_panic() {
     let odd = [f64::NAN, f64::INFINITY, -1.0, 0.0, 1e308];
     for (in_flight, arrived) in odd.into_iter().flat_map(|first| odd.map(|second| (first, second))) {
         let mut backlog = Backlog::new(&spec.windows);
-        let mut load = Collection::new(&spec.windows, crate::load::collect::Silence::Idle, Default::default());
+        let mut load = no_load(&spec);
         for (ready, second) in [0, 1, u32::MAX].into_iter().cycle().zip([0, 1, 2, 3, 9_000_000_000, -9_000_000_000, 4])
         {
             load.add(at(second), in_flight, arrived);
