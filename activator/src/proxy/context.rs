@@ -2,7 +2,7 @@
 
 use super::access_log::AccessLog;
 use super::guarded::Guarded;
-use super::hold::Held;
+use super::hold::{Held, HeldParts};
 use crate::Activator;
 use crate::revision::Revision;
 use crate::revision::load::InFlightGuard;
@@ -14,10 +14,12 @@ use http::request::Parts;
 use http_proxy::admission::budget::{Budget, Charge};
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::admission::limiter::{Acquisition, Permit, Waiting};
+use http_proxy::admission::memory::of_fields as memory_of_fields;
 use http_proxy::body::replay::{PrefixBudget, ReplayBody};
 use http_proxy::body::upload::Upload;
 use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::view::RequestHead;
 use http_proxy::protocol::h1::{FastRequest, Interim, OnUpgrade};
 use http_proxy::scheduling::wheel::Sleep;
 use http_proxy::server::downstream::Downstream;
@@ -244,6 +246,12 @@ impl InboundRequest {
         let (parts, body) = request.into_general();
         let body = if body.is_empty() { None } else { Some(ReplayBody::whole(body, &PrefixBudget::shared(budget))) };
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
+    }
+
+    /// Returns the parts that take memory while the request waits.
+    pub(super) fn held_parts(&self) -> HeldParts {
+        let head_bytes = memory_of_fields(&self.parts.headers) + self.parts.target().len();
+        HeldParts { fixed_bytes: head_bytes, body: self.body.clone(), client: self.interim.clone() }
     }
 
     /// Returns the cases in which the request may be sent again although an app may have read it.

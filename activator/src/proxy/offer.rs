@@ -7,7 +7,10 @@ use http_proxy::message::headers;
 
 /// Returns a new nonce for one attempt.
 pub(crate) fn nonce() -> HeaderValue {
-    HeaderValue::from_bytes(&random_hex()).unwrap_or_else(|_| HeaderValue::from_static("0"))
+    let mut nonce = HeaderValue::from_bytes(&random_hex()).unwrap_or_else(|_| HeaderValue::from_static("0"));
+    // HPACK then keeps the nonce out of its caches, where it would evict the headers that repeat.
+    nonce.set_sensitive(true);
+    nonce
 }
 
 /// Returns 64 random bits as hexadecimal digits.

@@ -12,7 +12,7 @@ use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
 use crate::revision::wake::ColdStart;
-use http::{Response, StatusCode};
+use http::{Response, StatusCode, Version};
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::admission::limiter::{Acquisition, Permit, Waiting};
 use http_proxy::body::Body;
@@ -30,8 +30,10 @@ use tokio::time::Instant;
 
 /// How often a request that has a slot asks again for the memory to run.
 const MEMORY_RETRY: Duration = Duration::from_millis(100);
+/// While the activator holds fewer requests than this, packing one is not worth its CPU time.
+const PACK_FROM: usize = 128;
 
-/// Waits for a slot on the general path. The request is packed while it waits, and is returned with the result.
+/// Waits for a slot on the general path. The request may be packed while it waits, and is returned with the result.
 pub(super) async fn acquire(
     ctx: &mut RequestContext,
     request: Box<InboundRequest>,
@@ -43,6 +45,11 @@ pub(super) async fn acquire(
     // The limiter does not know the client of a request that a pod has handed back.
     if ctx.session.activator.shared.behavior.reorder_queue {
         position.identify(client::address(&ctx.session, &request.parts));
+    }
+    // An HTTP/1 head is always packed, because it keeps its connection's read buffer alive.
+    if request.parts.version == Version::HTTP_2 && ctx.session.activator.shared.budgets.requests.used() < PACK_FROM {
+        let acquired = poll_fn(|cx| poll_acquire(ctx, || request.held_parts(), cx)).await;
+        return (request, acquired);
     }
     let parked = Parked::new(request);
     let acquired = poll_fn(|cx| poll_acquire(ctx, || parked.held_parts(), cx)).await;

@@ -6,16 +6,14 @@
 //!   exceeds the limit wakes nothing.
 
 use super::context::{InboundRequest, Session};
-use super::hold::{HeldParts, Reservation};
+use super::hold::Reservation;
 use super::reject;
 use crate::revision::Revision;
 use http::Response;
-use http_proxy::admission::memory::of_fields as memory_of_fields;
 use http_proxy::body::Body;
 use http_proxy::body::held::HoldError;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::message::view::RequestHead;
 use http_proxy::server::refusal::Refusal;
 use std::future::poll_fn;
 use std::task::Poll;
@@ -88,9 +86,7 @@ pub(super) async fn wait(
         return Ok(());
     }
 
-    let head_bytes = memory_of_fields(&request.parts.headers) + request.parts.target().len();
-    let parts = HeldParts { fixed_bytes: head_bytes, body: request.body.clone(), client: request.interim.clone() };
-    let mut held = reservation.hold(revision, parts, session.log_bytes());
+    let mut held = reservation.hold(revision, request.held_parts(), session.log_bytes());
     // `poll_failed` also reads the body, and stays pending once the body is complete. The wait ends then, or when there
     // is no memory to buffer more of the body.
     let reading = poll_fn(|cx| match held.memory.poll_failed(cx) {

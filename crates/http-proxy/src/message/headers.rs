@@ -11,7 +11,6 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
 use model::compat::Compat;
 use std::cell::RefCell;
-use std::fmt::Write;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -110,22 +109,24 @@ pub fn receive(fields: &mut HeaderMap, peer: IpAddr, trust: &Trust) -> HeaderFla
 
 /// Appends the peer to `X-Forwarded-For`, as one line.
 pub fn forwarded_for(fields: &mut HeaderMap, peer: IpAddr) {
-    if !fields.contains_key(&X_FORWARDED_FOR) {
-        if let Some(line) = peer_line(peer) {
-            fields.append(X_FORWARDED_FOR, line);
+    const LINE_BYTES_USUAL: usize = 64;
+    let Some(peer) = peer_line(peer) else { return };
+    let mut earlier = match fields.entry(X_FORWARDED_FOR) {
+        header::Entry::Occupied(earlier) => earlier,
+        header::Entry::Vacant(vacant) => {
+            vacant.insert(peer);
+            return;
         }
-        return;
+    };
+    let mut line = Vec::with_capacity(LINE_BYTES_USUAL);
+    // Bytes that are no text cannot be an address list, so such a line is dropped.
+    for text in earlier.iter().filter_map(|value| value.to_str().ok()) {
+        line.extend_from_slice(text.as_bytes());
+        line.extend_from_slice(b", ");
     }
-    let mut line = String::new();
-    for value in fields.get_all(&X_FORWARDED_FOR) {
-        // Bytes that are no text cannot be an address list: drop that line.
-        if let Ok(text) = value.to_str() {
-            let _ = write!(line, "{text}, ");
-        }
-    }
-    let _ = write!(line, "{}", peer.to_canonical());
-    if let Ok(value) = HeaderValue::from_str(&line) {
-        fields.insert(X_FORWARDED_FOR, value);
+    line.extend_from_slice(peer.as_bytes());
+    if let Ok(line) = HeaderValue::from_bytes(&line) {
+        earlier.insert(line);
     }
 }
 
@@ -245,9 +246,10 @@ pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: 
 /// The part of [`to_app`] that adds the peer to `X-Forwarded-For`.
 #[doc(hidden)]
 pub fn add_peer(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr) {
-    match (marks.have(HeaderFlags::ORIGIN), peer_line(peer)) {
-        (false, Some(line)) => _ = fields.append(X_FORWARDED_FOR, line),
-        _ => forwarded_for(fields, peer),
+    if marks.have(HeaderFlags::ORIGIN) {
+        forwarded_for(fields, peer);
+    } else if let Some(line) = peer_line(peer) {
+        fields.append(X_FORWARDED_FOR, line);
     }
 }
 
