@@ -51,12 +51,15 @@ pub(crate) async fn run(
         let snapshot = snapshot_updates.borrow_and_update().clone();
         writer.activator = current_activator();
         ports.activator = writer.activator.clone();
+        let has_new_routes = !Arc::ptr_eq(&routes, &writer.routes);
         let added = writer.apply(&snapshot, &routes);
         for revision in &added {
             ports.open_revision(revision);
         }
         ports.set_additional(&writer.additional_ports);
-        ports.set_ingress(&routes);
+        if has_new_routes {
+            ports.set_ingress(&routes);
+        }
         shared.config.routes_applied.send_replace(routes.version);
         // Version 0 is the empty value that a channel holds before the platform has published anything.
         let is_synced = snapshot.version > 0 && routes.version > 0;

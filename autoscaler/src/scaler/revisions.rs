@@ -28,7 +28,10 @@ impl Autoscaler {
         let mut profiles = self.profiles.lock();
 
         let has_same_count = owned.clone().count() == deciders.iter().count();
-        let has_same_revisions = has_same_count && owned.clone().all(|(id, _)| deciders.get(id).is_some());
+        let changed: Vec<_> = owned
+            .filter(|(id, view)| !deciders.get(id).is_some_and(|decider| Arc::ptr_eq(view, &decider.view)))
+            .collect();
+        let has_same_revisions = has_same_count && changed.iter().all(|(id, _)| deciders.get(id).is_some());
         if !has_same_revisions {
             // A new decider starts with what its predecessors have learned, even if they are about to be removed.
             profiles.update(&deciders);
@@ -44,17 +47,15 @@ impl Autoscaler {
         // A view's `needs` lists the revision's dependencies, and its `held_by` names a dependant outside the snapshot.
         let mut needs_changed = false;
         let mut held_by_changed = false;
-        for (id, view) in owned {
+        for (id, view) in changed {
             let Some(decider) = deciders.get_mut(id) else {
                 held_by_changed |= view.held_by.is_some();
                 self.add_decider(&mut deciders, &profiles, id, view, now);
                 continue;
             };
-            if !Arc::ptr_eq(view, &decider.view) {
-                needs_changed |= view.needs != decider.view.needs;
-                held_by_changed |= view.held_by != decider.view.held_by;
-                self.tap.apply(decider, &Input::View(view), now);
-            }
+            needs_changed |= view.needs != decider.view.needs;
+            held_by_changed |= view.held_by != decider.view.held_by;
+            self.tap.apply(decider, &Input::View(view), now);
         }
 
         if needs_changed || !has_same_revisions {
