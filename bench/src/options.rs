@@ -60,8 +60,8 @@ impl Options {
             }
         }
         let rounds = rounds.unwrap_or(if quick { interval::VALUES_MIN } else { 30 });
-        let only_overload = only.iter().all(|row: &String| row.starts_with("overload-"));
-        ensure!(!pages || only_overload, "--pages needs every row, or only the overload rows");
+        let have_own_tables = only.iter().all(|row: &String| row.starts_with("overload") || row.starts_with("pair"));
+        ensure!(!pages || have_own_tables, "--pages needs every row, or only the overload and pair rows");
         Ok(Options { quick, only, rounds, peers, out, pages })
     }
 

@@ -24,6 +24,16 @@ const HEADLINES: &[(&str, &str, Measure, Peer)] = &[
     ("Ingress: memory with 10,000 idle TLS connections", "idle-tls", idle_tls::RESIDENT, Peer::Ingress),
 ];
 
+/// The label and the name of each row of the pair.
+const PAIR: &[(&str, &str)] = &[
+    ("GETs without a limit", "pair"),
+    ("GETs, limit 10", "pair-queued"),
+    ("POSTs of 1 KiB, limit 10", "pair-post"),
+    ("GETs, limit 1", "pair-single"),
+    ("GETs of 900 clients, limit 10", "pair-crowd"),
+    ("gRPC calls, limit 10", "pair-grpc"),
+];
+
 /// Paths are relative to the repository's root, where `bench/compare` runs.
 pub(crate) fn update_results(book: &Book, judged: &[Judged], second_load: &[Judged]) -> anyhow::Result<()> {
     replace("docs/reference/performance.md", "results", &headlines(book))?;
@@ -39,6 +49,16 @@ pub(crate) fn update_goodput(book: &Book) -> anyhow::Result<()> {
     };
     replace("docs/reference/performance.md", "goodput", &table)?;
     Ok(std::fs::write("docs/goodput.svg", chart)?)
+}
+
+pub(crate) fn update_pair(book: &Book) -> anyhow::Result<()> {
+    let Some(table) = pair(book) else {
+        eprintln!(
+            "the pair in docs/reference/performance.md stays as it is, because not all of its rows were measured"
+        );
+        return Ok(());
+    };
+    replace("docs/reference/performance.md", "pair", &table)
 }
 
 fn replace(page: &str, section: &str, table: &str) -> anyhow::Result<()> {
@@ -72,6 +92,24 @@ fn headlines(book: &Book) -> String {
         let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
     }
     text
+}
+
+/// Returns `None` if a row was not measured.
+fn pair(book: &Book) -> Option<String> {
+    let (measure, _unit) = CPU_SATURATED;
+    let mut text = String::from(
+        "| Load | Two HAProxies | Activator and sidecar | Ratio | `zeroscale run` | Ratio |\n\
+         | --- | --- | --- | --- | --- | --- |\n",
+    );
+    for &(label, row) in PAIR {
+        let mut cells = vec![median(book, row, measure, Peer::HaproxyPair)];
+        for ours in [Peer::Both, Peer::Local] {
+            let (_, ratios) = against_best(book, row, measure, ours, &[Peer::HaproxyPair])?;
+            cells.extend([median(book, row, measure, ours), super::ratio(ratios)]);
+        }
+        let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));
+    }
+    Some(text)
 }
 
 fn goals(book: &Book, judged: &[Judged], second_load: &[Judged]) -> String {
