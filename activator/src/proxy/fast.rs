@@ -117,7 +117,7 @@ fn is_eligible(ctx: &RequestContext, pod: &Pod) -> bool {
     if ctx.cold_start.is_some() || ctx.revision.uses_passthrough() || ctx.revision.watches_streams() {
         return false;
     }
-    if ctx.session.downstream.has_login() {
+    if ctx.session.downstream.has_login() || ctx.session.matched.as_ref().is_some_and(Matched::adds_login) {
         return false;
     }
     let protocol = if pod.condition.has_sidecar() {

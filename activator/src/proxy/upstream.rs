@@ -250,6 +250,10 @@ pub(super) async fn send(
         // An additional port bypasses the sidecar, so the request cannot be an offer.
         attempt.nonce = None;
     }
+    if ctx.session.matched.is_some() {
+        // The rule or its auth server may have added credentials.
+        ctx.session.downstream.note_credentials(&request.parts.headers);
+    }
     let (mut outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;
@@ -326,9 +330,8 @@ fn outgoing(
     let repeat = request.repeat(ctx.session.activator.shared.config.compat);
     let delivery = Delivery {
         attempts: ctx.attempts,
-        // A new connection would lose a login.
-        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections
-            || ctx.session.downstream.has_login(),
+        reuses_unproven: ctx.session.activator.shared.behavior.reuse_idle_connections,
+        has_login: ctx.session.downstream.has_login(),
         is_strict: ctx.session.activator.shared.behavior.knative_responses,
         // A refused connection to the main port is not retried here. The request is better off at another pod, or
         // back in the queue.

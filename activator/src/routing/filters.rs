@@ -4,8 +4,10 @@ use super::rules::LiveRule;
 use super::table::Contents;
 use super::{matching, path, variables};
 use http::HeaderValue;
+use http::header::AUTHORIZATION;
 use http::uri::Scheme;
 use http_proxy::message::head::bare_host;
+use http_proxy::message::login;
 use http_proxy::message::spelling::is_same_name;
 use http_proxy::message::view::{Headers, RequestHead};
 use http_proxy::server::refusal::Refusal;
@@ -67,6 +69,12 @@ impl Matched {
         self.rule.has_filters && self.filters().any(|filters| removes_headers(&filters.request_headers))
     }
 
+    /// Returns whether a filter adds credentials that may log a connection in.
+    #[inline]
+    pub(crate) fn adds_login(&self) -> bool {
+        self.rule.has_filters && self.filters().any(|filters| adds_login(&filters.request_headers))
+    }
+
     /// Returns the HTTP version that the backend's sidecar must get, if the route sets one.
     pub(crate) fn protocol(&self) -> Option<Protocol> {
         self.backend()?.filters.protocol
@@ -90,6 +98,11 @@ impl Matched {
 #[inline]
 fn removes_headers(changes: &HeaderChanges) -> bool {
     !changes.remove.is_empty() || !changes.set.is_empty()
+}
+
+fn adds_login(changes: &HeaderChanges) -> bool {
+    let mut added = changes.set.iter().chain(&changes.add);
+    added.any(|(name, value)| *name == AUTHORIZATION && login::is_connection_bound(value.as_bytes().trim_ascii()))
 }
 
 /// Applies `changes` to `headers`. `is_same` compares two header names.

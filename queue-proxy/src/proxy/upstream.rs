@@ -91,8 +91,8 @@ fn new_delivery(
     // deadline, the app stops for good.
     let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
     Delivery {
-        // A new connection would lose a login.
-        reuses_unproven: sidecar.settings.reuse_unproven_connections || ctx.downstream.has_login(),
+        reuses_unproven: sidecar.settings.reuse_unproven_connections,
+        has_login: ctx.downstream.has_login(),
         is_strict: sidecar.config.compat == Compat::Strict,
         connect_retry: if waits_for_app { sidecar.config.connect_retry } else { Duration::ZERO },
         waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,

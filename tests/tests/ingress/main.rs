@@ -6,6 +6,7 @@ mod client;
 mod edge;
 mod floods;
 mod guards;
+mod logins;
 mod memory;
 mod nginx;
 mod paths;

@@ -5,6 +5,7 @@ use http_proxy::client::AppProtocol;
 use model::compat::Compat;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tests::support::wire::dual::{self, Reply};
 use tests::support::wire::{h1, h2c};
 use tests::support::*;
@@ -83,5 +84,18 @@ async fn a_login_stays_at_one_of_several_pods() {
     user(&mut client, Some("NTLM a")).await;
     for _ in 0..20 {
         assert_eq!(user(&mut client, None).await, "NTLM a");
+    }
+}
+
+#[tokio::test]
+async fn a_post_after_a_pause_keeps_the_login() {
+    let proxies = Proxies::start(app(Arc::default()).await).await;
+    for entry in proxies.entries() {
+        let mut client = h1::Conn::open(entry).await.unwrap();
+        user(&mut client, Some("NTLM a")).await;
+        // Any other client's POST would now get a new connection.
+        tokio::time::sleep(Duration::from_millis(1200)).await;
+        client.send(b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\nx").await.unwrap();
+        assert_eq!(client.response().await.unwrap().body, b"NTLM a");
     }
 }

@@ -26,6 +26,8 @@ pub struct Delivery {
     /// Connections that the server may be about to close are reused, as in Knative. This occasionally loses a request
     /// that cannot be retried.
     pub reuses_unproven: bool,
+    /// The connection is reused for as long as it is pooled, because a new one would lose the client's login.
+    pub has_login: bool,
     /// Heads are spelled and read as by Knative.
     pub is_strict: bool,
     /// How long refused connections are retried.
@@ -71,6 +73,7 @@ impl Delivery {
             repeat,
             attempts: Attempts::default(),
             reuses_unproven: false,
+            has_login: false,
             is_strict: false,
             connect_retry: Duration::ZERO,
             waits_for_backlog: false,
@@ -89,7 +92,7 @@ impl Delivery {
 
     /// What is lost if the server closes a reused connection under this request.
     pub(super) fn stake(&self, has_body: bool) -> Stake {
-        if self.repeat != Repeat::Never && !has_body {
+        if self.has_login || (self.repeat != Repeat::Never && !has_body) {
             Stake::Nothing
         } else if self.reuses_unproven {
             Stake::Accepted

@@ -6,8 +6,9 @@ use http::header::AUTHORIZATION;
 const SCHEMES: [&[u8]; 4] = [b"ntlm", b"negotiate", b"nego2", b"kerberos"];
 
 /// True for such a value of `Authorization`.
+#[doc(hidden)]
 #[inline]
-pub(crate) fn is_connection_bound(value: &[u8]) -> bool {
+pub fn is_connection_bound(value: &[u8]) -> bool {
     SCHEMES.iter().any(|scheme| value.get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme)))
 }
 
