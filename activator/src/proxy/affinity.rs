@@ -23,7 +23,8 @@ pub(super) fn pin(
 ) -> Option<Acquisition> {
     // A sticky service's own tags come first, because they also hold on its other routes.
     let carrier = revision.sticky.load_full().or_else(|| session.matched.as_ref()?.rule.sticky.clone())?;
-    let presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
+    let mut presented = carrier.take(head, |head| session.downstream.tls || variables::is_https(head));
+    presented.tag = presented.listed.iter().copied().find(|tag| revision.has_pod(*tag)).or(presented.tag);
     let tag = presented.tag;
     session.sticky = Some(Box::new(Sticky { carrier, presented, served_by: None }));
     let tag = tag?;

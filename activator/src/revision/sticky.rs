@@ -11,6 +11,8 @@ use std::time::SystemTime;
 
 /// A tagged id is this prefix, the tag, a dot and the app's id.
 const ID_PREFIX: &[u8] = b"zs";
+/// The most tags in a route's cookie. Several Services may share the cookie, and each needs its own tag.
+const TAGS_MAX: usize = 8;
 
 /// Names one pod, in hexadecimal digits. Every activator derives the same tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +34,12 @@ impl Tag {
         let digits: [u8; 16] = text.try_into().ok()?;
         digits.iter().all(u8::is_ascii_hexdigit).then_some(Tag(digits))
     }
+
+    /// Parses the value of a route's cookie. Returns no tag if the value is not ours.
+    fn parse_list(text: &[u8]) -> Vec<Tag> {
+        let tags: Option<Vec<_>> = items(text, b'.').take(TAGS_MAX).map(Tag::parse).collect();
+        tags.unwrap_or_default()
+    }
 }
 
 /// Where the clients of a service or of a route carry the tag.
@@ -50,6 +58,8 @@ pub(crate) enum Carrier {
 #[derive(Default)]
 pub(crate) struct Presented {
     pub(crate) tag: Option<Tag>,
+    /// All tags of a route's cookie, newest first.
+    pub(crate) listed: Vec<Tag>,
     /// An id without a tag, which the client has chosen itself or has from somebody else.
     pub(crate) own_id: Option<Box<[u8]>>,
     is_https: bool,
@@ -94,12 +104,18 @@ impl Carrier {
         }
     }
 
-    /// Returns the request's tag.
-    pub(crate) fn peek(&self, head: &impl RequestHead) -> Option<Tag> {
+    /// Returns whether the request has a tag that `is_known` accepts.
+    pub(crate) fn has_tag(&self, head: &impl RequestHead, is_known: impl Fn(Tag) -> bool) -> bool {
         match self {
-            Carrier::RouteCookie { name, .. } => Tag::parse(cookie(name, head)?),
-            Carrier::Header(name) | Carrier::RouteHeader(name) => split_id(head.header(name)?).map(|(tag, _)| tag),
-            Carrier::Cookie { ours, .. } => cookie(ours, head)?.try_into().ok().map(Tag),
+            Carrier::RouteCookie { name, .. } => {
+                Tag::parse_list(cookie(name, head).unwrap_or_default()).into_iter().any(is_known)
+            }
+            Carrier::Header(name) | Carrier::RouteHeader(name) => {
+                head.header(name).and_then(split_id).is_some_and(|(tag, _)| is_known(tag))
+            }
+            Carrier::Cookie { ours, .. } => {
+                cookie(ours, head).and_then(|value| value.try_into().ok()).map(Tag).is_some_and(is_known)
+            }
         }
     }
 
@@ -110,7 +126,8 @@ impl Carrier {
             Carrier::RouteCookie { name, .. } => {
                 let mut pairs = head.values_of("cookie").flat_map(|line| items(line, b';'));
                 let value = pairs.find_map(|pair| cookie_value(pair, name)).unwrap_or_default();
-                presented.tag = Tag::parse(value);
+                presented.listed = Tag::parse_list(value);
+                presented.tag = presented.listed.first().copied();
                 if presented.tag.is_none() && !value.is_empty() {
                     presented.own_id = Some(value.into());
                 }
@@ -141,7 +158,12 @@ impl Carrier {
                     || response.values_of("set-cookie").any(|line| cookie_value(line, name).is_some());
                 if presented.tag != Some(pod) && !is_apps && !is_for_shared_caches(response) {
                     let attributes = attributes.iter().map(String::as_bytes);
-                    response.append_header("set-cookie", &set_cookie(name, pod, attributes, presented.is_https));
+                    let others = presented.listed.iter().filter(|tag| **tag != pod);
+                    let tags = Vec::from_iter([&pod].into_iter().chain(others).take(TAGS_MAX).map(|tag| &tag.0[..]));
+                    response.append_header(
+                        "set-cookie",
+                        &set_cookie(name, &tags.join(&b'.'), attributes, presented.is_https),
+                    );
                 }
             }
             Carrier::RouteHeader(name) if response.values_of(name).next().is_none() => {
@@ -156,15 +178,17 @@ impl Carrier {
             Carrier::Cookie { ours, apps: Some(apps) } => {
                 // With the same attributes, our cookie goes wherever the app's goes, and ends with it.
                 let of_app = response.values_of("set-cookie").filter_map(|line| cookie_value(line, apps));
-                let lines: Vec<_> =
-                    of_app.map(|rest| set_cookie(ours, pod, items(rest, b';').skip(1), presented.is_https)).collect();
+                let lines: Vec<_> = of_app
+                    .map(|rest| set_cookie(ours, &pod.0, items(rest, b';').skip(1), presented.is_https))
+                    .collect();
                 for line in lines {
                     response.append_header("set-cookie", &line);
                 }
             }
             Carrier::Cookie { ours, apps: None } => {
                 if presented.tag != Some(pod) && !is_for_shared_caches(response) {
-                    response.append_header("set-cookie", &set_cookie(ours, pod, [&b"Path=/"[..]], presented.is_https));
+                    response
+                        .append_header("set-cookie", &set_cookie(ours, &pod.0, [&b"Path=/"[..]], presented.is_https));
                 }
             }
         }
@@ -209,12 +233,12 @@ fn without_cookie(line: &[u8], name: &str, tag: &mut Option<Tag>) -> Option<Vec<
     (kept.len() < line.len()).then_some(kept)
 }
 
-fn set_cookie<'a>(name: &str, tag: Tag, attributes: impl IntoIterator<Item = &'a [u8]>, is_https: bool) -> Vec<u8> {
+fn set_cookie<'a>(name: &str, value: &[u8], attributes: impl IntoIterator<Item = &'a [u8]>, is_https: bool) -> Vec<u8> {
     let mut attributes: Vec<_> = attributes.into_iter().filter(|attribute| !attribute.is_empty()).collect();
     let required: &[&[u8]] = if is_https { &[b"HttpOnly", b"Secure"] } else { &[b"HttpOnly"] };
     attributes.retain(|attribute| !required.iter().any(|flag| flag.eq_ignore_ascii_case(attribute)));
     attributes.extend(required);
-    [name.as_bytes(), b"=", &tag.0, b"; ", &attributes.join(&b"; "[..])].concat()
+    [name.as_bytes(), b"=", value, b"; ", &attributes.join(&b"; "[..])].concat()
 }
 
 /// Returns whether the response invites a shared cache to store it. With a cookie, the cache would either not store

@@ -98,8 +98,9 @@ impl LiveRule {
         let backends @ [_, _, ..] = &self.spec().backends[..] else { return None };
         backends.iter().position(|backend| {
             let Some(revision) = table.resolve(&backend.target) else { return false };
-            let tag = revision.sticky.load().as_ref().or(self.sticky.as_ref()).and_then(|carrier| carrier.peek(head));
-            backend.weight > 0 && tag.is_some_and(|tag| revision.has_pod(tag))
+            let of_service = revision.sticky.load();
+            let carrier = of_service.as_ref().or(self.sticky.as_ref());
+            backend.weight > 0 && carrier.is_some_and(|carrier| carrier.has_tag(head, |tag| revision.has_pod(tag)))
         })
     }
 

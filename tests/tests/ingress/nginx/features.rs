@@ -156,6 +156,24 @@ async fn a_cookie_keeps_its_client_at_one_pod_while_others_come_and_go() {
 }
 
 #[tokio::test]
+async fn services_that_share_a_cookie_each_keep_their_pod() {
+    let ours = Ours::start().await;
+    let annotations = [("affinity", "cookie"), ("session-cookie-path", "/")];
+    let mut objects = [ingress("web", &annotations), ingress("api", &annotations)];
+    objects[1]["spec"]["rules"][0]["host"] = json!("web");
+    objects[1]["spec"]["rules"][0]["http"]["paths"][0]["path"] = json!("/api");
+    let pods = |service: &str| if service == "api" { ours.apps[..1].to_vec() } else { ours.apps[1..].to_vec() };
+    let connection = &mut ours.serve_objects(&objects, Options::default(), pods).await;
+
+    let first = get(connection, "web/", &[]).await;
+    let (cookie, _) = first.header("set-cookie").split_once("; ").unwrap();
+    let of_api = get(connection, "web/api", &[("cookie", cookie)]).await;
+    let (cookie, _) = of_api.header("set-cookie").split_once("; ").unwrap();
+    assert_eq!(apps_reached(connection, ("cookie", cookie)).await, [first.seen("app")]);
+    assert_eq!(get(connection, "web/api", &[("cookie", cookie)]).await.header("set-cookie"), "");
+}
+
+#[tokio::test]
 async fn a_routes_header_carries_the_tag_although_the_app_issues_no_id() {
     let ours = Ours::start().await;
     ours.serve_objects(&[ingress("web", &[])], Options::default(), |_| ours.apps.clone()).await;
