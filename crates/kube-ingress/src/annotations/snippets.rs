@@ -11,11 +11,19 @@ use routes::text::Size;
 use std::time::Duration;
 
 /// The directives that only tune nginx, whatever their values.
-const TUNING: [&str; 20] = [
+const TUNING: [&str; 33] = [
     "access_log",
     "chunked_transfer_encoding",
     "client_body_buffer_size",
+    "client_body_timeout",
     "client_header_buffer_size",
+    "client_header_timeout",
+    "error_log",
+    "grpc_buffer_size",
+    "grpc_connect_timeout",
+    "grpc_socket_keepalive",
+    "http2_max_field_size",
+    "http2_max_header_size",
     "keepalive_requests",
     "keepalive_timeout",
     "large_client_header_buffers",
@@ -26,18 +34,24 @@ const TUNING: [&str; 20] = [
     "proxy_busy_buffers_size",
     "proxy_cache_bypass",
     "proxy_connect_timeout",
+    "proxy_headers_hash_bucket_size",
+    "proxy_headers_hash_max_size",
     "proxy_max_temp_file_size",
     "proxy_request_buffering",
+    "proxy_socket_keepalive",
+    "proxy_temp_file_write_size",
+    "send_timeout",
     "sendfile",
     "server_tokens",
     "tcp_nodelay",
     "tcp_nopush",
 ];
 /// The directives and values that ask for what the ingress does anyway.
-const AS_WE_DO: [(&str, &str); 7] = [
+const AS_WE_DO: [(&str, &str); 8] = [
     ("gzip", "off"),
     ("proxy_cache", "off"),
     ("proxy_http_version", "1.1"),
+    ("proxy_intercept_errors", "off"),
     ("proxy_redirect", "off"),
     ("proxy_ssl_verify", "off"),
     ("ssl_verify_client", "off"),
@@ -59,7 +73,7 @@ const TO_BOTH: [Sent; 6] = [
     ("x-request-id", &["$req_id", "$request_id"]),
 ];
 const TO_APP: [Sent; 5] = [
-    ("connection", &["", "upgrade", "$connection_upgrade"]),
+    ("connection", &["", "keep-alive", "upgrade", "$connection_upgrade"]),
     ("host", HOSTS),
     ("upgrade", &["$http_upgrade"]),
     ("x-forwarded-scheme", SCHEMES),

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 const ALLOW_LISTS: &[&str] = &["allowlist-source-range", "whitelist-source-range"];
 /// The ConfigMap's keys that may keep clients out, each with the annotations that replace it for one Ingress.
-const ACCESS_KEYS: [(&str, &[&str]); 11] = [
+const ACCESS_KEYS: [(&str, &[&str]); 12] = [
     ("allowlist-source-range", ALLOW_LISTS),
     ("block-cidrs", &[]),
     ("block-referers", &[]),
@@ -21,6 +21,7 @@ const ACCESS_KEYS: [(&str, &[&str]); 11] = [
     ("denylist-source-range", &["denylist-source-range"]),
     ("enable-modsecurity", &["enable-modsecurity"]),
     ("global-auth-url", &["auth-url", "enable-global-auth"]),
+    ("http-snippet", &[]),
     ("location-snippet", &[]),
     ("plugins", &[]),
     ("server-snippet", &[]),
@@ -29,8 +30,12 @@ const ACCESS_KEYS: [(&str, &[&str]); 11] = [
 
 pub(super) fn is_config_map(object: &Value) -> bool {
     let app = object["metadata"]["labels"]["app.kubernetes.io/name"].as_str().unwrap_or_default();
-    let is_of_nginx = app.ends_with("ingress-nginx") || name_of(object).name.ends_with("ingress-nginx-controller");
-    kind_of(object) == "ConfigMap" && is_of_nginx
+    let name = name_of(object).name;
+    let is_of_nginx = app.ends_with("ingress-nginx") || name.ends_with("ingress-nginx-controller");
+    // Other distributions and a second controller have other names.
+    let has_check = || ACCESS_KEYS.iter().any(|(key, _)| setting(object, key).is_some());
+    let seems_of_nginx = (app.contains("nginx") || name.contains("nginx")) && has_check();
+    kind_of(object) == "ConfigMap" && (is_of_nginx || seems_of_nginx)
 }
 
 pub(super) fn compare(objects: &[Value], ours: &Table, options: Options, findings: &mut Findings) {

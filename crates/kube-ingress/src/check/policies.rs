@@ -2,38 +2,53 @@
 
 use super::report::Findings;
 use super::{items, kind_of, name_of, referred_name};
+use crate::annotations::reader::PREFIX;
 use crate::id::{Id, Kind};
 use crate::table::Table;
 use crate::{Problem, Reason};
+use routes::guards::names::is_controllers_access_check;
 use serde_json::Value;
 
-const TARGET_KINDS: [Kind; 4] = [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute, Kind::Ingress];
+const TARGET_KINDS: [Kind; 5] = [Kind::Gateway, Kind::HttpRoute, Kind::GrpcRoute, Kind::Ingress, Kind::Service];
 
 pub(super) fn is_policy(object: &Value) -> bool {
     references(object).next().is_some()
 }
 
-/// Reports each policy on its targets, and on the routes of a Gateway among those.
+/// Reports each policy on its targets, and each access check in another controller's annotation on its object.
 pub(super) fn find(objects: &[Value], table: &Table, findings: &mut Findings) {
-    for policy in objects {
-        for target in targets(policy, objects) {
-            let subject = format!("{} {} targets {target}", kind_of(policy), name_of(policy));
-            let problem = Problem::new(
-                Reason::PolicyIgnored,
-                format!("{subject}; Zeroscale does not read it, so it has no effect"),
-            );
-            let mut is_reported = findings.add(&target, [problem.clone()]);
-            if target.kind == Kind::Gateway {
-                for (id, route) in table.routes() {
-                    if route.parents.iter().any(|(parent, _)| parent.name_from(&id.name) == target.name) {
-                        is_reported |= findings.add(id, [problem.clone()]);
-                    }
-                }
-            }
-            if !is_reported {
-                findings.of_others.push(problem);
-            }
+    for object in objects {
+        for target in targets(object, objects) {
+            let subject = format!("{} {} targets {target}", kind_of(object), name_of(object));
+            report(&subject, &target, table, findings);
         }
+        // Such an annotation closes an Ingress.
+        let kind = TARGET_KINDS.into_iter().find(|kind| *kind != Kind::Ingress && kind.name() == kind_of(object));
+        let Some(id) = kind.map(|kind| kind.id(&name_of(object))) else { continue };
+        let keys = object["metadata"]["annotations"].as_object().into_iter().flat_map(|all| all.keys());
+        for key in keys.filter(|key| !key.starts_with(PREFIX) && is_controllers_access_check(key)) {
+            report(&format!("{id} has the annotation {key}"), &id, table, findings);
+        }
+    }
+}
+
+/// Warns the target, and the routes that have it as a Gateway or as a backend.
+fn report(subject: &str, target: &Id, table: &Table, findings: &mut Findings) {
+    let message = format!("{subject}; Zeroscale does not read it, so it has no effect");
+    let problem = Problem::new(Reason::PolicyIgnored, message);
+    let mut is_reported = findings.add(target, [problem.clone()]);
+    for (id, route) in table.routes() {
+        let uses_target = match target.kind {
+            Kind::Gateway => route.parents.iter().any(|(parent, _)| parent.name_from(&id.name) == target.name),
+            Kind::Service => route.served.upstreams.iter().any(|backend| backend.service == target.name),
+            _ => false,
+        };
+        if uses_target {
+            is_reported |= findings.add(id, [problem.clone()]);
+        }
+    }
+    if !is_reported {
+        findings.of_others.push(problem);
     }
 }
 

@@ -146,6 +146,8 @@ fn any_other_annotation_is_carried_out_or_warned_of() {
         ("backend-protocol=https\nproxy-ssl-verify=off", false),
         ("proxy-buffering=on\nproxy-buffer-size=128k", false),
         ("server-snippet=server_tokens off; proxy_buffers 4 256k; client_max_body_size 0;", false),
+        ("server-snippet=client_header_timeout 1h; client_body_timeout 1h; grpc_read_timeout 1h;", false),
+        ("configuration-snippet=send_timeout 600; proxy_set_header Connection keep-alive;", false),
         ("proxy-body-size=big", true),
         ("limit-rps=-1", true),
         ("cors-allow-origin=https://a", true),

@@ -112,6 +112,11 @@ fn check_reports_what_ingress_nginx_does_unasked() {
         (vec![web(""), global("global-auth-url", "http://a")], loses_check),
         (vec![web("enable-global-auth=false"), global("global-auth-url", "http://a")], same),
         (vec![web(""), ingress("shop/api", 0, "b.x/", "enable-global-auth=false")], loses_check),
+        (vec![web(""), global("http-snippet", "allow 10.0.0.0/8; deny all;")], loses_check),
+        (
+            vec![web(""), config_map("ingress-nginx-internal", json!({"whitelist-source-range": "10.0.0.1"}))],
+            loses_check,
+        ),
         (vec![web(""), global("enable-modsecurity", "false")], same),
         (vec![web(""), global("allow-snippet-annotations", "true")], same),
         (vec![web(""), config_map("wiki", json!({"whitelist-source-range": "10.0.0.1"}))], same),
@@ -147,6 +152,8 @@ fn check_judges_the_gateway_api_and_names_foreign_policies() {
     selective["spec"]["listeners"][0]["allowedRoutes"] =
         json!({"namespaces": {"from": "Selector", "selector": selector}});
     let unlabelled = json!({"kind": "Namespace", "metadata": {"name": "shop"}});
+    let mut with_plugin = web();
+    with_plugin["metadata"]["annotations"] = json!({"konghq.com/plugins": "key-auth"});
     let ignored = "served with warnings, PolicyIgnored: SecurityPolicy shop/login";
     for (objects, expected) in [
         (vec![web()], "served as written"),
@@ -162,6 +169,8 @@ fn check_judges_the_gateway_api_and_names_foreign_policies() {
         (vec![object("TCPRoute", "web", json!({}))], "refused, Invalid: kind"),
         (vec![web(), policy(json!({"targetRefs": [{"kind": "HTTPRoute", "name": "web"}]}))], ignored),
         (vec![web(), policy(json!({"targetRef": {"kind": "Gateway", "name": "edge"}}))], ignored),
+        (vec![web(), policy(json!({"targetRef": {"kind": "Service", "name": "web"}}))], ignored),
+        (vec![with_plugin], "served with warnings, PolicyIgnored: HTTPRoute shop/web has the annotation"),
         (vec![web(), selecting("a")], ignored),
         (vec![web(), selecting("b")], "served as written"),
     ] {
