@@ -61,6 +61,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, 
             format!("The replicas were changed to {current} and are {wanted} again; set spec.paused to scale by hand");
         plan.writes.push(publish(EventType::Warning, EventReason::ScaleUndone, &note));
     }
+    // Any step of ours ends the outside change, even one in the same direction, which gets no warning.
     plan.remember(|progress, _| {
         if let Some(change) = &mut progress.outside_change {
             change.is_undone = true;
@@ -104,22 +105,26 @@ fn grace_left(inputs: &Inputs<'_>, latest: &Latest) -> Duration {
 }
 
 /// Marks the pods that should go first. A ReplicaSet removes those with the lowest cost.
+///
+/// An adopted pod whose replacement is ready goes first. Otherwise the other pods go before the adopted ones. Without
+/// adopted pods, the autoscaler's order chooses.
 fn deletion_costs(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Vec<Write> {
     let order = latest.progress.order.as_ref();
-    let idle_adopted_pod = order.and_then(|order| {
+    let replaced_adopted_pod = order.and_then(|order| {
         let for_own_load = wanted::with_doze(inputs, order, current).replicas - i64::from(order.for_needs);
         adopted_pods::hold(inputs, latest, for_own_load, current)?.removed
     });
     let adopted = inputs.adopted_pods(adopted_pods::next(inputs, latest).as_ref());
     let mut writes = Vec::new();
     for pod in inputs.pods.live() {
-        let goes_first = if let Some(name) = &idle_adopted_pod {
+        let goes_first = if let Some(name) = &replaced_adopted_pod {
             pod.name == *name
         } else if adopted.is_empty() {
             order.is_some_and(|order| order.go_first.contains(&pod.name.name))
         } else {
             // An adopted pod has no sidecar, so the order would take it for idle whatever it does.
-            adopted.iter().all(|old| old.uid != pod.uid)
+            let is_adopted = adopted.iter().any(|old| old.uid == pod.uid);
+            !is_adopted
         };
         match pod.deletion_cost.as_deref() {
             None if goes_first => writes.push(Write::DeletionCost(pod.name.clone(), Some(IDLE_COST))),

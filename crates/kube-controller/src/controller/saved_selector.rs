@@ -20,21 +20,26 @@ fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
     let new_labels = &inputs.workload.info.as_ref()?.labels;
     let old_labels = inputs.scaled.status.template_labels.as_ref()?;
     let saved = service.saved_selector.as_ref()?;
+    let has_live_selector = service.selector().is_some();
+    let selects_another_workload = inputs.services.is_shared;
     // Kubernetes would keep sending to the pods that still have the old labels, and to no others.
     let selects_a_pod = inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
-    if service.selector().is_some() || selects_a_pod || inputs.services.is_shared {
+    if has_live_selector || selects_a_pod || selects_another_workload {
         return None;
     }
     let mut selector = saved.clone();
     for (key, old_value) in old_labels {
-        if let Some(new_value) = new_labels.get(key) {
-            if saved.get(key) == Some(old_value) {
-                selector.insert(key.clone(), new_value.clone());
-            }
-        } else {
+        let Some(new_value) = new_labels.get(key) else {
+            // The template has dropped this label.
             selector.remove(key);
+            continue;
+        };
+        // Any other value did not come from the template, and so stays.
+        if saved.get(key) == Some(old_value) {
+            selector.insert(key.clone(), new_value.clone());
         }
     }
+    // If the template has dropped every label that the selector named, the workload's own selector stands in.
     if selector.is_empty() {
         selector = inputs.scaled.match_labels();
     }
@@ -57,8 +62,9 @@ pub(super) fn template_labels(inputs: &Inputs<'_>) -> Option<Labels> {
     let mut labels = Labels::new();
     for (key, selected_value) in selectors.flatten() {
         let old_value = old_labels.and_then(|labels| labels.get(key));
-        // The old value stays until the selector has followed.
-        let value = if old_value == Some(selected_value) { old_value } else { new_labels.get(key).or(old_value) };
+        // The old value stays while the selector still names it, and also if the template has dropped the key.
+        let selects_old_value = old_value == Some(selected_value);
+        let value = if selects_old_value { old_value } else { new_labels.get(key).or(old_value) };
         if let Some(value) = value {
             labels.insert(key.clone(), value.clone());
         }

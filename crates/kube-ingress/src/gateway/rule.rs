@@ -36,17 +36,23 @@ pub(super) fn add(
     let has_extension = has_filter(source, "ExtensionRef");
     let may_control_access =
         has_extension || has_filter(source, "ExternalAuth") || guards.is_some_and(|guards| guards.controls_access());
-    let matches: Result<Vec<Match>, String> = source.matches.iter().map(condition).collect();
-    if matches.is_err() && may_control_access {
-        template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
-    }
-    let without_action = Rule { matches: matches?, guards: guards.cloned(), ..Rule::default() };
+    let matches = match source.matches.iter().map(condition).collect::<Result<Vec<Match>, String>>() {
+        Ok(matches) => matches,
+        Err(error) => {
+            if may_control_access {
+                template.push(Rule::closed(source.matches.iter().map(covering).collect()), Vec::new())?;
+            }
+            return Err(error);
+        }
+    };
+    let without_action = Rule { matches, guards: guards.cloned(), ..Rule::default() };
     if has_extension {
         let problem = Problem::new(Reason::InvalidKind, "ExtensionRef filters are not supported");
         return template.push(without_action, vec![WrittenBackend::only(field, Err(problem))]);
     }
     let added = add_action(template, id, field, source, without_action.clone());
     if added.is_err() {
+        // A rule without backends responds with 500.
         template.push(without_action, Vec::new())?;
     }
     added

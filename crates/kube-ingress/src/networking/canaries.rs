@@ -42,13 +42,16 @@ pub(super) fn split(
             if !is_first_for_path {
                 continue;
             }
-            if !peer.annotations().checks_more_than(main.annotations())
+            // A canary's requests pass only the guards of `main`, so one with further checks must get none.
+            let would_skip_checks = peer.annotations().checks_more_than(main.annotations());
+            if !would_skip_checks
                 && let Some(backend) = canary_rule.backends.first()
                 && can_serve(&backend.target, &scratch, lookup)
             {
                 let replacement = canary.split(&route.rules[index], backend);
                 Arc::make_mut(route).rules.splice(index..=index, replacement);
             }
+            // The pairing is recorded even without a split, so that the canary's problem is reported.
             let pairing = Pairing { canary: peer.id.name.clone(), problem: problem(peer.annotations(), main) };
             result.canaries.get_or_insert_default().pairings.push(pairing);
         }

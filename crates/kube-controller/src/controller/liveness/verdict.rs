@@ -17,7 +17,7 @@ pub(super) struct Replica {
     pub(super) silent_for: Duration,
     /// How long the replica had been heard without a pause when it was last heard.
     pub(super) heard_for: Duration,
-    /// It responds, but cannot reach the API server.
+    /// It responds, but cannot reach the API server. Its responses do not reset `silent_for`, so it becomes silent.
     pub(super) is_stale: bool,
 }
 
@@ -69,10 +69,12 @@ pub(super) fn decide(
         replicas.iter().any(|replica| replica.is_activator && replica.pod.is_serving() && replica.is_heard());
     let mut is_cut_off = false;
     for replica in silent {
-        if has_working_activator || !replica.is_activator {
+        let is_among_last_activators = replica.is_activator && !has_working_activator;
+        if !is_among_last_activators {
             changes.push((replica.pod.clone(), Change::Remove(replica.cause_of_silence())));
         } else if !replica.is_stale {
-            // The last activators stay in service, and another leader may be able to hear them.
+            // The last activators stay in service, and another leader may be able to hear them. That would not help
+            // a stale one, which this leader reaches already.
             is_cut_off = true;
         }
     }
@@ -84,6 +86,7 @@ pub(super) fn decide(
 fn hears_no_other_node(replicas: &[Replica], own_node: Option<&str>, mut nodes: BTreeMap<String, bool>) -> bool {
     for replica in replicas.iter().filter(|replica| replica.pod.ready) {
         let is_heard = nodes.entry(replica.pod.node.clone().unwrap_or_default()).or_default();
+        // A stale replica's response still shows that the leader reaches its node.
         *is_heard |= replica.is_heard() || replica.is_stale;
     }
     nodes.retain(|node, _| Some(node.as_str()) != own_node);
