@@ -70,6 +70,8 @@ fn a_cluster_is_reached_through_proxies_and_with_a_certificate_of_version_1() {
         ("api.test", "", &proxy.to_string(), "other,,", Some("CONNECT api.test:443")),
         ("api.test", &http, "", "*", Some("Basic bWU6c2VjcmV0")),
         ("api.test", "", &socks, "", Some("secret")),
+        ("api.test", "", &format!("me@corp:p@ss@{proxy}/"), "", Some("Basic bWVAY29ycDpwQHNz")),
+        (&address.to_string(), "", r"http://CORP\me:secret@proxy", "*", None),
     ] {
         let config = json!({
             "current-context": "c",
@@ -83,7 +85,8 @@ fn a_cluster_is_reached_through_proxies_and_with_a_certificate_of_version_1() {
         let path = folder.path().join("config");
         std::fs::write(&path, config.to_string()).unwrap();
         let mut command = Command::new(binaries::zeroscale().unwrap());
-        command.env_clear().env("KUBECONFIG", path).envs([("HTTPS_PROXY", variable), ("NO_PROXY", no_proxy)]);
+        let paths = std::env::join_paths([folder.path().join("absent"), path]).unwrap();
+        command.env_clear().env("KUBECONFIG", paths).envs([("HTTPS_PROXY", variable), ("NO_PROXY", no_proxy)]);
         let error = String::from_utf8(command.args(["status", "--kube"]).output().unwrap().stderr).unwrap();
         // The server's page is not JSON, so this error shows that it has responded.
         assert!(error.contains("the response does not decode"), "{greeting:?}: {error}");

@@ -9,29 +9,37 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Uri;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder, MaybeHttpsStream};
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
-use hyper_util::client::legacy::connect::{HttpConnector, dns::Name};
 use hyper_util::client::proxy::matcher::Matcher;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use kube::client::ConfigExt;
-use kube::config::Kubeconfig;
+use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use runtime::net::dns;
 use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tower::util::BoxCloneSyncService;
-use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
+use tower::{BoxError, ServiceExt};
 
 /// Opens the connection on which TLS with the API server begins.
 type Connector = BoxCloneSyncService<Uri, MaybeHttpsStream<TokioIo<TcpStream>>, BoxError>;
 
 pub(crate) async fn client() -> Result<Client, BoxError> {
-    let config = Config::infer().await?;
-    let tls = tls_config(config.clone())?;
-    let proxy =
-        configured_proxy().or_else(|| proxy::from_variables(&config.cluster_url, |name| std::env::var(name).ok()));
+    let (config, proxy_url) = match load().await {
+        Some(loaded) => loaded,
+        // This finds a pod's service account, or else tells what is wrong.
+        None => (Config::infer().await?, None),
+    };
+    if config.cluster_url.scheme().is_none() {
+        return Err("server: it must start with https:// or http://".into());
+    }
+    let mut tls = tls_config(config.clone())?;
+    if let Some(roots) = config.root_cert.clone().filter(|_| !config.accept_invalid_certs) {
+        let verifier = runtime::tls::client::verifier(roots.into_iter().map(CertificateDer::from).collect())?;
+        tls.dangerous().set_certificate_verifier(verifier);
+    }
+    let proxy = proxy_url.or_else(|| proxy::from_variables(&config.cluster_url, |name| std::env::var(name).ok()));
     let connector = connector(proxy, &config.cluster_url, tls.clone())?;
 
     let mut https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
@@ -39,36 +47,40 @@ pub(crate) async fn client() -> Result<Client, BoxError> {
         https = https.with_server_name_resolver(FixedServerNameResolver::new(name.try_into()?));
     }
     let https = https.enable_http1().wrap_connector(connector);
-    let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
-        .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build(https));
-    Ok(transport::around(Client::new(service, config.default_namespace), CALL_DEADLINE))
+    Ok(transport::client_over(https, config, CALL_DEADLINE)?)
 }
 
-/// Returns the current cluster's `proxy-url`, which kube's `Config` does not tell from `HTTPS_PROXY`.
-fn configured_proxy() -> Option<String> {
-    let Kubeconfig { current_context, contexts, clusters, .. } = Kubeconfig::read().ok()?;
-    let current = current_context?;
-    let context = contexts.into_iter().find(|context| context.name == current)?.context?;
-    let cluster = clusters.into_iter().find(|cluster| cluster.name == context.cluster)?.cluster?;
-    cluster.proxy_url.filter(|url| !url.is_empty())
+/// Returns the settings of the current context, and its cluster's `proxy-url`.
+async fn load() -> Option<(Config, Option<String>)> {
+    let mut kubeconfig = match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+        // Unlike kube, kubectl skips the files that do not exist.
+        Some(list) => std::env::split_paths(&list)
+            .filter(|path| path.exists())
+            .try_fold(Kubeconfig::default(), |merged, path| merged.merge(Kubeconfig::read_from(path).ok()?).ok())?,
+        None => Kubeconfig::read().ok()?,
+    };
+    let current = kubeconfig.current_context.as_ref()?;
+    let context = kubeconfig.contexts.iter().find(|context| context.name == *current)?.context.as_ref()?;
+    let cluster = kubeconfig.clusters.iter_mut().find(|cluster| cluster.name == context.cluster)?.cluster.as_mut()?;
+    // Without this stand-in, kube fails for an `HTTPS_PROXY` that it cannot parse, whatever `NO_PROXY` says.
+    let proxy_url = cluster.proxy_url.replace("unused".to_owned()).filter(|url| !url.is_empty());
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.ok()?;
+    if let Some(for_plugin) = config.auth_info.exec.as_mut().and_then(|exec| exec.cluster.as_mut()) {
+        for_plugin.proxy_url.clone_from(&proxy_url);
+    }
+    Some((config, proxy_url))
 }
 
 /// As in kubectl, `tls` also serves for a proxy that is reached over HTTPS.
 fn connector(proxy: Option<String>, server: &Uri, tls: ClientConfig) -> Result<Connector, BoxError> {
-    let resolver = service_fn(|name: Name| async move { dns::lookup(name.as_str(), 0).await.map(Vec::into_iter) });
-    let mut tcp = HttpConnector::new_with_resolver(BoxCloneSyncService::new(resolver));
-    tcp.enforce_http(false);
+    let mut tcp = transport::tcp();
     tcp.set_connect_timeout(Some(CALL_DEADLINE));
     let Some(url) = proxy else {
         return Ok(Connector::new(tcp.map_response(MaybeHttpsStream::Http).map_err(BoxError::from)));
     };
     // The URL is not quoted, because it may hold a password.
-    let proxy =
-        Matcher::builder().all(url).build().intercept(server).ok_or("the proxy is not an http, https or socks5 URL")?;
+    let matcher = Matcher::builder().all(proxy::normalised(&url)).build();
+    let proxy = matcher.intercept(server).ok_or("the proxy is not an http, https or socks5 URL")?;
     if matches!(proxy.uri().scheme_str(), Some("socks5" | "socks5h")) {
         let address =
             format!("socks5://{}:{}", proxy.uri().host().unwrap_or_default(), proxy.uri().port_u16().unwrap_or(1080));
@@ -93,7 +105,7 @@ fn proxy_error(error: impl std::fmt::Display) -> BoxError {
 fn tls_config(mut config: Config) -> Result<ClientConfig, BoxError> {
     let user = serde_json::to_value(&config.auth_info)?;
     let (Some(chain), Some(key)) = (pem(&user, "client-certificate")?, pem(&user, "client-key")?) else {
-        return Ok(config.rustls_client_config()?);
+        return config.rustls_client_config().map_err(plugin_error);
     };
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(&key).map_err(|_| "client-key: it is no unencrypted PEM key")?;
@@ -101,6 +113,14 @@ fn tls_config(mut config: Config) -> Result<ClientConfig, BoxError> {
     let mut tls = config.rustls_client_config()?;
     tls.client_auth_cert_resolver = runtime::tls::client::identity(chain, key)?;
     Ok(tls)
+}
+
+/// kube keeps an exec plugin's certificate to itself, and blames the key if it cannot parse it.
+fn plugin_error(error: kube::Error) -> BoxError {
+    if !error.to_string().contains("UnsupportedCertVersion") {
+        return error.into();
+    }
+    "the exec plugin's certificate is of X.509 version 1; have it issue version 3, or use client-certificate".into()
 }
 
 /// Reads a field of the user that is either `FIELD-data` in base64, or the path `FIELD`.

@@ -19,6 +19,15 @@ pub(super) fn from_variables(server: &Uri, variable: impl Fn(&str) -> Option<Str
     if is_loopback || is_excepted { None } else { in_either_case(name) }
 }
 
+/// Rewrites what Go accepts in a proxy's URL, but hyper does not: a path without a scheme, and `@` in the credentials.
+pub(super) fn normalised(url: &str) -> String {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    match rest.rsplit_once('@') {
+        Some((credentials, host)) => format!("{scheme}://{}@{host}", credentials.replace('@', "%40")),
+        None => format!("{scheme}://{rest}"),
+    }
+}
+
 /// Whether an entry of `NO_PROXY` covers a server.
 fn covers(entry: &str, host: &str, port: u16) -> bool {
     if entry == "*" {

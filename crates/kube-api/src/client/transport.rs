@@ -7,12 +7,20 @@ use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
-use kube::client::Body;
+use hyper_timeout::TimeoutConnector;
+use hyper_util::client::legacy;
+use hyper_util::client::legacy::connect::{Connect, HttpConnector, dns::Name};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use kube::client::{Body, ConfigExt};
 use kube::{Client, Config};
+use runtime::net::dns;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
+use std::net::SocketAddr;
 use std::time::Duration;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, ServiceBuilder, service_fn};
 
 /// Longer than the 10 s that an admission webhook may take by default.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(15);
@@ -21,17 +29,42 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 
 /// A client whose calls end within `deadline`. For a watch it covers only the response's head;
 /// the watcher has a timeout for the rest.
-pub fn client(mut config: Config, deadline: Duration) -> kube::Result<Client> {
-    // kube would repeat a call for minutes after 429, 503 and 504. Each caller has its own retry.
-    config.default_retry = false;
-    Ok(around(Client::try_from(config)?, deadline))
+pub fn client(config: Config, deadline: Duration) -> kube::Result<Client> {
+    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp())?);
+    connector.set_connect_timeout(config.connect_timeout);
+    connector.set_read_timeout(config.read_timeout);
+    connector.set_reset_reader_on_write(config.reset_reader_on_write);
+    connector.set_write_timeout(config.write_timeout);
+    client_over(connector, config, deadline)
 }
 
-/// [`client`] around one that has no retries.
-pub(super) fn around(inner: Client, deadline: Duration) -> Client {
-    let namespace = inner.default_namespace().to_owned();
-    let service = tower::service_fn(move |request| within(deadline, call(inner.clone(), request)));
-    Client::new(service, namespace)
+/// Returns a connector that looks up names through [`dns`].
+pub(super) fn tcp() -> HttpConnector<BoxCloneSyncService<Name, std::vec::IntoIter<SocketAddr>, std::io::Error>> {
+    let resolver = service_fn(|name: Name| async move { dns::lookup(name.as_str(), 0).await.map(Vec::into_iter) });
+    let mut tcp = HttpConnector::new_with_resolver(BoxCloneSyncService::new(resolver));
+    tcp.enforce_http(false);
+    tcp
+}
+
+/// [`client`] with the caller's connector.
+///
+/// kube's own client would look up the server's name on the blocking pool, and would repeat a call for minutes after
+/// 429, 503 and 504. Each caller has its own retry.
+pub(super) fn client_over(
+    connector: impl Connect + Clone + Send + Sync + 'static,
+    config: Config,
+    deadline: Duration,
+) -> kube::Result<Client> {
+    let pool = legacy::Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
+    let authorised = ServiceBuilder::new()
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_err(BoxError::from)
+        .service(pool);
+    let inner = Client::new(authorised, &config.default_namespace);
+    let service = service_fn(move |request| within(deadline, call(inner.clone(), request)));
+    Ok(Client::new(service, config.default_namespace))
 }
 
 /// Fails like an API call if `work` takes longer than `deadline`.

@@ -130,6 +130,15 @@ pub fn identity(
     }
 }
 
+/// Returns what verifies a server against `roots` alone, as Go does.
+///
+/// # Errors
+/// When there is no root.
+#[doc(hidden)]
+pub fn verifier(roots: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    Ok(Arc::new(GivenRoots::new(roots).map_err(|error| error.to_string())?))
+}
+
 fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
     ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
