@@ -157,8 +157,6 @@ async fn replicas_that_disagree_do_not_pass_stats_in_circles() {
     assert!((1..=12).contains(&rounds), "{rounds}");
 }
 
-/// Counted in the whole process: what other tests send at the same time is
-/// little beside a circle.
 #[tokio::test]
 async fn a_count_of_responses_reaches_the_owner_with_its_stat() {
     let [first, mut owner] = ["127.0.0.1:0"; 2].map(Replica::start);
@@ -175,6 +173,8 @@ async fn a_count_of_responses_reaches_the_owner_with_its_stat() {
     }
 }
 
+/// Counted in the whole process: what other tests send at the same time is
+/// little beside a circle.
 fn forwarded(page: &str) -> u64 {
     let line = page.lines().find_map(|line| line.strip_prefix("zeroscale_autoscaler_forwarded_stats_total "));
     line.and_then(|count| count.parse().ok()).unwrap_or(0)
