@@ -216,6 +216,8 @@ async fn the_manuals_certbot_hook_serves_the_challenges_of_all_names_and_restart
         let hook = hook.replace("/etc/zeroscale/services.yaml", file.path.to_str().unwrap());
         assert!(Command::new("sh").args(["-c", &hook]).envs(variables.iter().copied()).status().unwrap().success());
     };
+    // The hook of 0.5.0 left its last response in the file.
+    file.save(original.replace("[] # certbot", "[{path: /old, body: old}] # certbot"));
     let challenges = ["-first_Token", "0123"].map(|token| (token, format!("{token}.key_Print-1")));
     // Certbot runs the hook for all names before any is validated.
     for (token, validation) in &challenges {
