@@ -22,7 +22,7 @@ const VISIBILITY: [(&str, &str); 4] = [
 ];
 
 /// Words that keep nobody out, although they contain the name of an access check.
-const LOOKALIKES: [&str; 10] = [
+const LOOKALIKES: [&str; 12] = [
     "access-log",
     "accesslog",
     "log-access",
@@ -33,6 +33,8 @@ const LOOKALIKES: [&str; 10] = [
     "swallow",
     "blocking",
     "blockchain",
+    "block-size",
+    "wireguard",
 ];
 
 /// The access checks in a part of a file that are not in force.
@@ -129,6 +131,9 @@ fn is_ours(key: &str, value: &Field<'_>, level: Level) -> bool {
     if is_upper_case && level == Level::Other {
         return false;
     }
+    if level == Level::App && filters_addresses(key, value) {
+        return true;
+    }
     // A variable that is indented too little stands among an app's keys.
     if is_upper_case && level == Level::App && key.contains('_') && letters(key) != "basicauth" {
         return is_check(key, value);
@@ -138,6 +143,13 @@ fn is_ours(key: &str, value: &Field<'_>, level: Level) -> bool {
     let is_in_other_annotation = level == Level::Metadata && holds_check(value);
     let is_in_command = key == "command" && has_swallowed_guards(value);
     has_suspicious_name || is_check(key, value) || is_in_other_annotation || is_in_command
+}
+
+/// True for an entry such as `IP_WHITELIST: 10.0.0.0/8`. `ALLOWED_HOSTS` names the app's own addresses instead.
+fn filters_addresses(key: &str, value: &Field<'_>) -> bool {
+    let letters = letters(key);
+    let has_word = letters.contains("access") || letters.contains("allow") || names_access_check(key);
+    has_word && !letters.contains("host") && is_list_of_ranges(value)
 }
 
 /// Returns a key without its prefix, such as `guards` of `zeroscale.dev/guards` or `dev.zeroscale.guards`.

@@ -62,11 +62,13 @@ fn both_names_of_the_default_mode_and_a_needless_kube_are_no_usage_errors() {
 
 #[tokio::test]
 async fn an_unknown_key_closes_a_running_site_only_if_it_may_be_an_access_check() {
-    let harmless = ["access-log", "accessLog", "author", "ALLOWED_HOSTS", "DB_PASSWORD"].map(|key| (key, true));
-    let checks = ["auth", "password", "gaurds", "authorization", "BASIC_AUTH"].map(|key| (key, false));
-    for (key, is_served) in harmless.into_iter().chain(checks) {
+    let harmless = ["access-log", "accessLog", "author", "ALLOWED_HOSTS", "DB_PASSWORD", "block-size"];
+    let harmless = harmless.map(|key| (key, "x", true));
+    let checks = ["auth", "password", "gaurds", "authorization", "BASIC_AUTH"].map(|key| (key, "x", false));
+    let filters = ["ALLOW_FROM", "IP_WHITELIST", "accessible-from"].map(|key| (key, "10.0.0.0/8", false));
+    for (key, value, is_served) in harmless.into_iter().chain(checks).chain(filters) {
         let (app, file, instance) = up_with_flags("").await;
-        let edited = json!({"apps": {"web": entry(&app.command, json!({key: "x"}))}});
+        let edited = json!({"apps": {"web": entry(&app.command, json!({key: value}))}});
         std::fs::write(&file.path, edited.to_string()).unwrap();
         let outcome = if is_served { "services are unchanged" } else { "only takes access away" };
         wait_for(key, async || instance.output().contains(outcome)).await.unwrap();
