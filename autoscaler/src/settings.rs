@@ -115,6 +115,10 @@ pub(crate) fn read(
                 env.fault(error);
             }
             let settings = read_settings(&mut env);
+            if env.has_faults() {
+                // A misspelled name may be why a setting is missing, and the log never starts.
+                settings.warnings.iter().for_each(|warning| env.fault(warning));
+            }
             env.finish(Action::Run(Box::new(settings))).map_err(flags::add_flag_names)
         }
     }
@@ -169,8 +173,13 @@ fn read_settings(env: &mut Env) -> Settings {
 fn read_bind(env: &mut Env) -> Bind {
     let ip = BIND.read(env).and_then(|ip| ip.parse().ok());
     let Some(mut address) = LISTEN.read_address(env) else { return Bind(ip) };
-    if !env.text(LISTEN.variable).contains(':') {
+    // A flag overrides a variable.
+    let is_overridden = env.is_from_flag(BIND.variable) && !env.is_from_flag(LISTEN.variable);
+    if is_overridden || !env.text(LISTEN.variable).contains(':') {
         address.set_ip(ip.unwrap_or(address.ip()));
+    }
+    if env.is_from_flag(STATS) && env.is_from_flag(LISTEN.variable) {
+        env.warn("--stats-listen has no effect beside --listen");
     }
     LISTEN.pass_on(env, STATS, address.to_string());
     Bind(ip.or(Some(address.ip())))
@@ -347,6 +356,13 @@ mod tests {
             let errors = read(flags, &files).unwrap_err().to_string();
             assert!(errors.contains(named), "{named}: {errors}");
         }
+    }
+
+    #[test]
+    fn the_flag_bind_wins_over_the_address_in_a_variable() {
+        let variables = [(SNAPSHOTS, "a"), (ORDERS, "b"), (LISTEN.variable, ":7000")];
+        let Ok(Action::Run(settings)) = read(&["--bind=127.0.0.1"], &variables) else { panic!("no fault") };
+        assert_eq!(settings.stats.to_string(), "127.0.0.1:7000");
     }
 
     #[test]

@@ -54,6 +54,10 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
 
     let mut report = kube_state::dry_run::offline::check(objects);
     report.text += &skipped(objects);
+    for file in &input.skipped_files {
+        let line = format!("Skipped: {}, which holds no Kubernetes objects", file.display());
+        report.text += &(input::printable(&line) + "\n");
+    }
     if objects.iter().any(kube_ingress::check::is_judged) {
         let of_routes = kube_ingress::check::check(objects, Options { redirects_to_https, ..Options::default() });
         report.text += &of_routes.text;
@@ -71,6 +75,8 @@ struct Input {
     errors: Vec<String>,
     /// Whether such a file is a template of an object that we judge.
     has_template: bool,
+    /// A folder's YAML and JSON files that hold no Kubernetes objects.
+    skipped_files: Vec<PathBuf>,
     entries_seen: usize,
 }
 
@@ -105,8 +111,8 @@ impl Input {
                 path.extension().is_some_and(|ending| ending == "yaml" || ending == "yml" || ending == "json");
             if path.is_dir() && !path.is_symlink() {
                 self.add_folder(&path);
-            } else if has_extension && path.is_file() && may_be_manifest(&path) {
-                self.add_file(&path);
+            } else if has_extension && path.is_file() {
+                if may_be_manifest(&path) { self.add_file(&path) } else { self.skipped_files.push(path) }
             }
         }
     }

@@ -24,7 +24,7 @@ pub(crate) enum Command {
     #[command(after_help = up::SAMPLE, after_long_help = format!("{}\n\n{}", up::SAMPLE, up::NOTES), mut_args = up::in_short_help)]
     Up(Box<up::UpFlags>),
     /// Validate files for `up`, Kubernetes objects and snapshot files.
-    #[command(after_help = crate::check::NOTES, mut_args = up::in_short_help)]
+    #[command(after_long_help = crate::check::NOTES, mut_args = up::in_short_help)]
     Check(Box<crate::check::CheckFlags>),
     /// Print the recent output of local services.
     Logs(crate::daily::LogsFlags),

@@ -61,6 +61,10 @@ pub(crate) fn read() -> Result<Startup, Vec<String>> {
     let mut options = Options::read(&mut env);
     options.standalone = is_standalone;
     let warnings = env.warnings(HELP);
+    if is_standalone && env.has_faults() {
+        // A misspelled name may be why a setting is missing, and the log never starts.
+        warnings.iter().for_each(|warning| env.fault(warning));
+    }
     match env.finish(Startup { settings, options, warnings }) {
         Ok(startup) => Ok(startup),
         Err(errors) if is_standalone => Err(errors.lines().iter().map(|error| flags::with_flag_hint(error)).collect()),

@@ -361,6 +361,10 @@ fn parse_autoscaler(text: &str, compat: Compat) -> Result<Autoscaler, String> {
     if let Some(address) = text.strip_prefix("grpc://") {
         return Ok(Autoscaler::Stream(parse_host_and_port(address)?));
     }
+    // A bare port means what it does in `--autoscaler`, and to the sidecar.
+    if let Ok(port @ 1..) = text.parse::<u16>() {
+        return Ok(Autoscaler::Stream(format!("127.0.0.1:{port}")));
+    }
     let address = text.strip_prefix("ws://").unwrap_or(text);
     Ok(Autoscaler::Websocket(websocket::Settings { autoscaler: parse_host_and_port(address)?, compat }))
 }

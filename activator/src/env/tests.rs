@@ -127,6 +127,8 @@ fn our_own_settings_are_read() {
     assert_eq!((settings.ports.metrics, settings.ports.http, settings.ports.http2), (None, 0, 0));
     let ours = with(&[("ZEROSCALE_AUTOSCALER", "grpc://autoscaler:9000")], &[]).map(|settings| settings.autoscaler);
     assert_eq!(ours, Ok(Autoscaler::Stream("autoscaler:9000".into())));
+    let bare_port = with(&[("ZEROSCALE_AUTOSCALER", "8081")], &[]).map(|settings| settings.autoscaler);
+    assert_eq!(bare_port, Ok(Autoscaler::Stream("127.0.0.1:8081".into())));
 }
 
 #[test]

@@ -97,6 +97,10 @@ impl AccessLog {
 
     /// Records that an attempt begins.
     pub(super) fn attempt(&mut self, pod: &Arc<Pod>) {
+        // The general path begins the same attempt again if the fast path hands it over.
+        if self.pod.as_ref().is_some_and(|last| Arc::ptr_eq(last, pod)) {
+            return;
+        }
         tracing::debug!(request = self.number, pod = %pod.name, after = ?self.arrived.elapsed(), "sending the request");
         self.pod = Some(pod.clone());
     }

@@ -113,6 +113,8 @@ async fn a_setting_that_does_not_apply_draws_a_warning_and_the_program_starts() 
         ("queue-proxy", "SERVING_LOGGING_LEVEL", "loud"),
         ("queue-proxy", "SERVING_LOGGING_CONFIG", r#"{"levle": "debug"}"#),
         ("queue-proxy", "SERVING_READINESS_PROBE", r#"{"httpGet": {"pth": "/"}}"#),
+        ("queue-proxy", "OTEL_EXPORTER_OTLP_ENDPONT", "http://localhost:4318"),
+        ("activator", "OTEL_TRACE_SAMPLER", "always_off"),
         ("activator", "ZEROSCALE_HTTPS_PORT", "8443"),
         ("activator", "ZEROSCALE_TOKEN_FILE", "token"),
         ("autoscaler", "ZEROSCALE_BIND", "nowhere"),
@@ -199,6 +201,7 @@ fn check_judges_snapshot_files_and_scaled_services_and_names_what_it_skips() {
     for (text, code, message) in [
         (&*scaled(""), 0, "Skipped: Job once"),
         (&scaled("scaling: {window: banana}"), 1, "window"),
+        (&scaled("").replace("v1alpha1", "v1"), 1, "apiVersion: must be"),
         (&scaled("minScael: 1"), 1, "spec.minScael: unknown field"),
         ("apps: {web: {command: sleep $PORT, start-timeout: 10m}}", 0, "exceeds wait-limit"),
         ("revisions: [{name: default/a}]\n...", 0, "a valid snapshot file"),

@@ -94,6 +94,10 @@ fn is_of_knative(object: &Value) -> bool {
 }
 
 fn scaled_service(object: &Value, spec_schema: &Value) -> Result<ScaledService, String> {
+    const API_VERSION: &str = "zeroscale.dev/v1alpha1";
+    if object["apiVersion"].as_str().is_some_and(|version| version != API_VERSION) {
+        return Err(format!("apiVersion: must be {API_VERSION}"));
+    }
     match unknown_field(&object["spec"], spec_schema) {
         Some(path) => Err(format!("spec{path}: unknown field")),
         None => decode(object),

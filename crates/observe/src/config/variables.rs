@@ -112,6 +112,8 @@ impl<'a> Variables<'a> {
                 }
             }
         }
+        // Whoever has turned the traces off needs no hint at turning them on.
+        let has_traces = has_traces || self.are_traces_declined();
         if !has_traces {
             self.warn_until_named(&FOR_TRACES, "TRACES", "tracing");
         }
@@ -121,6 +123,11 @@ impl<'a> Variables<'a> {
         if !has_traces && !exports_metrics {
             self.warn_until_named(&FOR_BOTH, "TRACES", "tracing");
         }
+    }
+
+    fn are_traces_declined(&self) -> bool {
+        let is = |name: &str, word: &str| self.get(name).is_some_and(|value| value.eq_ignore_ascii_case(word));
+        self.chooses_protocol && (is("OTEL_SDK_DISABLED", "true") || is("OTEL_TRACES_EXPORTER", "none"))
     }
 
     fn warn_until_named(&mut self, names: &[&str], signal: &str, field: &str) {

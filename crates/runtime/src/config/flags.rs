@@ -71,10 +71,15 @@ pub fn pass_on_listen(env: &mut Env, port_variable: &str) {
     let Ok(address) = parse_address(&text, Ipv4Addr::LOCALHOST.into()) else { return };
     LISTEN.pass_on(env, port_variable, address.port().to_string());
     if text.contains(':') {
-        if env.is_from_flag(BIND.variable) && env.text(BIND.variable) != address.ip().to_string() {
+        let ip = address.ip().to_string();
+        let is_contradicted = env.raw(BIND.variable).is_some_and(|own| !own.is_empty() && own != ip);
+        if is_contradicted && !env.is_from_flag(LISTEN.variable) {
+            env.warn("the IP address in ZEROSCALE_LISTEN has no effect where --bind or ZEROSCALE_BIND names another");
+        } else if is_contradicted && env.is_from_flag(BIND.variable) {
             env.fault("--bind: all ports share one IP address, and --listen names another");
+        } else {
+            env.set(BIND.variable, ip);
         }
-        LISTEN.pass_on(env, BIND.variable, address.ip().to_string());
     }
 }
 

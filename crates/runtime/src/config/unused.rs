@@ -40,7 +40,8 @@ impl Record {
         }
         let is_meant_for_us = is_ours
             || FOR_TELEMETRY.iter().any(|start| name.starts_with(start))
-            || documented.iter().any(|known| is_slip(name, known));
+            || documented.iter().any(|known| is_slip(name, known))
+            || self.read.iter().any(|known| known.starts_with("OTEL_") && is_slip(name, known));
         let known = documented.iter().copied().chain(self.read.iter().map(String::as_str));
         is_meant_for_us.then(|| format!("has no effect in this program; {}", advice(name, known)))
     }

@@ -64,7 +64,10 @@ pub fn set_level(level: Level) {
 /// level. Their errors reach our own code, which logs them.
 fn filter(level: Level) -> Targets {
     let libraries = ["kube_client", "kube_core", "kube_runtime"];
-    Targets::new().with_default(level).with_targets(libraries.map(|name| (name, LevelFilter::OFF)))
+    // At `debug`, h2 would log each frame of the stats streams.
+    let of_h2 = if level == Level::DEBUG { Level::INFO } else { level };
+    let targets = Targets::new().with_default(level).with_target("h2", of_h2);
+    targets.with_targets(libraries.map(|name| (name, LevelFilter::OFF)))
 }
 
 #[cfg(test)]

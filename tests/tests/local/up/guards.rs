@@ -134,6 +134,8 @@ fn check_takes_a_folder_and_a_typed_list_and_recognizes_templates() {
         }
     }
 
+    assert!(check("", &[]).1.contains("values.yaml, which holds no Kubernetes objects"));
+
     save("chart.yaml", "{{- if .Values.on }}\napiVersion: networking.k8s.io/v1\nkind: Ingress\n{{- end }}\n");
     save("flux.yaml", &list.replace("shop.test", "shop.${DOMAIN}"));
     for name in ["", "chart.yaml", "flux.yaml", "values.yaml"] {

@@ -149,8 +149,11 @@ async fn the_waiting_page_names_what_it_waits_for_and_shows_visitors_no_output()
 
 #[test]
 fn the_short_help_fits_a_screen_and_its_sample_is_valid() {
-    let help = String::from_utf8(zeroscale(["up", "-h"]).unwrap().output().unwrap().stdout).unwrap();
-    assert!(help.lines().count() <= 24, "{help}");
+    let [_, help] = ["check", "up"].map(|command| {
+        let help = String::from_utf8(zeroscale([command, "-h"]).unwrap().output().unwrap().stdout).unwrap();
+        assert!(help.lines().count() <= 24, "{help}");
+        help
+    });
     let file = File::with(&help[help.find("  apps:").unwrap()..]);
     assert!(zeroscale(["check"]).unwrap().arg(&file.path).output().unwrap().status.success());
 }
