@@ -32,8 +32,9 @@ pub struct Adoption {
 }
 
 impl Adoption {
-    /// Whether this is the scaled port, with an unchanged `targetPort`. A refused ScaledService does not follow a change.
-    fn covers(&self, port: &PortInfo) -> bool {
+    /// Whether this is the scaled port, with an unchanged `targetPort`. A refused ScaledService keeps its last valid
+    /// binding, so its `target_port` may be out of date.
+    fn is_scaled_port(&self, port: &PortInfo) -> bool {
         self.port == port.name && port.target.as_ref().is_none_or(|current| *current == self.target_port)
     }
 }
@@ -93,8 +94,8 @@ impl BackendRef {
 
     /// Returns the revision that serves the port, if we scale it.
     fn revision(&self, port: &PortInfo, lookup: &mut Lookup<'_>) -> Option<Name> {
-        let adoption = lookup.local?.covers.get(&self.service).filter(|adoption| adoption.covers(port))?;
-        // Requests leave a revision before it is removed: as soon as Kubernetes lists the pods again.
+        let adoption = lookup.local?.covers.get(&self.service).filter(|adoption| adoption.is_scaled_port(port))?;
+        // While the Service is handed back, requests go to the pods as soon as Kubernetes' own slices list a ready one.
         let is_handed_back = adoption.releasing
             && lookup.slices(&self.service).iter().any(|slice| !slice.is_ours && !slice.ready.is_empty());
         (!is_handed_back).then(|| adoption.revision.clone())

@@ -29,6 +29,7 @@ pub(super) fn plan(
     scaling: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
     let Observed { inputs, latest, .. } = observed;
+    // Where the Service leads. `None` until it has been taken over.
     let path = routing.as_ref().map_or(inputs.scaled.status.path, |routing| routing.path);
     let (scaling_recheck, error) = match (routing, scaling) {
         (Ok(_), Ok(scaling)) => (scaling.recheck_after, None),
@@ -36,9 +37,10 @@ pub(super) fn plan(
     };
     let invalid = refusal(inputs, resolution, error)?;
 
-    // A takeover gets a poll of its own only if no poll for the pods repeats the pass anyway.
     let pod_poll = pod_poll(observed);
     let awaits_takeover = invalid.is_none() && path.is_none() && inputs.scaled.route().is_some();
+    // A takeover gets a poll of its own, in place of the scaling plan's timer, unless the poll for the pods repeats
+    // the pass anyway.
     let planned_recheck = if awaits_takeover && pod_poll.is_none() { Some(FAST_POLL) } else { scaling_recheck };
 
     let old = inputs.object.status.clone().unwrap_or_default();

@@ -132,7 +132,9 @@ impl Annotations {
 
 /// Whether `ssl-redirect` or our own `httpsRedirect` is false.
 fn declines_https(all: &BTreeMap<String, String>, guards: &Guards) -> bool {
+    // This needs a new reader, because `read_guards` has taken the annotation out of the first.
     let by_nginx = Reader::new(all).flag("ssl-redirect") == Some(false);
+    // `false` parses to `None`, like a missing key. With basic auth it parses to `Never`, which needs no exemption.
     let by_guards = own::mentions_redirect(all) && guards.https_redirect.is_none();
     by_nginx || by_guards
 }

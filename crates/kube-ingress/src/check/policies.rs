@@ -22,13 +22,20 @@ pub(super) fn find(objects: &[Value], table: &Table, findings: &mut Findings) {
             let subject = format!("{} {} targets {target}", kind_of(object), name_of(object));
             report(&subject, &target, table, findings);
         }
-        // Such an annotation closes an Ingress.
-        let kind = TARGET_KINDS.into_iter().find(|kind| *kind != Kind::Ingress && kind.name() == kind_of(object));
-        let Some(id) = kind.map(|kind| kind.id(&name_of(object))) else { continue };
-        let keys = object["metadata"]["annotations"].as_object().into_iter().flat_map(|all| all.keys());
-        for key in keys.filter(|key| !key.starts_with(PREFIX) && is_controllers_access_check(key)) {
-            report(&format!("{id} has the annotation {key}"), &id, table, findings);
-        }
+        report_annotations(object, table, findings);
+    }
+}
+
+/// An Ingress is skipped, because its translation already reports such annotations and closes its routes.
+fn report_annotations(object: &Value, table: &Table, findings: &mut Findings) {
+    let Some(kind) = TARGET_KINDS.into_iter().find(|kind| kind.name() == kind_of(object)) else { return };
+    if kind == Kind::Ingress {
+        return;
+    }
+    let id = kind.id(&name_of(object));
+    let keys = object["metadata"]["annotations"].as_object().into_iter().flat_map(|all| all.keys());
+    for key in keys.filter(|key| !key.starts_with(PREFIX) && is_controllers_access_check(key)) {
+        report(&format!("{id} has the annotation {key}"), &id, table, findings);
     }
 }
 

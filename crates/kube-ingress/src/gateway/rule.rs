@@ -130,9 +130,11 @@ fn condition(source: &api::Match) -> Result<Match, String> {
     match &source.method {
         Value::Null => {}
         Value::String(method) => result.method = Some(parse("matches.method", method)?),
+        // A GRPCRoute's `method` is an object, and stands for the path.
         grpc => {
-            result = grpc_path(grpc)?;
-            patterns = result.patterns.to_vec();
+            let by_method = grpc_path(grpc)?;
+            result.path = by_method.path;
+            patterns = by_method.patterns.to_vec();
         }
     }
     // Of names that differ only in case, the API wants the first to count.

@@ -82,12 +82,15 @@ fn next_tasks(
     tasks
 }
 
-/// Returns the goals of the pods that doze, and of the pods of the services that are `ordered` to.
+/// Returns the goals of the pods that have a doze record, and of the pods of the services that are `ordered` to doze.
+///
+/// A pod keeps its record (`pod.doze`) while it wakes. `pod.dozing()` is set only until it is marked as woken.
 fn goals(context: &Context, ordered: &HashSet<Name>) -> Vec<(Arc<PodInfo>, Goal)> {
     let cluster = &context.cluster;
     let mut pods = cluster.pods.find(Key::new(DOZE_ANNOTATION));
     pods.retain(|pod| !pod.terminating && !pod.finished);
     let rooms = fit_under_caps(context, &pods);
+    // The pods with a record were handled above.
     for scaled in ordered.iter().filter_map(|name| cluster.scaled.get(name)) {
         pods.extend(cluster.pods_of(&scaled).into_iter().filter(|pod| pod.doze.is_none() && !pod.terminating));
     }
