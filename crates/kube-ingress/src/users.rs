@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Each is a connection to the API server.
+/// Each watch is a connection to the API server.
 const WATCHES_MAX: usize = 1000;
 
 #[derive(Default)]
@@ -91,7 +91,7 @@ async fn follow(cache: Arc<Cache<SecretUsers>>, client: Client, name: Name, chan
     let secret = Watch::of::<Secret>(client).in_namespace(&name.namespace).with_fields(fields);
     let changed = || changes.add(&Kind::Secret.id(&name));
     tokio::join!(cache.follow(secret, |_, _| changed()), async {
-        // That it does not exist is news too.
+        // A missing Secret causes no change in the cache, but the routes must learn of that too.
         cache.synced().await;
         changed();
     });
@@ -109,7 +109,7 @@ impl UserSecret {
     }
 }
 
-/// The users of a route's basic auth. Without them it refuses every request.
+/// Returns the users of a route's basic auth. With `None`, the route refuses every request.
 pub(super) fn read(
     source: &UserSource,
     route: &Id,

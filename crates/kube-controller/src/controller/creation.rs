@@ -8,7 +8,7 @@ use kube_api::resource::spec::TargetRef;
 use kube_state::inputs::Inputs;
 use kube_state::progress::Latest;
 
-/// Keeps the time since which pods have been missing.
+/// Keeps the time since which pods have been missing. `replicas` is `None` if the workload does not exist.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) -> Plan {
     let mut plan = Plan::default();
     let is_lacking = inputs.lacks_pods(replicas) || deployment_failure(inputs, replicas).is_some();
@@ -19,6 +19,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>) 
     plan
 }
 
+/// Returns the cause that a Deployment reports, unless it is at zero and so needs no pod.
 pub(super) fn deployment_failure(inputs: &Inputs<'_>, replicas: Option<i64>) -> Option<String> {
     if replicas == Some(0) {
         return None;
@@ -31,7 +32,8 @@ pub(super) fn needs_events(target: &TargetRef, latest: &Latest) -> bool {
     target.kind != "Deployment" && latest.age(latest.progress.lacking_since) >= SLOW_POLL
 }
 
-/// Returns the message of the workload's last Event, unless that is from well before the pods went missing.
+/// Returns the message of the workload's last Event, unless that is from well before the pods went missing. `events`
+/// are the namespace's Events with the reason `FailedCreate`.
 pub(super) fn failure_among(events: Vec<Event>, target: &TargetRef, latest: &Latest) -> Option<String> {
     let last =
         events.into_iter().filter(|event| is_about(event, target)).max_by_key(|event| event.last_timestamp.clone())?;

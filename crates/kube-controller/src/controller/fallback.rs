@@ -61,7 +61,7 @@ fn is_stuck(symptoms: &Symptoms, pod: &PodInfo) -> bool {
 }
 
 /// What suggests that this pod would start without its sidecar.
-fn blame(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInfo) -> Option<Blame> {
+fn blame_pod(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &PodInfo) -> Option<Blame> {
     let sidecar = pod.sidecar.as_ref().filter(|sidecar| sidecar.is_optional && !pod.ready)?;
     if let Some(failure) = &sidecar.failure {
         return Some(Blame::Certain(failure.clone()));
@@ -89,6 +89,7 @@ fn blame_denial(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) -> Op
         return None;
     }
     let message = symptoms.replica_failure.as_ref()?;
+    // The sidecar's resources count towards a ResourceQuota and a LimitRange, whose denials have these words.
     let points_to_sidecar = [SIDECAR, "quota", "per Pod", "per Container"].iter().any(|word| message.contains(word));
     let is_lasting = latest.age(latest.progress.lacking_since) >= DENIED_MAX;
     (points_to_sidecar || is_lasting || proven(inputs).is_none()).then(|| Blame::Denial(message.clone()))
@@ -103,6 +104,7 @@ pub(super) fn proven(inputs: &Inputs<'_>) -> Option<String> {
     let scaled = inputs.scaled;
     let hash = &inputs.workload.injection_hash;
     let expected = inject::summary(&scaled.name.name, &scaled.settings, &scaled.route()?.port);
+    // During a rollout, a ready pod may have the old template, and so proves nothing about this hash.
     let is_current = inputs.workload.info.as_ref().is_none_or(|info| info.rollout == Rollout::Proven);
     let works =
         |pod: &Arc<PodInfo>| pod.ready && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.summary == expected);
@@ -125,9 +127,10 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     if let Some(fallback) = stored(inputs, latest) {
         return Some(fallback.clone());
     }
-    let of_pods = inputs.pods.live().find_map(|pod| blame(inputs, latest, symptoms, pod));
+    let of_pods = inputs.pods.live().find_map(|pod| blame_pod(inputs, latest, symptoms, pod));
     let blame = of_pods.or_else(|| blame_denial(inputs, latest, symptoms))?;
     let hash = inputs.workload.injection_hash.clone();
+    // If a fallback has helped for this hash before, this new failure with the sidecar confirms the suspicion.
     let is_certain = matches!(blame, Blame::Certain(_)) || latest.progress.fallback_helped.as_ref() == Some(&hash);
     let until = latest.time.checked_add(if is_certain { LASTS } else { LASTS_ON_SUSPICION }).ok()?;
     let after_crash = matches!(blame, Blame::Crash(_));
@@ -165,7 +168,8 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     });
     // Nothing would recreate a pod without an owner.
     let owned = inputs.pods.live().filter(|pod| pod.workload.is_some());
-    let is_blamed = |pod: &PodInfo| stored(inputs, latest).is_some() && blame(inputs, latest, symptoms, pod).is_some();
+    let is_blamed =
+        |pod: &PodInfo| stored(inputs, latest).is_some() && blame_pod(inputs, latest, symptoms, pod).is_some();
     let replaced = owned.filter(|pod| is_blamed(pod) || has_outdated_sidecar(inputs, pod));
     for pod in replaced.chain(template::stuck_pods(inputs)) {
         match restarts_from_zero(inputs) {

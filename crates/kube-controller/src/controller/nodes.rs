@@ -10,7 +10,7 @@ use kube_state::stranded::is_replaceable;
 use kube_watch::cluster::pod::PodInfo;
 use std::time::Duration;
 
-/// A kubelet takes a pod on well within this time. Creation times are whole seconds.
+/// A kubelet takes a pod on well within this time, even though creation times are cut to whole seconds.
 const TAKEN_ON_WITHIN: Duration = Duration::from_secs(3);
 
 /// Returns why the pod must stay on its lost node, or `None` if it may be replaced. The text continues the message
@@ -54,11 +54,12 @@ fn should_replace(inputs: &Inputs<'_>, latest: &Latest, stranded: &Stranded) -> 
     if pod.terminating || obstacle(inputs, stranded).is_some() {
         return false;
     }
-    // Kubernetes does not report a suspect node as unreachable yet, so only a pod there needs the checks below.
+    // Every other cause means that Kubernetes reports the node as unreachable. A mere suspicion needs the checks below.
     if stranded.cause != Cause::Suspect {
         return true;
     }
-    // If the scheduler has put a replacement on the same node, it would put the next one there too.
+    // A pod on this node that was deleted before it started suggests that `pod` is its replacement. The scheduler would
+    // then put the next replacement on this node too.
     let mut others = inputs.pods.stranded.iter().map(|other| &other.pod);
     let is_replacement = others.any(|other| other.terminating && other.started.is_none() && other.node == pod.node);
     latest.age(pod.created) >= TAKEN_ON_WITHIN && !is_replacement

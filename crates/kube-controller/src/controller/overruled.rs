@@ -19,14 +19,17 @@ pub(super) fn pending(inputs: &Inputs<'_>, latest: &Latest) -> Option<Overruled>
     (is_recent && !is_obeyed).then_some(last)
 }
 
-/// The replicas that the owner has set around the deletion of the ScaledService.
+/// The replicas that the owner has set around the deletion of the ScaledService, if any. `current` is the
+/// workload's replicas.
 pub(super) fn at_deletion(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Option<i64> {
     let deleted_at = inputs.object.metadata.deletion_timestamp.as_ref()?.0;
+    // `settled_at` is the number of replicas that we know of, so any other number is the owner's change.
     let has_just_changed = latest.progress.settled_at.is_some_and(|expected| expected != current);
     if has_just_changed {
         return Some(current);
     }
     if let Some(last) = last_overruled(inputs, latest) {
+        // The owner's write came after the deletion, or less than `SAME_RELEASE` before it.
         let is_same_release = latest.age(Some(last.time)) < latest.age(Some(deleted_at)) + SAME_RELEASE;
         // A release that only renames the ScaledService still leaves the number of running pods to the load.
         let is_left_to_load = last.replicas != 0 && inputs.workload.has_successor;

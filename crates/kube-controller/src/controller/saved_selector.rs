@@ -23,8 +23,8 @@ fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
     let has_live_selector = service.selector().is_some();
     let selects_another_workload = inputs.services.is_shared;
     // Kubernetes would keep sending to the pods that still have the old labels, and to no others.
-    let selects_a_pod = inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
-    if has_live_selector || selects_a_pod || selects_another_workload {
+    let selects_serving_pod = inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
+    if has_live_selector || selects_serving_pod || selects_another_workload {
         return None;
     }
     let mut selector = saved.clone();

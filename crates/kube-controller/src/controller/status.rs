@@ -39,7 +39,7 @@ pub(super) fn plan(
 
     let pod_poll = pod_poll(observed);
     let awaits_takeover = invalid.is_none() && path.is_none() && inputs.scaled.route().is_some();
-    // A takeover gets a poll of its own, in place of the scaling plan's timer, unless the poll for the pods repeats
+    // A Service that awaits its takeover is polled, in place of the scaling plan's timer, unless `pod_poll` repeats
     // the pass anyway.
     let planned_recheck = if awaits_takeover && pod_poll.is_none() { Some(FAST_POLL) } else { scaling_recheck };
 
@@ -76,7 +76,7 @@ fn refusal(inputs: &Inputs<'_>, resolution: &Resolution, error: Option<kube::Err
     if let Some(error) = error {
         match code(&error) {
             Some(400 | 403 | 422) => refusals.push(Invalid::new(Reason::WriteDenied, "spec", errors::message(&error))),
-            // The refusal reports this 503 already, and a retry would keep it out of the status.
+            // The refusal `TargetUnavailable` reports this 503 already. A failed pass would keep it out of the status.
             Some(503) if resolution.is_refused_for(&Reason::TargetUnavailable) => {}
             _ => return Err(error),
         }
@@ -109,7 +109,8 @@ pub(super) fn handover_failed(observed: Observed<'_>, error: &str) -> Vec<Write>
     writes(&old, new)
 }
 
-/// A changed status, and then its Events. It holds no load figures, so a service at rest causes no writes.
+/// Returns the writes for a changed status, and then for its Events. The status holds no load figures, so a service at
+/// rest causes no writes.
 fn writes(old: &Status, new: Status) -> Vec<Write> {
     if new == *old {
         return Vec::new();
@@ -216,6 +217,7 @@ fn last_decision(observed: Observed<'_>, old: &Status, time: &str) -> Option<Dec
     if old.binding.is_none() {
         return previous;
     }
+    // `wanted::replicas` is `None` while the workload does not exist. The autoscaler's last order then stands in.
     let as_ordered = latest.progress.order.as_ref().map(|order| Wanted::new(order.wanted.into(), order.reason));
     let Some(current) = wanted::replicas(inputs, latest, replicas).or(as_ordered) else { return previous };
     if previous.as_ref().is_some_and(|previous| previous.desired_replicas == current.replicas) {

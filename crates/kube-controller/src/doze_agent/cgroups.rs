@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// A node that itself runs in a container adds levels above the kubelet's four.
 const DEPTH_MAX: usize = 12;
 
-/// Every directory below the tree's root. Under v1 only the memory controller's count.
+/// Every directory below the tree's root. Under cgroup v1, only the memory controller's tree is searched.
 pub(super) fn all(root: &Path) -> Vec<PathBuf> {
     let is_v1 = root.join("memory/memory.usage_in_bytes").exists();
     let mut level = vec![if is_v1 { root.join("memory") } else { root.to_owned() }];

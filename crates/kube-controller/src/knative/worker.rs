@@ -90,12 +90,13 @@ struct Worker {
     context: Arc<Context>,
     name: Name,
     inbox: Arc<Inbox>,
-    /// The replicas last written, and the Deployment that the cache showed then.
+    /// The Deployment that the cache showed when the replicas were last written, and those replicas.
     scaled: Option<(Arc<Workload>, u32)>,
     /// When the last scale from zero was written.
     woken: Option<Instant>,
     awaited: Option<Awaited>,
     probe_failures: u32,
+    /// The learned profile, as far as this worker has written it to the Metric.
     written_profile: Profile,
     /// The problem that was logged last, kept so that it is not logged again.
     problem: Option<String>,
@@ -243,7 +244,7 @@ impl Worker {
 
     async fn scale(&mut self, family: &Family, pods: u32) -> kube::Result<()> {
         let from = self.replicas(family);
-        // After a timeout the write may have happened, so only the cache can tell.
+        // A write that times out may still have happened. The last write is forgotten first, so that the cache decides.
         self.scaled = None;
         Writer { client: &self.context.clients.client, family }.apply(&Write::Scale(pods)).await?;
         tracing::info!(revision = %self.name, from, to = pods, "scaled");
@@ -288,6 +289,7 @@ impl Worker {
         };
         let probed = tokio::select! {
             biased;
+            // The change may be a wake-up, so the probe is abandoned and the worker plans again at once.
             () = inbox.changed.notified() => return Ok(Some(Duration::ZERO)),
             probed = probe => probed,
         };

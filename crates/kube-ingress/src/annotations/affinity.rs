@@ -9,7 +9,7 @@ const DEFAULT_NAME: &str = "INGRESSCOOKIE";
 #[derive(PartialEq)]
 pub(super) struct SessionCookie {
     name: String,
-    /// Without this attribute, each rule's cookie is for the rule's path.
+    /// The whole attribute, such as `Path=/a`. With `None`, each rule's cookie is for the rule's path.
     path: Option<String>,
     other_attributes: Vec<String>,
 }
@@ -55,6 +55,7 @@ pub(crate) fn valid_name(text: &str) -> Result<HeaderName, String> {
 pub(crate) fn path_attribute(rule_path: &str) -> String {
     let is_literal = |letter: char| letter.is_ascii_alphanumeric() || "/-_.~%@:".contains(letter);
     let (literal, rest) = rule_path.split_at(rule_path.find(|letter| !is_literal(letter)).unwrap_or(rule_path.len()));
+    // Endings such as `$` and `(/|$)` show that the literal part stops at the end of a segment.
     let ends_with_segment = rest.is_empty() || ["$", "(/", "($"].iter().any(|start| rest.starts_with(start));
     let segments = if ends_with_segment { literal } else { literal.trim_end_matches(|letter| letter != '/') };
     format!("Path=/{}", segments.trim_matches('/'))

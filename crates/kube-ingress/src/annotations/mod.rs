@@ -32,7 +32,7 @@ pub(super) struct Annotations {
     /// Whether the Ingress has any annotation of ingress-nginx. Its paths then mean what they mean there.
     pub(super) is_nginx: bool,
     pub(super) guards: Option<Arc<Guards>>,
-    /// Other Ingresses' rules for its hosts are closed too.
+    /// Whether the rules that other Ingresses have for this one's hosts are closed too.
     pub(super) closes_hosts: bool,
     use_regex: bool,
     rewrite_target: Option<String>,
@@ -84,7 +84,7 @@ impl Annotations {
         } else if guards != Guards::default() {
             annotations.guards = Some(Arc::new(guards));
         }
-        // Only the first few problems become Events.
+        // The problems that close the routes come first, because only the first few problems become Events.
         annotations.problems = [closing, others].concat();
         annotations
     }
@@ -134,7 +134,8 @@ impl Annotations {
 fn declines_https(all: &BTreeMap<String, String>, guards: &Guards) -> bool {
     // This needs a new reader, because `read_guards` has taken the annotation out of the first.
     let by_nginx = Reader::new(all).flag("ssl-redirect") == Some(false);
-    // `false` parses to `None`, like a missing key. With basic auth it parses to `Never`, which needs no exemption.
+    // `httpsRedirect: false` parses to `None`, like a missing key. With basic auth it parses to `Never`, which turns
+    // the redirect off by itself.
     let by_guards = own::mentions_redirect(all) && guards.https_redirect.is_none();
     by_nginx || by_guards
 }
@@ -192,7 +193,7 @@ fn redirect(reader: &mut Reader<'_>, kind: &str, default: StatusCode) -> Option<
         let status = parse(text, "a status").ok().filter(StatusCode::is_redirection);
         status.ok_or_else(|| format!("{text:?} is not the status of a redirect"))
     });
-    // The final `?` keeps the request's query off it.
+    // The final `?` keeps the request's query from being appended to the URL.
     match format!("{url}?").parse() {
         Ok(target) => Some(Arc::new(Rewrite { pattern: None, target, redirect: Some(status.unwrap_or(default)) })),
         Err(error) => {

@@ -45,7 +45,7 @@ pub(super) fn report(reader: &mut Reader<'_>, annotations: &BTreeMap<String, Str
     let (checks, others): (Vec<_>, Vec<_>) = unread.into_keys().partition(|name| names_access_check(name));
 
     for name in &checks {
-        reader.close(name, why_unread(name));
+        reader.close(name, why_check_is_unread(name));
     }
     for (key, value) in annotations {
         if is_other_controllers_check(key, value) {
@@ -64,7 +64,7 @@ fn needs_no_support(name: &str, value: &str) -> bool {
     AS_WE_DO.contains(&(name, value)) || is_off(name, value) || TUNING.contains(&name)
 }
 
-fn why_unread(name: &str) -> &'static str {
+fn why_check_is_unread(name: &str) -> &'static str {
     match name {
         "auth-secret" | "auth-secret-type" => "it needs auth-type: basic",
         "auth-signin" | "auth-signin-redirect-param" | "auth-method" | "auth-response-headers" => {

@@ -61,7 +61,7 @@ fn gateways(routes: &[&Value]) -> Vec<Value> {
     listeners.iter().map(|(name, listeners)| object("Gateway", name, spec(listeners))).collect()
 }
 
-/// Returns the routes' namespaces, with the labels by which the routes' listeners admit them.
+/// Returns the routes' namespaces, with the labels by which their Gateways' listeners admit them.
 fn namespaces(objects: &[&Value]) -> Vec<Value> {
     let gateways = objects.iter().filter(|object| kind_of(object) == "Gateway");
     let listeners_by_gateway =
@@ -93,7 +93,7 @@ fn matching_labels(selector: &Value) -> Map<String, Value> {
     labels
 }
 
-/// Returns a slice by which a ScaledService's Service is known to be scaled.
+/// Returns an EndpointSlice with our labels, which marks a ScaledService's Service as scaled.
 fn our_slice(scaled: &Value) -> Value {
     let service = referred_name(&scaled["spec"]["service"], scaled);
     let mut slice = object("EndpointSlice", &service, Value::Null);

@@ -26,7 +26,8 @@ pub(super) fn find(objects: &[Value], table: &Table, findings: &mut Findings) {
     }
 }
 
-/// An Ingress is skipped, because its translation already reports such annotations and closes its routes.
+/// Reports the access checks in other controllers' annotations. An Ingress is skipped, because its translation already
+/// reports them and closes its routes.
 fn report_annotations(object: &Value, table: &Table, findings: &mut Findings) {
     let Some(kind) = TARGET_KINDS.into_iter().find(|kind| kind.name() == kind_of(object)) else { return };
     if kind == Kind::Ingress {
@@ -39,7 +40,7 @@ fn report_annotations(object: &Value, table: &Table, findings: &mut Findings) {
     }
 }
 
-/// Warns the target, and the routes that have it as a Gateway or as a backend.
+/// Warns the target, and the routes that have it as a Gateway or as a backend. `subject` begins the message.
 fn report(subject: &str, target: &Id, table: &Table, findings: &mut Findings) {
     let message = format!("{subject}; Zeroscale does not read it, so it has no effect");
     let problem = Problem::new(Reason::PolicyIgnored, message);

@@ -12,7 +12,7 @@ use routes::{Host, Target};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Splits each rule of `main`'s route with the oldest canary for its path.
+/// Splits each rule of `route` with the oldest canary for its path. `main` is the Ingress that the route comes from.
 pub(super) fn split(
     main: &IngressInfo,
     listener: &ListenerId,
@@ -75,10 +75,10 @@ fn has_same_path(one: &Rule, other: &Rule) -> bool {
 
 /// Whether the canary's backend can take requests. As in ingress-nginx, a plain upstream needs an endpoint. A backend
 /// that we scale needs none, because a request wakes it.
-fn can_serve(target: &Target, canary: &Translation, lookup: &mut Lookup<'_>) -> bool {
+fn can_serve(target: &Target, of_canary: &Translation, lookup: &mut Lookup<'_>) -> bool {
     match target {
         Target::Upstream(id) => {
-            let backend = canary.served.upstreams.iter().find(|backend| backend.id == *id);
+            let backend = of_canary.served.upstreams.iter().find(|backend| backend.id == *id);
             backend.is_some_and(|backend| !backend.upstream(lookup).endpoints.is_empty())
         }
         other => *other != Target::Unresolved,

@@ -16,7 +16,8 @@
 //! | Exact `/admin` | also `(?i)/admin` | `/admin$` |
 //! | Prefix `/admin` beside an Exact `/admin` | `(?i)/admin/` | `/admin/` |
 //!
-//! On any other host with an access check, `/api` is only kept from taking requests such as `/api-keys` from a check.
+//! On a host that has an access check but is not ambiguous, paths stay literal. A path `/api` that matches by
+//! characters is only limited to whole segments where it might take `/api-keys` away from a check.
 //!
 //! The tests in `tests/tests/ingress/nginx` compare generated hosts with real nginx.
 
@@ -74,7 +75,7 @@ impl<'a> Fitter<'a> {
     fn guarded(&mut self, rule: &Rule, kind: PathType) -> Vec<Match> {
         let text = rule.matches[0].path_text();
         let written = self.without_others_requests(&rule.matches[0]);
-        // The stand-in for an invalid path is wide already.
+        // The parser replaces an invalid guarded path with a closed rule without backends, which is wide already.
         let is_stand_in = rule.backends.is_empty();
         if !self.is_ambiguous || self.is_read_alike(text) || is_stand_in {
             return vec![written];
@@ -108,7 +109,8 @@ impl<'a> Fitter<'a> {
     /// Returns the match for an open path, or `None` if the path is dropped.
     fn open(&mut self, written: &Match, kind: PathType) -> Option<Match> {
         let text = written.path_text();
-        // Equal paths can become different matches. This one is dropped, because it might outrank the older one.
+        // ingress-nginx drops a path that an older Ingress has too. Here the two can become different matches, of which
+        // the newer might outrank the older, so the newer is dropped as well.
         if let Some(older) = self.neighbours.taken_by((text, kind))
             && (self.is_ambiguous || older.annotations().controls_access())
         {
@@ -119,6 +121,7 @@ impl<'a> Fitter<'a> {
         if self.is_ambiguous { self.narrow(written, kind) } else { Some(self.open_unambiguous(written, kind)) }
     }
 
+    /// Returns the match for an open path on a host that is not ambiguous.
     fn open_unambiguous(&mut self, written: &Match, kind: PathType) -> Match {
         let text = written.path_text();
         if written.path_pattern().is_none() && text != "/" {
@@ -126,7 +129,7 @@ impl<'a> Fitter<'a> {
         }
         let is_prefix_with_slash = kind == PathType::Prefix && text != "/" && text.ends_with('/');
         if is_prefix_with_slash && self.neighbours.is_guarded((text, PathType::Exact)) {
-            // The prefix `/admin/` would also take `/admin`, which is redirected to the guarded path.
+            // The prefix `/admin/` would also take `/admin`, which must be redirected to the guarded Exact `/admin/`.
             return Match { path: PathMatch::StartsWith(text.into()), ..written.clone() };
         }
         if self.neighbours.has_check() { by_segments(written.clone()) } else { written.clone() }
@@ -141,7 +144,7 @@ impl<'a> Fitter<'a> {
             return None;
         }
         let is_only_below = self.yields_to_exact(text, kind);
-        // `/v[12]` relies on a neighbour's `use-regex`, and would match nothing useful if it were taken literally.
+        // A path such as `/v[12]` relies on another Ingress's `use-regex`, and would match nothing useful as a literal.
         let is_meant_as_regex = written.path_pattern().is_some() && !has_no_operator(text) && !is_only_below;
         if self.is_read_alike(text) || is_meant_as_regex {
             return Some(written.clone());
@@ -166,7 +169,8 @@ impl<'a> Fitter<'a> {
         kind == PathType::Prefix && self.exact_paths.contains(text)
     }
 
-    /// Warns of a path that ingress-nginx reads otherwise, unless the route has a warning already.
+    /// Warns of a path that ingress-nginx reads otherwise, unless the route has a warning already. `ours` says how
+    /// Zeroscale reads the path.
     fn note_difference(&mut self, text: &str, ours: &str) {
         let Some(source) = self.neighbours.regex_sources().next() else { return };
         if self.problems.is_empty() {
@@ -176,7 +180,8 @@ impl<'a> Fitter<'a> {
     }
 }
 
-/// Returns ingress-nginx's reading of `text`: a regular expression that ignores case and is open at the end.
+/// Returns ingress-nginx's reading of `text`: a regular expression that ignores case and is open at the end. With
+/// `is_only_below` it leaves out the path itself. Returns `None` if `text` is no valid expression.
 fn as_in_nginx(text: &str, is_only_below: bool) -> Option<Match> {
     let slash = if is_only_below && !text.ends_with('/') { "/" } else { "" };
     let pattern = Pattern::ranked_as(text, &format!("(?i){text}{slash}")).ok()?;

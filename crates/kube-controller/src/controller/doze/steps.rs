@@ -88,12 +88,14 @@ impl Steps<'_> {
             // A cluster without in-place resize responds with 404.
             Err(error) if matches!(code(&error), Some(400 | 403 | 404 | 422)) => {
                 let new = plan::after_refusal(old, goal, &message(&error), Timestamp::now());
+                // A record that stays the same would hide the refusal, so the caller gets the error to log.
                 if new == *old { Err(error) } else { self.write(Some(&new)).await }
             }
             result => result,
         }
     }
 
+    /// Polls the pod's memory usage once, and updates the record if the usage has outgrown its allowance.
     async fn watch(&self, old: &Record) -> kube::Result<()> {
         sleep(USAGE_POLL).await;
         let Some(report) = self.report().await else { return Ok(()) };
@@ -116,6 +118,7 @@ impl Steps<'_> {
         Ok(is_same.then_some(fresh))
     }
 
+    /// Stores `record` in the pod's annotations. `None` removes the record.
     async fn write(&self, record: Option<&Record>) -> kube::Result<()> {
         let Some(fresh) = self.unchanged().await? else { return Ok(()) };
         self.write_on(&fresh, record).await
@@ -153,7 +156,7 @@ impl Steps<'_> {
 
     /// Waits for the report of the reclaim that `record` asks for, for as long as the agent responds. The error is a
     /// message for users.
-    async fn reclaimed(&self, record: &Record) -> Result<Report, &'static str> {
+    async fn await_reclaim(&self, record: &Record) -> Result<Report, &'static str> {
         if self.context.setup.options.doze.agent_namespace.is_none() {
             return Err("the chart value doze.agent.enabled is not set");
         }
@@ -169,9 +172,11 @@ impl Steps<'_> {
         Err("no agent responds on the pod's node")
     }
 
+    /// Waits for the reclaim, warms the app up, and records how far the pod's requests can be lowered. If the warm-up
+    /// has undone the first reclaim, the record asks for a second one instead.
     async fn measure(&self, old: &Record) -> kube::Result<()> {
         let Some(scaled) = self.context.cluster.services_of(self.pod).next() else { return Ok(()) };
-        let mut report = self.reclaimed(old).await;
+        let mut report = self.await_reclaim(old).await;
         let Some(fresh) = self.unchanged().await? else { return Ok(()) };
         let problems = match &mut report {
             Err(cause) => problem(reason::NO_AGENT, format!("no memory is given back, because {cause}")),
@@ -190,8 +195,8 @@ impl Steps<'_> {
         };
         let report = report.as_ref().ok();
         let node = self.pod.node.as_deref().unwrap_or_default();
-        if let Some(again) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
-            return self.write(Some(&again)).await;
+        if let Some(second) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
+            return self.write(Some(&second)).await;
         }
         let lowering = Lowering {
             spec: &fresh.spec.clone().unwrap_or_default(),
@@ -213,8 +218,8 @@ impl Steps<'_> {
         let host = format!("{}.{}.svc", route.service, scaled.name.namespace);
         let mut warm_up =
             WarmUp { address: SocketAddr::new(*self.pod.ips.first()?, app_port), host, secret: None, paths };
-        // The warm-up goes through the sidecar only if that has a secret. An older sidecar would count the warm-up as
-        // traffic, and so wake the service.
+        // The warm-up goes through the sidecar only if that has a secret. A sidecar without one would count the
+        // warm-up as traffic, and so wake the service.
         if let Some(sidecar) = self.pod.sidecar_for(&route.port.target_port)
             && let Some(Ok(secret)) = sidecar.secret.as_deref().map(str::parse)
         {

@@ -38,7 +38,7 @@ struct Written {
 }
 
 impl Services {
-    /// Writes the Gateway's Service if it differs.
+    /// Writes the Gateway's Service if it differs. Without a `gateway`, this only forgets what was written for `name`.
     pub(super) async fn apply(
         &mut self,
         context: &Context,
@@ -62,9 +62,9 @@ impl Services {
             return Err(no_resources(format!("Service {} does not exist", shared_service(sources))));
         };
         let desired = manifest(name, gateway, &ports, shared);
-        let has_ports = sources.services.get(&gateway.service).is_some_and(|current| has_ports(&current, &ports));
+        let ports_match = sources.services.get(&gateway.service).is_some_and(|current| has_ports(&current, &ports));
         let written = Written { ports, manifest: Key::new(&desired) };
-        if has_ports && self.written.get(name) == Some(&written) {
+        if ports_match && self.written.get(name) == Some(&written) {
             return Ok(());
         }
         let api = context.api::<Service>(&gateway.service);
@@ -77,6 +77,7 @@ impl Services {
     }
 
     /// Returns the activator port of each listener. A listener keeps the port that it has, or gets a free one.
+    /// Returns `None` if the free ports run out.
     fn assign(&self, sources: &Sources, name: &Name, gateway: &Gateway) -> Option<Ports> {
         let mut taken = self.ports_of_others(sources, name, gateway);
         let mut ports = Ports::new();

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use verdict::{Change, Replica, SILENT_AFTER, Verdict};
 
-/// Activators and autoscalers that the leader has taken out of service.
+/// The gauge of the activators and autoscalers that the leader has taken out of service.
 const SILENT: &str = "zeroscale_kubernetes_silent_replicas";
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 const EVALUATE_EVERY: Duration = Duration::from_millis(250);
@@ -36,12 +36,14 @@ const STALL: Duration = Duration::from_millis(1500);
 struct Heartbeat {
     /// Its last batch of stats or passed probe.
     last_heard: Instant,
+    /// The end of its last silence of at least [`SILENT_AFTER`].
     heard_steadily_since: Instant,
     /// It has responded that it cannot reach the API server, so it would not learn of new pods.
     is_stale: bool,
 }
 
 impl Heartbeat {
+    /// Records that the replica was heard at the time `at`. Hearing a stale replica does not count.
     fn note(&mut self, at: Instant) {
         if !self.is_stale && at > self.last_heard {
             if at - self.last_heard >= SILENT_AFTER {
@@ -52,6 +54,7 @@ impl Heartbeat {
     }
 }
 
+/// `own` is the name of this replica's pod.
 pub(super) async fn run(context: Arc<Context>, own: String) {
     metrics::describe_gauge!(SILENT, "Activators and autoscalers that the leader has taken out of service.");
     let heartbeats = Mutex::default();
@@ -121,8 +124,8 @@ async fn apply_verdict(context: &Context, replicas: &[Replica], own_pod: Option<
     join_all(changes.iter().map(|(pod, change)| set_in_service(context, pod, *change))).await;
 }
 
-/// The activators of an earlier release have no readiness gate. They keep serving until the NetworkPolicies exist
-/// that open the new ones' ports.
+/// Whether new activators may be admitted. The activators of an earlier release have no readiness gate. They keep
+/// serving until the NetworkPolicies exist that open the new ones' ports.
 fn may_admit(context: &Context, replicas: &[Replica]) -> bool {
     let has_old_activator = replicas.iter().any(|replica| replica.is_activator && !replica.pod.has_gate);
     !has_old_activator || policy_copies::are_complete(context)
@@ -172,7 +175,8 @@ fn reporters(context: &Context) -> BTreeMap<String, bool> {
     nodes
 }
 
-/// `Ready` is written too, because a lost node's kubelet would not derive it. Setting it again is left to the kubelet.
+/// Writes the pod's condition [`IN_SERVICE`]. A removal also sets `Ready` to false, because a lost node's kubelet would
+/// not derive it. After an admission, `Ready` is left to the kubelet.
 async fn set_in_service(context: &Context, pod: &PodInfo, change: Change) {
     let conditions = match change {
         Change::Admit => vec![condition(IN_SERVICE, "True", "Admitted", "")],

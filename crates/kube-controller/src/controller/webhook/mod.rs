@@ -55,7 +55,7 @@ pub(super) struct Mutation {
     warning: Option<String>,
 }
 
-/// Serves reviews, and cancels `ready` once there is a certificate to serve with.
+/// Serves reviews, and signals that there is a certificate to serve with by cancelling `ready`.
 pub(super) async fn serve(listener: TcpListener, webhook: Webhook, ready: CancellationToken) {
     let context = webhook.context.clone();
     let webhook = Arc::new(webhook);
@@ -73,7 +73,7 @@ pub(super) async fn serve(listener: TcpListener, webhook: Webhook, ready: Cancel
             let Some(acceptor) = acceptor else { return };
             let Ok(stream) = acceptor.accept(stream).await else { return };
             let service = service_fn(|request| webhook.clone().respond(request));
-            // The API server does not retry a call that meets a closing connection.
+            // Keep-alive is off, because the API server does not retry a call that meets a closing connection.
             let _ = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
         }
     });
