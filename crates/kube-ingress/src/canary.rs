@@ -90,7 +90,7 @@ impl Canary {
     }
 }
 
-/// An Ingress's part in canaries, from which the table finds those that get no requests.
+/// An Ingress's role as a canary or as a main Ingress. The table uses it to find the canaries that get no requests.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Usage {
     /// For a canary, the number of its paths on all hosts.

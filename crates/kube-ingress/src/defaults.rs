@@ -6,7 +6,7 @@
 //! Paths are placed on [`ListenerId::Ingress`]. A *default* is a route for unmatched requests, and is placed on
 //! [`ListenerId::DefaultBackend`] or, without a backend, on [`ListenerId::Unmatched`]. A *catch-all* is an Ingress with
 //! only a default backend. A default *prevails* if it beats the default backends of its host. For [`Host::Any`], only a
-//! catch-all can.
+//! catch-all can prevail.
 
 use crate::id::Id;
 use crate::{ListenerId, Placement, Problem, Reason, Translation};
@@ -79,6 +79,7 @@ impl<'a> Defaults<'a> {
         }
         routes.extend(on_listener(&self.served, ListenerId::Ingress).map(|entry| entry.shared_route()));
         routes.extend(self.where_none_prevails(ListenerId::DefaultBackend).map(|entry| entry.shared_route()));
+        // Each of these hosts keeps its unmatched requests. Its first entry is that of its oldest Ingress.
         let mut kept_hosts = BTreeMap::new();
         for entry in self.where_none_prevails(ListenerId::Unmatched) {
             kept_hosts.entry(&entry.place.host).or_insert(entry);
@@ -136,7 +137,8 @@ fn not_found(default: &Arc<Route>) -> Arc<Route> {
     });
     let mut guards = default.rules.iter().filter_map(|rule| rule.guards.as_ref());
     let redirects_to_https = guards.any(|guards| guards.https_redirect.is_some());
-    // A check or a rewrite may apply only where its default prevails.
+    // `default` has no backend, so it can redirect and then respond with 404. But it must not be used if it has a check
+    // or a rewrite, because those apply only where their default prevails.
     if redirects_to_https && !checks_or_rewrites(default) { default.clone() } else { NOT_FOUND.clone() }
 }
 

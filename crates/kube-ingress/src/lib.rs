@@ -89,12 +89,12 @@ pub fn fingerprint(mut status: serde_json::Value) -> Key {
 #[derive(Debug, Default)]
 pub struct Translation {
     pub origin: Origin,
-    /// It is another controller's, so a status that we wrote earlier is removed.
+    /// The object is another controller's, so a status that we wrote earlier is removed.
     pub foreign: bool,
     pub served: Served,
     /// `served` is still the previous version's, because DNS has not responded.
     pub awaits_dns: bool,
-    /// Whether each of our Gateways that it names accepts it.
+    /// For each of our Gateways that the object names, whether that Gateway accepts it.
     pub parents: Vec<(Arc<Reference>, Result<(), Problem>)>,
     /// Problems with the rules themselves.
     pub invalid: Vec<Problem>,
@@ -104,7 +104,8 @@ pub struct Translation {
     pub warnings: Vec<Problem>,
     /// Set for an Ingress that takes part in a canary.
     canaries: Option<Box<canary::Usage>>,
-    /// The cache keys of this Ingress. When it changes, every Ingress that has looked one of them up is translated again.
+    /// The cache keys of this Ingress. When the Ingress changes, every Ingress that has looked up one of these keys is
+    /// translated again.
     influence: Box<[Key]>,
 }
 

@@ -2,7 +2,7 @@
 
 use runtime::config::env::Env;
 
-/// Both programs must have the same.
+/// The activators and the controller must have the same options, because both translate the routes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// Only the namespace that owns a host may have Ingress rules for it.

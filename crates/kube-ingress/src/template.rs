@@ -72,7 +72,7 @@ impl Template {
         self.rules().iter().any(Rule::controls_access)
     }
 
-    /// Returns the route to serve, and adds its upstreams and problems to `into`.
+    /// Returns the route to serve, and adds its upstreams and problems to `into`. `from` is the object with this route.
     pub(super) fn resolve(&self, from: &Id, lookup: &mut Lookup<'_>, into: &mut Translation) -> Arc<Route> {
         let mut route = self.route.clone();
         let mut references = self.references.iter();

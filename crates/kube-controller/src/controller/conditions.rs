@@ -41,7 +41,7 @@ pub(super) struct Observed<'a> {
 /// A condition's status, reason and message.
 pub(super) type State = (ConditionStatus, Reason, String);
 
-/// Returns every condition except `Ready`. `next` is the status that is about to be written.
+/// Returns every condition that applies, except `Ready`. `next` is the status that is about to be written.
 pub(super) fn others(observed: Observed<'_>, next: &Status) -> Vec<(ConditionType, State)> {
     let Observed { inputs, replicas, .. } = observed;
     let scaled = inputs.scaled;
@@ -87,7 +87,8 @@ pub(super) fn ready(inputs: &Inputs<'_>, invalid: Option<&Invalid>, next: &Statu
 
 /// Returns the `Ready` condition while a changed template is tried, or once it has failed.
 fn template_trial(inputs: &Inputs<'_>, next: &Status) -> Option<State> {
-    // Helm and Flux wait for a workload's own rollout, but at zero that is complete at once.
+    // Helm and Flux wait for a workload's own rollout, but at zero that is complete at once. So `Ready` makes them wait
+    // for the trial instead.
     let is_tried_at_zero = inputs.scaled.pause.is_none()
         && !inputs.scaled.spec.is_scaled_by_keda()
         && !inputs.pods.all.iter().any(|pod| pod.is_serving());
@@ -237,7 +238,7 @@ fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
     Some((Unknown, Reason::Starting, format!("Waiting until the old pod {} has stopped", pod.name.name)))
 }
 
-/// Returns the `Active` condition of a service with a ready pod, or `None` if it has none.
+/// Returns the `Active` condition of a service with a ready pod, even an unreachable one. `None` if no pod is ready.
 fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
     let pods = inputs.routed_pods();
     let (unreachable, reached): (Vec<_>, Vec<_>) =
@@ -270,6 +271,7 @@ fn failing_probe(inputs: &Inputs<'_>, latest: &Latest, pod: &PodInfo) -> Option<
     Some(format!("the sidecar's probe fails in pod {}: {cause}", pod.name.name))
 }
 
+/// Returns the `SignalsHealthy` condition. `is_complete` says whether `health` covers all signals.
 fn signals((health, is_complete): (Health, bool)) -> State {
     let failures = health.iter().filter_map(|(signal, error)| Some(format!("{signal}: {}", error.as_ref()?)));
     let failures = Vec::from_iter(failures);
@@ -282,6 +284,7 @@ fn signals((health, is_complete): (Health, bool)) -> State {
     }
 }
 
+/// Returns the `SidecarInjected` condition.
 fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let expected = inject::summary(&inputs.scaled.name.name, &inputs.scaled.settings, &route.port);
     let sidecars = || inputs.pods.live().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
@@ -337,6 +340,7 @@ fn compatible(inputs: &Inputs<'_>, next: &Status) -> State {
 }
 
 fn paused(inputs: &Inputs<'_>, replicas: Option<i64>, pause: Pause) -> State {
+    // An HPA does not scale a workload that is at zero.
     if inputs.scaled.spec.is_scaled_by_keda() || (inputs.workload.has_hpa && replicas != Some(0)) {
         return (
             False,

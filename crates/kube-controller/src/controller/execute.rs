@@ -16,10 +16,12 @@ use kube_watch::cluster::pod::DELETION_COST;
 use serde_json::json;
 use std::time::Instant;
 
-/// Kubernetes' default. Injection has extended the pod's own for requests, and this pod gets none.
+/// The grace period for a pod that we delete, which is Kubernetes' default. Injection has extended the pod's own period
+/// so that requests can finish, but such a pod gets no requests.
 const UNUSED_POD_GRACE_SECONDS: u32 = 30;
 
-/// Stops at the first failure, except that of an Event or a deletion cost.
+/// Carries out the writes in order, and returns the plan without them. Stops at the first failure, except that of an
+/// Event or a deletion cost.
 pub(super) async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Plan) -> kube::Result<Plan> {
     let Inputs { object, scaled, .. } = *inputs;
     let name = &scaled.name;
@@ -51,9 +53,10 @@ pub(super) async fn execute(context: &Context, inputs: &Inputs<'_>, mut plan: Pl
                 }
             }
             Write::DeletePod(pod, uid) => {
-                let only =
+                let by_uid =
                     DeleteParams::default().preconditions(Preconditions { uid: Some(uid), resource_version: None });
-                found(context.api::<Pod>(&pod).delete(&pod.name, &only.grace_period(UNUSED_POD_GRACE_SECONDS)).await)?;
+                let params = by_uid.grace_period(UNUSED_POD_GRACE_SECONDS);
+                found(context.api::<Pod>(&pod).delete(&pod.name, &params).await)?;
             }
             Write::Replicas(replicas) => scale::write(context, scaled, replicas).await?,
             Write::ShareReplicas(replicas) => scale::share(context, scaled, replicas).await?,

@@ -72,13 +72,15 @@ fn set_leading(context: &Context, leading: bool) {
         progress.proxied_since = None;
         progress.settled_at = None;
     }
+    // The previous leader may have left a sweep unfinished, so the sweep for the activators' last change is repeated.
     let sweep = context.findings.listed.lock().as_ref().map_or(Due::Sweep, |listed| listed.due);
     context.schedule_all(sweep);
     context.schedule_all(Due::Resync);
     queue_unmet_orders(context);
 }
 
-/// Requests may be waiting for the pods that were ordered while nobody led.
+/// Queues a pass for each service that has fewer serving pods than ordered. Requests may be waiting for the pods that
+/// were ordered while nobody led.
 fn queue_unmet_orders(context: &Context) {
     let orders: Vec<_> = context.progress.lock().values().filter_map(|progress| progress.order.clone()).collect();
     for order in orders {

@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const LISTEN_AFTER: Duration = Duration::from_secs(5);
 const ACTIVATOR_ADMIN_PORT: u16 = 9090;
 const UNREACHABLE_POLL: Duration = Duration::from_secs(3);
-/// The names of 50,000 pods.
+/// The longest list of unreachable pods that is read. It has room for the names of 50,000 pods.
 const UNREACHABLE_BYTES_MAX: usize = 4 << 20;
 
 /// Whether each of the service's activators has opened its ports.
@@ -48,7 +48,7 @@ pub(super) async fn listening(inputs: &Inputs<'_>, latest: &Latest) -> Option<Na
 }
 
 /// Whether another replica can reach the API server, or `None` if it does not respond.
-/// An autoscaler only has to accept a connection.
+/// Only an activator is asked. An autoscaler counts as current if it accepts a connection.
 pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<bool> {
     let ip = *replica.ips.first()?;
     let exchange = async {

@@ -20,7 +20,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
         return plan;
     }
     plan.remember(|progress, _| {
-        // The grace period starts over unless the slices below are written.
+        // The time on the activator path starts over, unless this plan gets far enough to restore `proxied_since`.
         progress.proxied_since = None;
         // A handover that was called off must not shorten the waits of the next one.
         progress.releasing_since = None;
@@ -28,7 +28,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     });
 
     let is_routed = scaled.status.path.is_some();
-    // The activators learn from the status which pods they may use.
+    // The activators learn from the status which pods they may use, so the first takeover waits for that status.
     let awaits_status = !is_routed && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
     // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
     let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
@@ -43,6 +43,8 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     plan.remember(|progress, _| progress.ports = ports);
     let mut takeover = Vec::new();
     for service in &inputs.services.bound {
+        // The callers of a headless Service connect at a port that we cannot change, so it is not taken over. But if it
+        // already lacks a selector, it depends on our slices.
         if service.info.has_cluster_ip() || service.info.lacks_selector() {
             plan.writes.extend(point(inputs, service, &destination));
             takeover.extend(take_over(inputs, service));
@@ -115,6 +117,7 @@ fn destination(inputs: &Inputs<'_>, latest: &Latest, open_ports: Vec<u16>) -> De
     Destination { path, pods, open_ports }
 }
 
+/// Whether the Services lead straight to the pods: because that is wanted, or because no activator can serve.
 fn bypasses_activators(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> bool {
     let serving: Vec<_> = pods.iter().filter(|pod| pod.is_serving()).collect();
     let activators = &inputs.activators.chosen;

@@ -23,7 +23,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Starts the platform. It ends, and gives up the Lease, when `stop` is cancelled or one of `tasks` ends.
+/// Starts the controller, which is the autoscaler's platform on Kubernetes.
+/// The platform ends, and gives up the Lease, when `stop` is cancelled or one of `tasks` ends.
 pub fn start(
     cluster: Arc<Cluster>,
     config: Config,

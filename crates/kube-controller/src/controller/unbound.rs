@@ -27,18 +27,19 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
     let mut listed = Vec::new();
     for service in &inputs.services.unbound {
         let name = service.info.name.name.to_string();
-        let is_named = !is_leaving && scaled.wanted_ports.iter().any(|wanted| wanted.name == name);
-        let Some(stored) = stored.filter(|stored| stored.services.contains(&name)) else {
+        let is_wanted = !is_leaving && scaled.wanted_ports.iter().any(|wanted| wanted.name == name);
+        let Some(listing) = stored.filter(|stored| stored.services.contains(&name)) else {
+            // The status does not list this Service yet, so this pass at most lists it.
             let is_workload_known = resolution.refused_scale().is_some();
-            if is_named && is_workload_known && is_unmaintained(service) {
+            if is_wanted && is_workload_known && is_unmaintained(service) {
                 listed.push(name);
             }
             continue;
         };
-        if is_named && service.info.lacks_selector() {
+        if is_wanted && service.info.lacks_selector() {
             plan.writes.extend(route(inputs, service));
             listed.push(name);
-        } else if let HandBack::InProgress(writes) = hand_back(inputs, service, stored) {
+        } else if let HandBack::InProgress(writes) = hand_back(inputs, service, listing) {
             plan.writes.extend(writes);
             listed.push(name);
         }
@@ -56,6 +57,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, resolution: &Resolution) -> Plan {
     plan
 }
 
+/// Returns the next `status.unbound`. If the refused spec's workload is not known, the stored workload stays.
 fn next_status(services: Vec<String>, resolution: &Resolution, stored: Option<&Unbound>) -> Option<Unbound> {
     if services.is_empty() {
         return None;
@@ -69,17 +71,19 @@ fn next_status(services: Vec<String>, resolution: &Resolution, stored: Option<&U
 /// Whether nobody writes the Service's endpoints.
 fn is_unmaintained(service: &BoundService) -> bool {
     let has_slice_from = |manager| service.slices.iter().any(|slice| slice.manager == manager);
-    // Kubernetes leaves its slices behind when a selector is removed, and mirrors its own stale Endpoints.
+    // A mirrored slice usually means that somebody writes the Endpoints object. But when a selector is removed,
+    // Kubernetes leaves its slices behind and mirrors its own stale Endpoints.
     let has_manual_endpoints = has_slice_from(Manager::Mirror) && !has_slice_from(Manager::Selector);
     service.info.lacks_selector() && !has_manual_endpoints && !has_slice_from(Manager::Other)
 }
 
+/// Returns the writes that point the Service straight at the pods.
 fn route(inputs: &Inputs<'_>, service: &BoundService) -> Vec<Write> {
     let mut pods = inputs.pods.unbound.clone();
     pods.retain(|pod| pod.is_routed_by(service.info.meant_selector.as_ref()));
     let mut writes = slices::to_app(inputs, service, &pods);
-    // Our Endpoints object follows once the takeover has deleted that of Kubernetes.
     let takeover = adopt::take_over(&service.info, &service.slices);
+    // We write our Endpoints object only in a later pass, once the takeover has deleted that of Kubernetes.
     if takeover.is_empty() {
         writes.extend(endpoints::to_pods(service, &pods));
     } else {

@@ -1,8 +1,8 @@
 //! When each ScaledService is reconciled. Each has a task, so that its passes never overlap, and
 //! the tasks share permits in such a way that slow or failing services do not delay the others.
 //!
-//! A *pass* reconciles everything. A *resync* is a pass that nothing waits for, as after a change of leader. A *sweep* only
-//! rewrites the activators in the slices: it is *urgent* after an activator has failed, and otherwise *planned*.
+//! A *pass* reconciles everything. A *resync* is a pass that nothing waits for, as after a change of leader. A *sweep*
+//! only rewrites the activators in the slices: it is *urgent* after an activator has failed, and otherwise *planned*.
 //!
 //! A pass that fails is retried at doubling intervals. A refused object is checked again at once when it, its Service,
 //! an HPA or a conflicting ScaledService changes, or when its target gets a pod. Other causes, such as a permission,
@@ -26,7 +26,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Catches what no watch reports, such as a workload that is deleted at zero.
+/// The longest time between two passes. It catches what no watch reports, such as a workload that is deleted at zero.
 const RESYNC: Duration = Duration::from_secs(600);
 /// A pass that takes longer is slow, and goes on without its permit.
 const PERMIT_TIME: Duration = Duration::from_secs(1);
@@ -60,7 +60,8 @@ pub(super) async fn run(context: Arc<Context>) {
         // traffic come first.
         all.sort_by_cached_key(|(name, due)| (*due, is_idle(&context, name)));
         for (name, due) in all {
-            // A deleted ScaledService leaves two caches. Orders follow the first, and passes read the second.
+            // A deleted ScaledService leaves two caches, in either order. Orders follow `cluster.scaled`, so the
+            // progress goes with that entry. Passes read `caches.objects`, so the task goes with that one.
             if context.cluster.scaled.get(&name).is_none() {
                 context.progress.lock().remove(&name);
             }
@@ -164,7 +165,7 @@ impl ServiceTask {
         self.dues.send_modify(BTreeSet::clear);
         self.next_pass = Instant::now() + RESYNC;
         let Some(object) = self.object_if_leading() else { return };
-        // It is boxed, so that an idle task does not keep the memory of its requests.
+        // The future is boxed, so that an idle task does not keep the memory of its requests.
         let pass = Box::pin(within(PASS_DEADLINE, reconcile::reconcile(&object, &self.context)));
         let (result, was_slow) = holding(permit, pass).await;
         self.was_slow = was_slow;

@@ -25,11 +25,11 @@ const BUCKETS: &str = "zeroscale_autoscaler_buckets";
 /// The holder of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
-    /// It has none, or that is not known.
+    /// The bucket has no holder, or its holder is not known.
     Nobody,
     /// This replica.
     Here,
-    /// Another replica, as `HOST:PORT` of its pod and then of the bucket's Service.
+    /// Another replica, with two addresses as `HOST:PORT`: first its pod's, and then that of the bucket's Service.
     At([String; 2]),
 }
 

@@ -33,6 +33,7 @@ pub(super) struct Plan {
     pub(super) scale: Option<u32>,
     /// The other writes, in order.
     pub(super) writes: Vec<Write>,
+    /// The Metric's status and profile, if either must be written.
     pub(super) metric_status: Option<(MetricStatus, Profile)>,
     /// The last pods stay until a probe reaches an activator.
     pub(super) needs_probe: bool,
@@ -58,7 +59,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, now: Moment, compat: Compat) -> Result<P
         progress_deadline: *settings.progress_deadline.borrow(),
         sks: sks.as_ref(),
         metric: metric_spec.as_ref(),
-        // Without a decision, the reconcile reports the missing label.
+        // If a label is missing, the decision is withheld, so that `pa::reconcile` reports that label.
         decision: if is_labelled(CONFIGURATION_LABEL) && is_labelled(REVISION_LABEL) {
             reported.decision
         } else {

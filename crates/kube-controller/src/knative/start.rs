@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// Returns what the autoscaler has learned of a revision.
+/// A function that returns what the autoscaler has learned of a revision. It is unset until the autoscaler exists.
 pub(super) type Profiles = Arc<OnceLock<Box<dyn Fn(&Name) -> Profile + Send + Sync>>>;
 
 /// The running platform.

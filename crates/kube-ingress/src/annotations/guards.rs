@@ -16,6 +16,7 @@ const CORS_HEADERS: &str =
 const CORS_MAX_AGE: u32 = 1_728_000;
 
 pub(super) fn read(reader: &mut Reader<'_>, namespace: &str) -> Guards {
+    // An empty deny list denies nobody, so it need not close the routes as an empty allow list does.
     reader.skip_if_empty("denylist-source-range");
     let mut guards = Guards {
         allow: allow_list(reader),
@@ -71,15 +72,16 @@ fn count_access_checks(guards: &Guards) -> usize {
     usize::from(checks_address) + usize::from(guards.basic_auth.is_some()) + usize::from(guards.external_auth.is_some())
 }
 
+/// Returns `None` if neither the annotations nor a login decide about the redirect.
 fn https_redirect(reader: &mut Reader<'_>, guards: &Guards) -> Option<HttpsRedirect> {
-    let asked = reader.flag("ssl-redirect");
+    let ssl_redirect = reader.flag("ssl-redirect");
     if reader.flag("force-ssl-redirect") == Some(true) {
         return Some(HttpsRedirect::Always);
     }
     let has_login = guards.basic_auth.is_some() || guards.external_auth.is_some();
-    match asked {
+    match ssl_redirect {
         Some(true) => Some(HttpsRedirect::WithCertificate),
-        // Only basic auth redirects by itself, so only basic auth needs an explicit `Never`.
+        // Only the guard for basic auth redirects when this is `None`, so only that guard needs an explicit `Never`.
         Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
         // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
         None => has_login.then_some(HttpsRedirect::WithCertificate),
@@ -98,7 +100,7 @@ fn rate_limits(reader: &mut Reader<'_>) -> Vec<RateLimit> {
     limits
 }
 
-/// Returns `None` if no origin is valid, since the default would allow all.
+/// Returns `None`, which turns CORS off, if no origin is valid. Falling back to the default origin would allow all.
 fn cors(reader: &mut Reader<'_>) -> Option<Cors> {
     Some(Cors {
         methods: cors_list(reader, "cors-allow-methods", CORS_METHODS),

@@ -64,6 +64,7 @@ const SCHEMES: &[&str] = &["$scheme", "$pass_access_scheme"];
 /// A header that we send, and the values in nginx's terms that mean the same.
 type Sent = (&'static str, &'static [&'static str]);
 
+/// The headers that we send both to the app and to the auth server.
 const TO_BOTH: [Sent; 6] = [
     ("x-forwarded-for", &["$proxy_add_x_forwarded_for", "$full_x_forwarded_for", "$remote_addr"]),
     ("x-forwarded-host", HOSTS),
@@ -109,7 +110,7 @@ pub(crate) struct Snippets {
     pub(crate) location: Snippet,
     /// The response headers of `server-snippet`, which are for all paths of its hosts.
     pub(crate) server: Option<Snippet>,
-    /// Whether `server-snippet` is not supported.
+    /// Whether `server-snippet` is not supported, which closes all paths of its hosts.
     pub(super) closes_hosts: bool,
 }
 
@@ -138,7 +139,8 @@ fn check_auth_snippet(text: &str) -> Result<(), String> {
     }
 }
 
-/// Whether a directive only tunes nginx, or sets a header as we do. `sent` has the headers beside [`TO_BOTH`].
+/// Whether a directive only tunes nginx, or sets a header as we do. `sent` has the headers that we send to
+/// this recipient in addition to [`TO_BOTH`].
 fn changes_nothing(words: &[String], sent: &[Sent]) -> bool {
     let words = Vec::from_iter(words.iter().map(|word| word.to_ascii_lowercase()));
     match Vec::from_iter(words.iter().map(String::as_str))[..] {
@@ -146,7 +148,7 @@ fn changes_nothing(words: &[String], sent: &[Sent]) -> bool {
             TO_BOTH.iter().chain(sent).any(|(name, values)| *name == header && values.contains(&value))
         }
         [name, value] => TUNING.contains(&name) || AS_WE_DO.contains(&(name, value)),
-        // More words would suggest that a semicolon is missing before another directive.
+        // Two values are the most that is accepted. More would suggest a missing semicolon before another directive.
         [name, _, _] => TUNING.contains(&name),
         _ => false,
     }
@@ -175,7 +177,7 @@ impl Snippet {
                     replace(&mut self.response_headers, name, value)?;
                 }
             }
-            // It hides only the app's header, and not one that a directive sets.
+            // Unlike `more_clear_headers`, this hides only the app's header, and not one that a directive sets.
             ["proxy_hide_header", name] => self.response_headers.remove.push(parse(name, "a header's name")?),
             ["more_clear_headers", ref names @ ..] => {
                 for name in names {

@@ -28,16 +28,18 @@ const ACCESS_KEYS: [(&str, &[&str]); 12] = [
     ("whitelist-source-range", ALLOW_LISTS),
 ];
 
+/// Whether the object is, or seems to be, the ConfigMap of ingress-nginx.
 pub(super) fn is_config_map(object: &Value) -> bool {
     let app = object["metadata"]["labels"]["app.kubernetes.io/name"].as_str().unwrap_or_default();
     let name = name_of(object).name;
     let is_of_nginx = app.ends_with("ingress-nginx") || name.ends_with("ingress-nginx-controller");
-    // Other distributions and a second controller have other names.
     let has_check = || ACCESS_KEYS.iter().any(|(key, _)| setting(object, key).is_some());
+    // Other distributions and a second controller have other names, so a looser match counts if it has an access key.
     let seems_of_nginx = (app.contains("nginx") || name.contains("nginx")) && has_check();
     kind_of(object) == "ConfigMap" && (is_of_nginx || seems_of_nginx)
 }
 
+/// Adds a finding for each Ingress whose redirect to HTTPS would change, or that would lose an access check.
 pub(super) fn compare(objects: &[Value], ours: &Table, options: Options, findings: &mut Findings) {
     let config_maps: Vec<_> = objects.iter().filter(|object| is_config_map(object)).collect();
     let ingresses: Vec<_> = objects.iter().filter(|object| is_ingress(object)).collect();
@@ -134,7 +136,7 @@ fn redirected_hosts<'t>(id: &Id, table: &'t Table) -> BTreeSet<&'t Host> {
         let redirects = open_guards.any(|guards| match guards.https_redirect {
             Some(HttpsRedirect::Always | HttpsRedirect::ExceptChallenges) => true,
             Some(HttpsRedirect::WithCertificate) => {
-                table.routes().any(|(_, any)| any.served.names_secret_for(&place.host))
+                table.routes().any(|(_, route)| route.served.names_secret_for(&place.host))
             }
             Some(HttpsRedirect::Never) | None => false,
         });

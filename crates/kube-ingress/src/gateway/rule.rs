@@ -36,7 +36,7 @@ pub(super) fn add(
     let has_extension = has_filter(source, "ExtensionRef");
     let may_control_access =
         has_extension || has_filter(source, "ExternalAuth") || guards.is_some_and(|guards| guards.controls_access());
-    let matches = match source.matches.iter().map(condition).collect::<Result<Vec<Match>, String>>() {
+    let matches = match source.matches.iter().map(parse_match).collect::<Result<Vec<Match>, String>>() {
         Ok(matches) => matches,
         Err(error) => {
             if may_control_access {
@@ -67,12 +67,13 @@ fn has_filter(rule: &api::Rule, kind: &str) -> bool {
 fn covering(source: &api::Match) -> Match {
     let by_path_and_method =
         api::Match { path: source.path.clone(), method: source.method.clone(), ..api::Match::default() };
-    if let Ok(valid) = condition(source).or_else(|_| condition(&by_path_and_method)) {
+    if let Ok(valid) = parse_match(source).or_else(|_| parse_match(&by_path_and_method)) {
         return valid;
     }
     Match::of_pattern(Pattern::covering(source.path.as_ref().map_or("/", |path| &path.value)))
 }
 
+/// Completes `rule` with the action of `source`, and adds it to the template.
 fn add_action(template: &mut Template, id: &Id, field: &str, source: &api::Rule, mut rule: Rule) -> Result<(), String> {
     if !source.retry.is_null() {
         return Err("retry is not supported".to_owned());
@@ -115,7 +116,7 @@ fn backend(route: &Id, reference: &api::Reference) -> Parsed {
     Ok(BackendRef::new(reference.name_from(&route.name), port, protocol))
 }
 
-fn condition(source: &api::Match) -> Result<Match, String> {
+fn parse_match(source: &api::Match) -> Result<Match, String> {
     let mut result = Match::default();
     let mut patterns = Vec::new();
     if let Some(api::Pair { r#type, value, .. }) = &source.path {
@@ -152,7 +153,7 @@ fn condition(source: &api::Match) -> Result<Match, String> {
             None => result.query.push((pair.name.as_str().into(), pair.value.as_str().into())),
         }
     }
-    // Sorting makes matches that differ only in this order compare equal, so that their conflict is found.
+    // Sorting makes matches equal that list the same entries in another order, so that their conflict is found.
     result.headers.sort_by(|a, b| a.0.as_str().cmp(b.0.as_str()));
     result.query.sort();
     Ok(Match { patterns: patterns.into(), ..result })

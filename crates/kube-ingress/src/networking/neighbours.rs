@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 /// A host as one of its Ingresses sees it. Canaries add no paths, and do not count.
 pub(super) struct Neighbours<'a> {
+    /// The Ingress whose view this is.
     own: &'a IngressInfo,
     host: &'a Host,
     /// The Ingresses with an access check, regular expressions or a server snippet, oldest first.
@@ -22,16 +23,16 @@ pub(super) struct Neighbours<'a> {
 impl<'a> Neighbours<'a> {
     pub(super) fn new(own: &'a IngressInfo, host: &'a Host, lookup: &mut Lookup<'_>) -> Neighbours<'a> {
         let reserves_hosts = lookup.sources.options.reserves_hosts;
-        let served = |mut peers: Vec<Arc<IngressInfo>>| {
+        let relevant_oldest_first = |mut peers: Vec<Arc<IngressInfo>>| {
             peers.retain(|peer| {
                 peer.annotations().canary.is_none() && (!reserves_hosts || peer.shares_namespace(&own.id))
             });
             peers.sort_by(|a, b| a.precedence().cmp(&b.precedence()));
             peers
         };
-        let influential = served(lookup.influential_ingresses(host));
+        let influential = relevant_oldest_first(lookup.influential_ingresses(host));
         let has_check = influential.iter().any(|peer| peer.annotations().controls_access());
-        let all_if_checked = if has_check { served(lookup.ingresses(host)) } else { Vec::new() };
+        let all_if_checked = if has_check { relevant_oldest_first(lookup.ingresses(host)) } else { Vec::new() };
         Neighbours { own, host, influential, all_if_checked }
     }
 
@@ -61,8 +62,8 @@ impl<'a> Neighbours<'a> {
     }
 
     /// Whether ingress-nginx may take the host's paths for regular expressions, as it does when a rewrite's target
-    /// differs from a path. ingress-nginx also compares paths that it adds by itself. `/` stands for all of those here,
-    /// so the result errs towards true.
+    /// differs from a path. ingress-nginx also compares paths that it adds by itself. `/` stands for all of those
+    /// here, so the result errs towards true.
     pub(super) fn may_be_regex(&self) -> bool {
         self.influential.iter().any(|peer| {
             let paths = peer.paths(self.host).map(|(text, _)| text);
@@ -82,6 +83,8 @@ impl<'a> Neighbours<'a> {
         guarded.any(|peer| peer.paths(self.host).any(|other| other == path))
     }
 
+    /// Returns the oldest Ingress that has `path` and is older than `ingress`. Always `None` on a host without an
+    /// access check.
     fn older_with(&self, ingress: &IngressInfo, path: (&str, PathType)) -> Option<&Arc<IngressInfo>> {
         let mut older = self.all_if_checked.iter().take_while(|peer| peer.precedence() < ingress.precedence());
         older.find(|peer| peer.paths(self.host).any(|other| other == path))

@@ -47,6 +47,7 @@ pub(super) fn age(since: &MicroTime, now: Timestamp) -> Duration {
     now.duration_since(since.0).try_into().unwrap_or_default()
 }
 
+/// Returns the next step, or `None` if there is nothing to do now. `pod` is `None` for a pod without a record.
 pub(super) fn step(goal: Goal, pod: Option<&Dozing>, now: Timestamp) -> Option<Step> {
     match (goal, pod) {
         (Goal::Doze(room), Some(pod)) if pod.is_dozing() => while_dozing(pod, room),
@@ -109,7 +110,7 @@ fn while_waking(Dozing { record, requests, resize }: &Dozing, goal: Goal, now: T
     None
 }
 
-/// Returns the problem of requests that are not lowered, as a reason code and a message.
+/// Returns the problem that reports requests as not lowered: its reason code, and `message`.
 pub(super) fn kept(message: impl Into<String>) -> (String, String) {
     (reason::REQUESTS_KEPT.to_owned(), message.into())
 }
@@ -139,8 +140,8 @@ pub(super) fn after_warm_up(record: &Record, report: &Report, now: Timestamp) ->
 /// Returns the next record if the pod's memory, `usage` bytes, has outgrown its allowance. The reclaim is repeated if
 /// that is allowed yet. Otherwise the pod gets its memory request back.
 pub(super) fn after_usage(record: &Record, usage: u64, now: Timestamp) -> Option<Record> {
-    let (_, after) = record.memory?;
-    if usage <= doze::allowance(after) {
+    let (_, after_warm_up) = record.memory?;
+    if usage <= doze::allowance(after_warm_up) {
         return None;
     }
     let mut record = record.clone();
@@ -177,6 +178,7 @@ impl Lowering<'_> {
         record.reclaim = None;
         record.lowered = Requests::new();
         let measured = self.report.filter(|report| !report.usage.is_empty());
+        // After a repeated reclaim, the record keeps the size from before the first one.
         let before = record.memory.map(|(before, _)| before);
         record.memory = measured.map(|report| (before.unwrap_or(report.before), report.total()));
         let paged_out = measured.filter(|report| report.is_paged_out);
@@ -222,7 +224,8 @@ impl Lowering<'_> {
                 let limit = limits.and_then(|limits| thousandths(&limits.get(resource)?.0));
                 let mut request = needed.max(resources::least_request(self.ranges, resource, limit));
                 if resource == MEMORY {
-                    request = request.max(original.saturating_sub(memory_left));
+                    let least_under_cap = original.saturating_sub(memory_left);
+                    request = request.max(least_under_cap);
                     memory_left -= original.saturating_sub(request).max(0);
                 }
                 if request < original {

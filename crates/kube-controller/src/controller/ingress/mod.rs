@@ -49,7 +49,7 @@ pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let has_backlog = writer.as_ref().is_some_and(|writer| !writer.queue.is_empty());
-        let retry = tokio::select! {
+        let is_retry_tick = tokio::select! {
             _ = ticks.tick() => true,
             () = sources.changes.wait() => false,
             () = std::future::ready(()), if has_backlog => false,
@@ -66,13 +66,14 @@ pub(super) async fn run(context: Arc<Context>, sources: Arc<Sources>) {
             update.rerouted = true;
         }
         if let Some(writer) = &mut writer {
-            writer.enqueue(&sources, &table, update, retry);
+            writer.enqueue(&sources, &table, update, is_retry_tick);
             writer.write_batch(&context, &sources, &table).await;
         }
         sleep(PAUSE).await;
     }
 }
 
+/// Returns the name of the Service that all Ingresses share.
 fn shared_service(sources: &Sources) -> Name {
     Name::new(sources.namespace.clone(), names::INGRESS)
 }
@@ -91,8 +92,8 @@ struct Writer {
 }
 
 impl Writer {
-    fn enqueue(&mut self, sources: &Sources, table: &Table, update: Update, retry: bool) {
-        if retry {
+    fn enqueue(&mut self, sources: &Sources, table: &Table, update: Update, is_retry_tick: bool) {
+        if is_retry_tick {
             self.failures.queue_due(&mut self.queue);
         }
         if update.touched.contains(&Kind::Service.id(&shared_service(sources))) {
@@ -201,15 +202,16 @@ fn replace<K: Clone + Eq + std::hash::Hash, V: PartialEq>(old: &mut HashMap<K, V
     changed
 }
 
-/// The report without the Events that were already published, or `None` if it changes nothing.
+/// Returns the report without the Events that were already published, or `None` if it changes nothing. Notes the
+/// report's problems in `warned` as published.
 fn unpublished(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) -> Option<(Id, Report)> {
-    let last = warned.remove(&id);
+    let last_published = warned.remove(&id);
     let mut report = report?;
     if !report.problems.is_empty() {
         let key = Key::new((&report.origin.uid, report.origin.generation, &report.problems));
         warned.insert(id.clone(), key);
         report.problems.dedup();
-        report.problems.truncate(if last == Some(key) { 0 } else { EVENTS_MAX });
+        report.problems.truncate(if last_published == Some(key) { 0 } else { EVENTS_MAX });
     }
     let is_current = report.problems.is_empty() && report.origin.status == Some(fingerprint(report.status.clone()));
     (!is_current).then_some((id, report))
@@ -244,6 +246,7 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
     Ok(())
 }
 
+/// Counts and logs an error, unless the object was merely deleted or changed meanwhile.
 fn failed(object: &str, error: &kube::Error) {
     if !matches!(code(error), Some(404 | 409)) {
         metrics::counter!(ERRORS).increment(1);

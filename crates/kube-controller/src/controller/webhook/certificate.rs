@@ -107,6 +107,7 @@ async fn sync(cluster: &Cluster) -> Result<TlsAcceptor, BoxError> {
         configurations.replace(WEBHOOK, &post_params(), &wanted).await?;
     }
 
+    // The newest certificate that has been in the bundle for `OVERLAP` is served. If none fits, the newest of all is.
     let trusted = certificates.iter().find(|stored| stored.age() > OVERLAP && stored.covers(host.as_deref()));
     trusted.unwrap_or(&certificates[0]).acceptor()
 }
@@ -123,6 +124,7 @@ async fn read_or_rotate(cluster: &Cluster, host: Option<&str>) -> Result<Vec<Cer
     let is_fresh =
         certificates.first().is_some_and(|newest| newest.age() <= DAY * ROTATE_AFTER_DAYS && newest.covers(host));
     if !is_fresh {
+        // The previous certificate stays, because it is served during the overlap.
         certificates.truncate(1);
         certificates.insert(0, Certificate::issue(&cluster.namespace, host.map(str::to_owned))?);
         data.insert(KEY.to_owned(), ByteString(serde_json::to_vec(&certificates)?));
