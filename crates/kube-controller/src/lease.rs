@@ -35,7 +35,7 @@ type LastSeen = Option<(LeaseSpec, Instant)>;
 /// The time in which this replica may act as a Lease's holder.
 struct Term<'a> {
     lease: &'a str,
-    /// `None` unless it is the holder.
+    /// `None` unless this replica is the holder.
     ends: Option<Instant>,
     report: &'a (dyn Fn(Option<&str>) + Sync),
 }
@@ -94,14 +94,15 @@ impl Candidate {
         }
     }
 
-    /// Acquires or renews the Lease if it may. Returns the holder, and the longest pause after that.
+    /// Acquires or renews the Lease if it may. Returns the holder, and the longest pause until the next attempt.
     async fn attempt(&self, name: &str, last_seen: &mut LastSeen) -> kube::Result<(String, Duration)> {
         let began = Instant::now();
         let found = self.api.get_opt(name).await?;
         let exists = found.is_some();
-        let new = || ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() };
-        let mut lease = found.unwrap_or_else(|| Lease { metadata: new(), spec: None });
+        let new_metadata = || ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() };
+        let mut lease = found.unwrap_or_else(|| Lease { metadata: new_metadata(), spec: None });
         let spec = lease.spec.get_or_insert_default();
+        // Any change of the Lease restarts the time after which it expires.
         last_seen.take_if(|(seen, _)| *seen != *spec);
         let (_, since) = last_seen.get_or_insert_with(|| (spec.clone(), Instant::now()));
         let observed = Observed {
@@ -133,7 +134,7 @@ impl Candidate {
     /// Releases the Lease unless another replica has it, so that the next holder need not wait for it to expire.
     pub(crate) async fn release(&self, name: &str) {
         let mut result = self.try_release(name).await;
-        // A renewal that was cut off may still have reached the API server.
+        // A conflict is retried, because it may come from a renewal of ours that was cut off but still arrived.
         if result.as_ref().is_err_and(|error| code(error) == Some(409)) {
             result = self.try_release(name).await;
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// A port of a Service.
 #[derive(Debug, PartialEq)]
 pub struct BackendRef {
-    /// Its name as an upstream.
+    /// The backend's name as an upstream: `SERVICE:PORT`, with a suffix for any protocol but HTTP.
     pub id: Arc<str>,
     pub service: Name,
     pub(super) port: PortRef,

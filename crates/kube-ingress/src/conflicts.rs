@@ -20,7 +20,7 @@ pub(super) fn find(routes: &[(&Id, &Translation)], options: Options) -> Found {
     let hosts = Hosts::new(routes, options);
     let defaults = hosts.defaults();
     let mut found = Found::new();
-    // This step comes first, because it skips the objects that already have a problem.
+    // `report_shadowed` comes first, because it skips the objects that already have a problem in `found`.
     report_shadowed(routes, &hosts, &defaults, &mut found);
     report_canaries(routes, &mut found);
     for (id, route) in routes {
@@ -42,6 +42,7 @@ fn add(found: &mut Found, id: &Id, problem: Problem) {
 
 /// Reports each object's first match that never wins, because an equal one takes precedence.
 fn report_shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: &Defaults<'_>, found: &mut Found) {
+    // A rule without matches takes every request.
     let everything = [Match::default()];
     // For each match, the first object that has it, and the number of its rule.
     let mut winners = HashMap::new();
@@ -51,7 +52,7 @@ fn report_shadowed(routes: &[(&Id, &Translation)], hosts: &Hosts<'_>, defaults: 
             let matches = if rule.matches.is_empty() { &everything[..] } else { &rule.matches };
             for condition in matches {
                 let (winner, winning_rule) = *winners.entry(match_key(place, condition)).or_insert((id, number));
-                // Knative may repeat a host within one KIngress.
+                // A rule can lose to one of its own object, except in a KIngress, where Knative may repeat a host.
                 let wins = winner == id && (winning_rule == number || id.kind == Kind::KnativeIngress);
                 if !wins && !found.contains_key(id) {
                     let path = condition.path_text();

@@ -115,6 +115,7 @@ impl ServiceInfo {
         Key::new((Kind::Gateway, namespace))
     }
 
+    /// Returns the `targetPort` of the Service's port `port`, if it is given as a number.
     pub fn target_of(&self, port: u16) -> Option<u16> {
         self.ports.iter().find(|own| own.number == i32::from(port))?.target_number()
     }
@@ -125,9 +126,10 @@ pub struct EndpointsInfo {
     service: Name,
     /// Whether our controller wrote the slice for a ScaledService.
     pub(super) is_ours: bool,
+    /// The name and number of each port.
     pub(super) ports: Box<[(String, u16)]>,
     pub(super) ready: Vec<IpAddr>,
-    /// Terminating, but still passing their probes.
+    /// The endpoints that are terminating, but still pass their probes.
     pub(super) draining: Vec<IpAddr>,
 }
 
@@ -228,6 +230,7 @@ impl Entry for NamespaceInfo {
     }
 }
 
+/// A ReferenceGrant.
 #[derive(PartialEq)]
 pub struct GrantInfo {
     namespace: Name,

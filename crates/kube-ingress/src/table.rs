@@ -33,11 +33,11 @@ pub struct Update {
 }
 
 impl Table {
-    /// Applies the changes that `sources` has collected.
+    /// Applies the changes that `sources` has collected. `local` is `None` outside an activator.
     pub fn update(&mut self, sources: &Sources, local: Option<&Local>) -> Update {
         let mut touched = sources.changes.take();
-        // Gateways are left out, because their status changes with every new route. `update_gateway` adds a Gateway's
-        // key only if its listeners have changed, which is what routes depend on.
+        // The Gateways' keys are left out, because their status changes with every new route. `update_gateway` adds a
+        // Gateway's key only if its listeners have changed, which is what routes depend on.
         let keys = touched.iter().filter(|id| id.kind != Kind::Gateway).map(|id| id.kind.key(&id.name)).collect();
         let mut update = Update { keys, ..Update::default() };
         // An Ingress affects its neighbours on the hosts that it had, and on those that it has now.
@@ -135,6 +135,7 @@ impl Table {
     /// Returns the two ports that the Ingresses share, and those of each Gateway.
     pub fn ports(&self, options: Options) -> BTreeMap<u16, Port> {
         let routes = self.by_precedence();
+        // `placed` is for the Gateways' listeners. The Ingresses' routes are merged by `Hosts` instead.
         let mut placed = HashMap::<ListenerId, Vec<_>>::new();
         for (_, route) in routes.iter().filter(|(id, _)| id.kind != Kind::Ingress) {
             for place in &route.served.placements {

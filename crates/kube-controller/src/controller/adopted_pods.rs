@@ -28,8 +28,10 @@ pub(super) struct Hold {
 /// Returns `status.adoptedPods`, or `None` once those pods are gone and the load that they had is counted.
 pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> {
     let status = &inputs.scaled.status;
+    // A worker has no Service, so its pods have no clients.
     let _has_service = inputs.scaled.route()?;
     let is_taken_over = status.path.is_some();
+    // The set of adopted pods follows the serving pods until the takeover, and is fixed from then on.
     if !is_taken_over {
         return with_clients(inputs, latest);
     }
@@ -38,7 +40,7 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> 
     if pods.is_empty() && is_settled(inputs, latest, &pods) { None } else { Some(stored.clone()) }
 }
 
-/// Describes the pods that may have clients already.
+/// Describes the pods that may have clients already, or returns `None` if there are none.
 fn with_clients(inputs: &Inputs<'_>, latest: &Latest) -> Option<AdoptedPods> {
     let object_created = inputs.object.metadata.creation_timestamp.as_ref().map(|time| time.0);
     let has_served = |pod: &&Arc<PodInfo>| {
@@ -85,7 +87,8 @@ fn is_known_as_ready(latest: &Latest, pod: &PodInfo) -> bool {
 /// adopted pod is unknown, so each is taken to be fully loaded.
 pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: i64) -> Option<Hold> {
     let adopted = next(inputs, latest)?;
-    // The spare pod itself can raise the order, because an order falls by at most half of the ready pods at a time.
+    // An order for as many pods as were adopted needs no hold, unless a spare pod is already running.
+    // That pod may itself have raised the order, which falls by at most half of the ready pods at a time.
     let has_spare = ordered == adopted.count && current == adopted.count + 1;
     if ordered >= adopted.count && !has_spare {
         return None;
@@ -93,6 +96,7 @@ pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: 
     let pods = inputs.adopted_pods(Some(&adopted));
     // The replicas neither rise for the adopted pods, nor fall below the order.
     let keep = |replicas: i64| Hold { replicas: replicas.min(current).max(ordered), removed: None };
+    // We cannot replace these pods, so they stay until their owner restarts them.
     if inputs.needs_restart(Some(&adopted)) {
         return Some(keep(adopted.count));
     }

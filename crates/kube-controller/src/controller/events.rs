@@ -24,8 +24,9 @@ pub(super) enum EventReason {
     Condition(Reason),
 }
 
+/// Returns the write that publishes an Event. [`record`] is what sends one.
 pub(super) fn publish(type_: EventType, reason: EventReason, note: &str) -> Write {
-    // The recorder merges Events that differ only in their note.
+    // The recorder merges Events that differ only in their note. Those that must stay apart repeat it as their action.
     let action = match reason {
         EventReason::Scaled | EventReason::ScaleUndone | EventReason::PodReplaced => note,
         EventReason::RestoreFailed | EventReason::NoSelector | EventReason::Condition(_) => "Reconcile",
@@ -45,7 +46,7 @@ pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) ->
 }
 
 pub(super) async fn record(context: &Context, object: &ObjectReference, event: &Event) {
-    // A namespace that is being deleted forbids new Events.
+    // A namespace that is being deleted forbids new Events, so a 403 is not logged.
     if let Err(error) = context.events.publish(event, object).await
         && code(&error) != Some(403)
     {

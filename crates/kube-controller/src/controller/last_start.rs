@@ -4,7 +4,7 @@ use super::conditions::State;
 use kube_api::resource::condition::{ConditionType, Reason};
 use kube_state::inputs::Inputs;
 
-/// The `Active` condition, given what the pods show now.
+/// Returns the `Active` condition. That is `current`, which the pods show now, unless it would hide a failed start.
 pub(super) fn remembered(inputs: &Inputs<'_>, current: State) -> State {
     let stored = inputs.object.status.as_ref().and_then(|status| status.condition(&ConditionType::Active));
     let Some(stored) = stored else { return current };
@@ -18,6 +18,7 @@ pub(super) fn remembered(inputs: &Inputs<'_>, current: State) -> State {
     current
 }
 
+/// Whether `reason` is a failed start that nothing else in the status reports once the pods are gone.
 fn would_be_forgotten(inputs: &Inputs<'_>, reason: &Reason) -> bool {
     match reason {
         Reason::Unschedulable | Reason::ReplicaFailure | Reason::ProbeFailing | Reason::StartTimeout => true,

@@ -38,17 +38,20 @@ impl Outages {
     }
 }
 
+/// Returns why the service is refused, if it is. A failed template also clears `Ready`, but counts as a [`failure`].
 pub(super) fn refusal(status: &Status) -> Option<&Reason> {
     why_not_ready(status).filter(|reason| **reason != Reason::TemplateFailed)
 }
 
+/// Returns why the service's pods do not start or cannot be reached, if that is so.
 pub(super) fn failure(status: &Status) -> Option<&Reason> {
     let active = &status.condition(&ConditionType::Active)?.reason;
     // A service that is paused at zero is meant to have no pod.
     if *active == Reason::Paused {
         return None;
     }
-    // A probe also fails for an app that takes minutes to start. The start timeout tells the two apart.
+    // A failing probe does not count, because the app may just take minutes to start. A broken app is reported once its
+    // start times out.
     if active.failure().is_some() && *active != Reason::ProbeFailing {
         return Some(active);
     }

@@ -1,7 +1,8 @@
 //! Writes the NetworkPolicies that open the services' activator ports to their callers. The chart opens none of them.
 //!
-//! Each such policy is a *copy*: it admits to an activator port whoever the tenant's own policies admit to the pods. There
-//! is one copy for each namespace. A shared copy, under [`ANY_NAMESPACE`], opens a range of ports to the default callers.
+//! Each such policy is a *copy*: it admits to an activator port whoever the tenant's own policies admit to the pods.
+//! There is one copy for each namespace. A shared copy, under [`ANY_NAMESPACE`], opens a range of ports to the default
+//! callers.
 
 use futures::{StreamExt, stream};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -25,14 +26,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
-/// Gathers changes, because each write makes every node's plugin reload.
+/// The pause in which changes gather, because each write makes every node's network plugin reload.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The most copies that are written at a time.
 const WRITES_MAX: usize = 8;
 /// Stands in for a service's name when the copy itself has changed. No service has an empty name.
 const WHOLE_NAMESPACE: &str = "";
 
-/// Returns the UID of the chart's policy for the activators, or `None` if there should be no copies. That policy owns the
-/// copies, so that they are deleted with it. By themselves they would close the activators' other ports.
+/// Returns the UID of the chart's policy for the activators, or `None` if there should be no copies. That policy owns
+/// the copies, so that they are deleted with it. By themselves they would close the activators' other ports.
 fn owner(context: &Context) -> Option<String> {
     let chart = context.caches.policies.get(&Name::new(context.cluster.namespace.as_str(), ACTIVATOR))?;
     let are_copies_on = context.setup.options.callers.is_some();
@@ -55,7 +57,8 @@ fn is_opened_by_shared_copy(context: &Context, scaled: &Scaled) -> bool {
     is_in_range && scaled.status.restricted_addresses.is_empty() && exists(context, ANY_NAMESPACE)
 }
 
-/// Cilium ignores `endPort` before 1.16, and the version that a cloud provider runs is not known.
+/// Whether Cilium runs, which rules out port ranges. It ignores `endPort` before 1.16, and the version that a cloud
+/// provider runs is not known.
 fn runs_cilium(context: &Context) -> bool {
     !context.cluster.pods.find(Key::label("kube-system", Some(("k8s-app", "cilium")))).is_empty()
 }
@@ -70,7 +73,7 @@ pub(super) async fn run(context: Arc<Context>) {
         changes.add(&Name::new(namespace, WHOLE_NAMESPACE));
     });
     let writing = async {
-        // Without the tenants' policies, every port would be opened to everybody.
+        // A copy that was made before the tenants' policies are read would open every port to everybody.
         tokio::join!(context.synced(), context.caches.policies.synced(), context.caches.copies.synced());
         let mut copies = Copies::new(&context);
         loop {
@@ -154,7 +157,7 @@ impl<'a> Copies<'a> {
         }
     }
 
-    /// A namespace whose write fails stays stale.
+    /// Writes the stale copies. A namespace whose write fails stays stale.
     async fn write_stale(&mut self) {
         let context = self.context;
         let mut writes = Vec::new();

@@ -14,7 +14,8 @@ use std::time::Duration;
 /// Writes the wanted replicas. The autoscaler decides that a service is idle, but the step
 /// to zero is taken here, where it is known whether requests really reach an activator.
 ///
-/// `replicas` are the current ones, or `None` if the workload does not exist.
+/// `replicas` are the current ones, or `None` if the workload does not exist. `probe_passed` says that a probe has just
+/// reached the activators. A plan asks for that probe with `needs_probe`.
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, probe_passed: bool) -> Plan {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
@@ -96,6 +97,7 @@ fn settle(inputs: &Inputs<'_>, latest: &Latest, wanted: i64, plan: &mut Plan) {
 
 /// Returns how long the last pod must still stay while traffic moves to the activators.
 fn grace_left(inputs: &Inputs<'_>, latest: &Latest) -> Duration {
+    // The grace period begins only once the Service leads to the activators alone.
     let Some(proxied_since) = latest.progress.proxied_since else { return SLOW_POLL };
     let grace = match inputs.scaled.pause {
         Some(_) => PROXY_DELAY,

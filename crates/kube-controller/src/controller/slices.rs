@@ -97,7 +97,8 @@ fn backends<'a>(
     // A sidecar stands in front of the app's main port only.
     let is_main_port = route.is_some_and(|route| inputs.scaled.other_ports().all(|other| other != route));
     let is_proxied = route.is_some() && destination.path == RequestPath::Activator;
-    // A cloud load balancer also sends to endpoints that are not ready, if they pass its health check.
+    // A cloud load balancer also sends to endpoints that are not ready, if they pass its health check. So a Service
+    // whose path is pinned lists no such endpoints.
     let shows_pods = service.cause_of(Setting::PinnedPath).is_none();
 
     let mut backends = Vec::new();
@@ -255,7 +256,7 @@ impl Group<'_> {
 }
 
 impl Backend<'_> {
-    /// `None` unless the slice lists it as ready or terminating.
+    /// Returns `None` unless the slice lists this backend as ready or terminating.
     fn state_in(&self, slice: &SliceInfo) -> Option<State> {
         if slice.port != Some(self.port) {
             return None;
@@ -264,6 +265,7 @@ impl Backend<'_> {
         Some(if *is_ready { State::Ready } else { State::Terminating })
     }
 
+    /// Whether this backend is to be ready, while the slice still lists it as terminating.
     fn returns_in(&self, slice: &SliceInfo) -> bool {
         self.is_ready && self.state_in(slice) == Some(State::Terminating)
     }
@@ -292,6 +294,7 @@ pub(super) fn reference(pod: &PodInfo) -> ObjectReference {
 /// Returns the withdrawals, then the writes of the slices that differ, then the deletions of our other slices.
 fn writes(existing: &[Arc<SliceInfo>], Desired { withdrawals, slices }: Desired) -> Vec<Write> {
     let mut surplus: Vec<_> = ours(existing).collect();
+    // A slice that a withdrawal deletes must not be deleted a second time.
     for withdrawal in &withdrawals {
         if let Write::DeleteSlice(name) = withdrawal {
             surplus.retain(|slice| slice.name != *name);

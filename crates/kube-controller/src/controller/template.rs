@@ -17,7 +17,7 @@ use model::duration;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long pods may fail to be created. That covers the retry without a sidecar.
+/// How long the creation of pods may fail before that counts as a failure. It leaves time to retry without a sidecar.
 pub(super) const CREATE_WAIT: Duration = Duration::from_secs(20);
 /// How long the first pod of a template may fail before it is removed. A Secret or an image often comes a little late.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -42,6 +42,7 @@ pub(super) fn needs_pod(inputs: &Inputs<'_>, latest: &Latest, replicas: i64) -> 
         // With a manual rollout, the workload's counts may never show that a pod has the template.
         Trial::Failed { .. } | Trial::Untried if workload.rollout == Rollout::Manual => false,
         Trial::Failed { given_up, .. } => given_up.is_none_or(|given_up| pause_left(given_up, latest).is_zero()),
+        // No pod is started for the template from before the adoption, but a running one stays until the verdict.
         Trial::Untried => replicas > 0,
         Trial::Passed | Trial::Manual => false,
     }
@@ -75,7 +76,7 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     let pods = current_pods(inputs, workload);
     let trial = trial(workload, stored.as_ref());
 
-    let mut failure = failure(inputs, latest, &pods);
+    let mut failure = start_failure(inputs, latest, &pods);
     // Neither a quota nor a full cluster counts against a template that has passed.
     if failure.is_none() && !matches!(trial, Trial::Passed) {
         let is_creation_denied = pods.is_empty() && latest.age(latest.progress.lacking_since) >= CREATE_WAIT;
@@ -87,7 +88,7 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
     }
     if let Some(failure) = failure {
         let earlier = stored.as_ref().filter(|tried| tried.hash == workload.template);
-        return Some(failed(workload, earlier, latest, failure, &pods));
+        return Some(record_failure(workload, earlier, latest, failure, &pods));
     }
 
     let hash = workload.template.clone();
@@ -100,7 +101,7 @@ pub(super) fn next(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms) ->
 }
 
 /// Adds a failure of these pods to what is known of their template from `earlier`.
-fn failed(
+fn record_failure(
     workload: &WorkloadInfo,
     earlier: Option<&TriedTemplate>,
     latest: &Latest,
@@ -108,6 +109,7 @@ fn failed(
     pods: &[Arc<PodInfo>],
 ) -> TriedTemplate {
     let since = failing_since(earlier, pods).unwrap_or(latest.time);
+    // A running pause is not restarted. Otherwise the template is given up, anew, if it has failed for long enough.
     let given_up_at = if let Some(given_up) = earlier.and_then(GivenUp::of)
         && !pause_left(given_up, latest).is_zero()
     {
@@ -133,12 +135,13 @@ fn failing_since(earlier: Option<&TriedTemplate>, pods: &[Arc<PodInfo>]) -> Opti
         return Some(since);
     }
     let has_worked = earlier.is_some_and(|tried| !tried.untried && tried.failure.is_none());
+    // A template that has never worked has been failing since its oldest pod was created.
     if has_worked { None } else { pods.iter().filter_map(|pod| pod.created).min() }
 }
 
 /// The failure of pods that show no error, but do not become available either.
 fn overdue(inputs: &Inputs<'_>, latest: &Latest, workload: &WorkloadInfo, pods: &[Arc<PodInfo>]) -> Option<String> {
-    // A workload sets no deadline for a rollout that was complete at zero.
+    // We apply the deadline ourselves, because a workload sets none for a rollout that was complete at zero.
     let deadline = workload.progress_deadline.max(inputs.scaled.settings.revision.bounds.progress_deadline);
     let newest = pods.iter().max_by_key(|pod| pod.created)?;
     if workload.rollout == Rollout::Proven || latest.age(newest.created) < deadline {
@@ -155,8 +158,8 @@ fn earlier_failed_revision<'a>(inputs: &'a Inputs<'_>, workload: &WorkloadInfo) 
 
 /// The live pods that are known to have the current template.
 fn current_pods(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Vec<Arc<PodInfo>> {
-    // The pod of a template that has failed can outlast that template by a moment.
     let mut pods: Vec<_> = inputs.pods.live().cloned().collect();
+    // The pod of a template that has failed can outlast that template by a moment.
     if let Some(failed) = earlier_failed_revision(inputs, workload) {
         pods.retain(|pod| pod.revision() != Some(failed));
     }
@@ -170,8 +173,8 @@ fn current_pods(inputs: &Inputs<'_>, workload: &WorkloadInfo) -> Vec<Arc<PodInfo
     if workload_agrees { pods } else { Vec::new() }
 }
 
-/// Why none of these pods starts.
-fn failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Option<String> {
+/// Returns why none of these pods starts, or `None` if no failure can be blamed on their template.
+fn start_failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Option<String> {
     // A pod that crashes without its database says nothing about its template.
     if pods.iter().any(|pod| pod.exited.is_some() && inputs.startup.explains_crash(pod)) {
         return None;
@@ -179,7 +182,8 @@ fn failure(inputs: &Inputs<'_>, latest: &Latest, pods: &[Arc<PodInfo>]) -> Optio
     if let Some(Stall::Failed(_, text)) = inputs.scaled.stall(pods, latest.time) {
         return Some(text);
     }
-    // A crash is otherwise blamed on the sidecar first, but a ready pod with a sidecar shows that the sidecar works.
+    // `stall` ignores a crash that the sidecar may have caused. But a ready pod with a sidecar shows that the sidecar
+    // works, and then the crash is the app's own.
     let sidecar_works = inputs.pods.live().any(|pod| pod.ready && pod.sidecar.is_some());
     let app_crashes = |pod: &Arc<PodInfo>| {
         !pod.ready && pod.failure.is_some() && pod.sidecar.as_ref().is_some_and(|sidecar| sidecar.failure.is_none())

@@ -1,7 +1,7 @@
 //! Decides how many replicas a workload should have. No I/O.
 //!
-//! 1. A pause or an HPA sets the number. Without those, the autoscaler's order does, adjusted for dozing and raised to the
-//!    minimum that the service needs.
+//! 1. A pause or an HPA sets the number. Without those, the autoscaler's order does, adjusted for dozing and raised to
+//!    the minimum that the service needs.
 //! 2. Safeguards for data and for other controllers then have the last word.
 
 use super::{adopted_pods, outside, overruled, template};
@@ -111,22 +111,25 @@ impl Rules<'_> {
         if ordered == 0 && current > 0 && one_copy::is_stranded(inputs) {
             return Wanted::new(1, "lost node");
         }
-        // A route is lost when its Service no longer has the scaled port. Requests then bypass us, so the load is unknown.
+        // A route is lost when its Service no longer has the scaled port. Requests then bypass us, so the load is
+        // unknown.
         let has_lost_route = inputs.scaled.routes().any(|route| ports::is_lost(inputs, route));
         if has_lost_route && ordered < current.max(1) {
             return Wanted::new(current.max(1), "port");
         }
-        // A new pod would lack the label that the Service selects.
+        // No pod is removed, because a later replacement would lack the label that the Service selects.
         if inputs.services.selection == Selection::Labelled && ordered < current {
             return Wanted::new(current, "selector");
         }
-        // Only the service's own load counts. Adopted pods of two services that need each other would stay for good.
+        // Only the service's own load counts here. Otherwise the adopted pods of two services that need each other
+        // would stay for good.
         if let Some(hold) = adopted_pods::hold(inputs, latest, ordered - for_dependants, current)
             && hold.replicas > 0
         {
             return Wanted::new(hold.replicas.max(ordered), "adoption");
         }
-        // The Service selects one pod of a StatefulSet, which exists only with those before it.
+        // The Service selects one pod of a StatefulSet, which exists only with those before it. `needed` counts them
+        // all.
         if let Selection::Ordinal(needed) = inputs.services.selection
             && (1..needed).contains(&ordered)
         {
@@ -141,7 +144,8 @@ impl Rules<'_> {
         order
     }
 
-    /// Protects a StatefulSet's members and claims, an app that must have only one copy, and replicas that somebody else has set.
+    /// Protects a StatefulSet's members and claims, an app that must have only one copy, and replicas that somebody
+    /// else has set.
     fn with_safeguards(&self, mut wanted: Wanted) -> Wanted {
         let Rules { inputs, latest, current } = *self;
         if self.set_by_pause_or_hpa().is_none()

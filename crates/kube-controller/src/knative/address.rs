@@ -1,4 +1,5 @@
-//! Points a bucket's Service at its holder, for replicas in a mesh that cannot reach single pods.
+//! Points a bucket's Service at the autoscaler that holds the bucket's Lease, for replicas in a mesh that cannot reach
+//! single pods.
 
 use super::objects::api_resource;
 use knative::bucket;
@@ -21,11 +22,13 @@ pub(super) async fn publish(clients: &Clients, name: &str, ip: IpAddr) -> kube::
     let service = Desired::new(clients, SERVICE, bucket::service(name, namespace))?;
     let slice = Desired::new(clients, ENDPOINT_SLICE, bucket::endpoint_slice(name, namespace, ip))?;
     let endpoints = Desired::new(clients, ENDPOINTS, bucket::endpoints(name, namespace, ip))?;
+    // A 409 means that the Service exists already.
     if let Err(error) = service.create().await
         && code(&error) != Some(409)
     {
         return Err(error);
     }
+    // If neither kind can be updated, an EndpointSlice is created, or an Endpoints object where slices are forbidden.
     let to_create = match slice.replace(name).await {
         Err(error) if code(&error) == Some(404) => &slice,
         Err(error) if code(&error) == Some(403) => &endpoints,

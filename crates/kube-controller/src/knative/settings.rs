@@ -19,15 +19,15 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// An invalid map is an error here, because the defaults could remove pods that it would keep.
+    /// Fails on an invalid map, because falling back to the defaults could remove pods that the map is meant to keep.
     pub(super) fn load(maps: &ConfigMaps, compat: Compat) -> Result<Settings, String> {
         let election = kube_watch::knative::variable("CONFIG_LEADERELECTION_NAME");
         let election = election.as_deref().unwrap_or("config-leader-election");
         Ok(Settings {
             autoscaler: live(maps, "config-autoscaler", move |data| AutoscalerConfig::parse(data, compat))?,
             progress_deadline: live(maps, "config-deployment", progress_deadline)?,
-            election: maps.read(election, with_text(|data| ElectionConfig::parse(data)?.checked()))?,
-            mesh: maps.read("config-network", with_text(MeshConfig::parse))?,
+            election: maps.read(election, with_text_error(|data| ElectionConfig::parse(data)?.checked()))?,
+            mesh: maps.read("config-network", with_text_error(MeshConfig::parse))?,
         })
     }
 
@@ -45,16 +45,17 @@ impl Settings {
     }
 }
 
+/// Reads the config map `name` now, and follows its changes.
 fn live<T: PartialEq + Send + Sync + 'static>(
     maps: &ConfigMaps,
     name: &str,
     parse: impl Fn(&Data) -> Result<T, ConfigFault> + Send + 'static,
 ) -> Result<watch::Receiver<T>, String> {
-    let parse = with_text(parse);
+    let parse = with_text_error(parse);
     let first = maps.read(name, &parse)?;
     Ok(maps.follow(name, first, parse))
 }
 
-fn with_text<T>(parse: impl Fn(&Data) -> Result<T, ConfigFault>) -> impl Fn(&Data) -> Result<T, String> {
+fn with_text_error<T>(parse: impl Fn(&Data) -> Result<T, ConfigFault>) -> impl Fn(&Data) -> Result<T, String> {
     move |data| parse(data).map_err(|fault| fault.as_str().to_owned())
 }

@@ -29,7 +29,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The kinds of the Ingress's API group. Any other is taken for a mistyped Ingress.
+/// The kinds of `networking.k8s.io`. Any other kind in that group is taken for a mistyped Ingress.
 const KINDS: [&str; 6] = ["ClusterCIDR", "IPAddress", "Ingress", "IngressClass", "NetworkPolicy", "ServiceCIDR"];
 
 /// Judges the objects as if every Ingress and Gateway among them had our class.
@@ -152,6 +152,7 @@ fn misplaced_guards(object: &Value) -> Option<Problem> {
     let kind = object["kind"].as_str()?;
     let annotations = Deserialize::deserialize(&object["metadata"]["annotations"]).ok()?;
     let is_route = ["HTTPRoute", "GRPCRoute"].contains(&kind);
+    // A route reads our own guards, so only ingress-nginx's are misplaced there.
     let key = if is_route { own::of_nginx(&annotations) } else { own::misplaced(&annotations) }?;
     Some(own::ignored_on(format_args!("{kind} {}", name_of(object)), key))
 }

@@ -26,7 +26,7 @@ pub struct RouteInfo {
     template: Template,
     invalid: Vec<Problem>,
     warnings: Box<[Problem]>,
-    /// Set if no part of it can be served.
+    /// Set if no part of the route can be served.
     rejected: Option<Problem>,
 }
 
@@ -42,7 +42,7 @@ impl Entry for RouteInfo {
         let mut invalid = Vec::new();
         let annotations = metadata.annotations.clone().unwrap_or_default();
         let misplaced = own::of_nginx(&annotations).map(|key| own::ignored_on(&id, key));
-        let (guards, closing) = match own::guards(&annotations, &name.namespace) {
+        let (guards, guards_problem) = match own::guards(&annotations, &name.namespace) {
             Ok(guards) if guards == Guards::default() => (None, None),
             Ok(guards) => (Some(Arc::new(guards)), None),
             Err(problem) => (Some(Guards::closed()), Some(problem)),
@@ -76,7 +76,7 @@ impl Entry for RouteInfo {
             rejected,
             hosts: hosts.unwrap_or_default(),
             template,
-            invalid: closing.into_iter().chain(invalid).collect(),
+            invalid: guards_problem.into_iter().chain(invalid).collect(),
             warnings: misplaced.into_iter().chain(own::unknown(&annotations)).collect(),
         }
     }
@@ -89,7 +89,7 @@ fn our_part(status: &serde_json::Value) -> serde_json::Value {
 }
 
 impl RouteInfo {
-    /// `gateway` returns a Gateway if it is ours.
+    /// Places the route on the listeners that accept it. `gateway` returns a Gateway if it is ours.
     pub(crate) fn translate<'a>(
         &self,
         id: &Id,
@@ -111,6 +111,7 @@ impl RouteInfo {
                 Err(problem) => result.parents.push((parent.clone(), Err(problem))),
             }
         }
+        // A route that names none of our Gateways is another controller's.
         if result.parents.is_empty() {
             return Translation { foreign: true, ..result };
         }
@@ -120,7 +121,7 @@ impl RouteInfo {
         let route = self.template.resolve(id, lookup, &mut result);
         let route = route.with_users(|source| users::read(source, id, lookup, &mut result.invalid));
         if places.is_empty() {
-            // The backends were resolved only for the status, so nothing waits for their names.
+            // The backends were resolved only for the status, so nothing waits for their DNS names.
             lookup.awaited.clear();
             result.served = Served::default();
         }

@@ -27,7 +27,8 @@ fn port(number: u16, ingresses: &[&Translation]) -> Port {
             hosts.insert(&place.host);
         }
         if tls {
-            // The public port must not show the certificate of a cluster-local host.
+            // A certificate for an exact host is shown only on a port that serves the host, because the public port
+            // must not show that of a cluster-local host.
             let is_served = |host: &Host| !matches!(host, Host::Exact(_)) || hosts.contains(host);
             certificates.extend(served.certificates.iter().filter(|(host, _)| is_served(host)).cloned());
         }

@@ -32,7 +32,7 @@ use std::sync::{Arc, LazyLock};
 pub struct IngressInfo {
     id: Id,
     origin: Origin,
-    /// `None` for another class.
+    /// `None` for an Ingress of another class.
     spec: Option<Arc<Spec>>,
     /// `None` if no annotation concerns us.
     annotated: Option<Box<Annotated>>,
@@ -58,6 +58,7 @@ impl Entry for IngressInfo {
             return IngressInfo { id, origin, spec: None, annotated: None };
         }
         let annotations = Annotations::read(ingress.annotations(), &name.namespace);
+        // Guards and the hosts with regular expressions depend on other objects, so only `parse_again` has them.
         let spec = Parser::new(&id, &annotations, None, &BTreeSet::new()).parse(&source);
         // An unchanged spec keeps its `Arc`, so that the activator and the cache go on sharing its routes.
         let spec = match previous.and_then(|old| old.spec.as_ref()) {
@@ -214,6 +215,7 @@ impl IngressInfo {
                 snippet.pass_down(&self.annotations().snippets.location, rule);
             }
         }
+        // An Ingress that closes its hosts is closed already, for a reason of its own.
         if !self.annotations().closes_hosts
             && let Some(other) = authorities.iter().find(|peer| peer.annotations().closes_hosts)
         {

@@ -1,6 +1,7 @@
 //! Makes pods doze and wake: `plan` chooses each pod's next step, and `steps` carries it out.
 //!
-//! It runs beside the passes over the services, so that a slow reclaim or warm-up delays none of the autoscaler's orders.
+//! This loop runs beside the passes over the services, so that a slow reclaim or warm-up delays none of the
+//! autoscaler's orders.
 
 mod annotations;
 mod plan;
@@ -90,7 +91,7 @@ fn goals(context: &Context, ordered: &HashSet<Name>) -> Vec<(Arc<PodInfo>, Goal)
     let mut pods = cluster.pods.find(Key::new(DOZE_ANNOTATION));
     pods.retain(|pod| !pod.terminating && !pod.finished);
     let rooms = fit_under_caps(context, &pods);
-    // The pods with a record were handled above.
+    // `pods` already has the pods with a record, so only those without one are added.
     for scaled in ordered.iter().filter_map(|name| cluster.scaled.get(name)) {
         pods.extend(cluster.pods_of(&scaled).into_iter().filter(|pod| pod.doze.is_none() && !pod.terminating));
     }
@@ -115,7 +116,8 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
     if scaled.pause.is_some() || context.caches.has_hpa(&scaled) {
         return Some(Goal::Wake);
     }
-    // A new leader has no order yet, and a pod that is about to be removed need not get its CPU and memory back.
+    // The pod stays as it is while a new leader has no order yet. It also stays after an order for zero pods, because a
+    // pod that is about to be removed need not get its CPU and memory back.
     let order = order.filter(|order| order.wanted > 0)?;
     let is_alone = context.cluster.pods_of(&scaled).iter().all(|other| other.terminating || other.uid == pod.uid);
     let ready_for =
@@ -127,7 +129,7 @@ fn goal(context: &Context, pod: &PodInfo, room: Room) -> Option<Goal> {
 }
 
 /// Returns the most bytes of memory requests that the node's pods may give back.
-fn cap(context: &Context, node: &str, swap: u64) -> u64 {
+fn node_cap(context: &Context, node: &str, swap: u64) -> u64 {
     let allocatable = context.caches.nodes.get(&Name::new("", node)).map_or(0, |node| node.allocatable_memory);
     plan::cap(allocatable, context.setup.options.doze.node_percentage.unwrap_or(NODE_PERCENTAGE), swap)
 }
@@ -148,7 +150,7 @@ fn fit_under_caps(context: &Context, pods: &[Arc<PodInfo>]) -> HashMap<Name, Roo
         // The records count in thousandths of a byte.
         let given_back =
             pods.iter().map(|(_, record)| record.given_back(&record.lowered, MEMORY).unsigned_abs() / 1000);
-        let of_node = doze::rooms(&Vec::from_iter(given_back), cap(context, node, swap));
+        let of_node = doze::rooms(&Vec::from_iter(given_back), node_cap(context, node, swap));
         rooms.extend(pods.iter().map(|(name, _)| (*name).clone()).zip(of_node));
     }
     rooms

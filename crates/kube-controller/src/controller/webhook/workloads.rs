@@ -38,7 +38,8 @@ pub(super) fn mutate(
     let kept = if is_stopping {
         0
     } else if Storage::of(&object["spec"]).deletes_claims {
-        // A new retention policy would also take the claims of the pods that still stop after a scale-down of ours.
+        // The manifest's retention policy deletes the claims of pods beyond the replicas. It would also take those of
+        // the pods that are still stopping after a scale-down of ours, so the replicas must include these pods.
         asked_for.max(running).max(replicas_with_every_pod(context, &scaled, &object["spec"]))
     } else {
         asked_for.max(running)
@@ -61,6 +62,7 @@ pub(super) fn mutate(
     Some(Mutation { object: mutated, warning })
 }
 
+/// Whether the controller chooses the replicas of this ScaledService's workload.
 fn sets_replicas(context: &Context, scaled: &Scaled) -> bool {
     let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
     let is_left_to_others = scaled.pause.is_some() || scaled.spec.is_scaled_by_keda() || context.caches.has_hpa(scaled);
