@@ -1,7 +1,7 @@
 //! Resolves a route's backends to revisions or to plain upstreams.
 //!
-//! Only an activator has `Lookup::local`, with the adoptions. The controller takes every backend for a plain upstream, which
-//! gives the same status.
+//! Only an activator knows which Services a ScaledService has adopted, from `Lookup::local`. The controller takes every
+//! backend for a plain upstream, which gives the route the same status.
 
 use crate::annotations::own;
 use crate::backend_ref::BackendProtocol;
@@ -27,7 +27,7 @@ pub struct Adoption {
     pub port: String,
     /// That port's `targetPort` at the adoption.
     pub target_port: PortRef,
-    /// It is handing the Service back.
+    /// Whether the ScaledService is handing the Service back.
     pub releasing: bool,
 }
 
@@ -86,7 +86,7 @@ impl BackendRef {
         })
     }
 
-    /// Whether the Service has a ScaledService. Our slices show that to the controller too, which must report the problem.
+    /// Whether the Service has a ScaledService. The controller lacks `Lookup::local`, so it tells by our slices.
     fn is_scaled(&self, lookup: &mut Lookup<'_>) -> bool {
         lookup.slices(&self.service).iter().any(|slice| slice.is_ours)
             || lookup.local.is_some_and(|local| local.covers.contains_key(&self.service))
@@ -101,7 +101,8 @@ impl BackendRef {
         (!is_handed_back).then(|| adoption.revision.clone())
     }
 
-    /// Warns of guards in the Service's annotations. Only `zeroscale up` reads them there, so in a cluster they have no effect.
+    /// Warns of guards in the Service's annotations. Only `zeroscale up` reads them there, so in a cluster they have no
+    /// effect.
     pub(super) fn misplaced_guards(&self, from: &Id, lookup: &Lookup<'_>) -> Option<Problem> {
         if from.name.namespace != self.service.namespace {
             return None;
@@ -122,7 +123,7 @@ impl BackendRef {
             Some((host, port)) => lookup.addresses(host).iter().map(|ip| SocketAddr::new(*ip, port)).collect(),
             None => port.map(|port| endpoints(&lookup.slices(&self.service), &port.name)).unwrap_or_default(),
         };
-        // A dual-stack Service lists each pod twice.
+        // A dual-stack Service lists each pod twice, so only the preferred IP family is kept, if it has any address.
         if endpoints.iter().any(|address| address.is_ipv6() == service.prefers_ipv6) {
             endpoints.retain(|address| address.is_ipv6() == service.prefers_ipv6);
         }

@@ -107,7 +107,8 @@ impl<'a> Hosts<'a> {
         // still use their wildcard certificates for the exact hosts that they provide for.
         for &host in self.claims.keys() {
             let (Some(wildcard), Some(provider)) = (wildcard_of(host), self.provider(host)) else { continue };
-            if self.listed_by(provider, host).is_empty() && self.provider(&wildcard) != Some(provider) {
+            let lists_none_for_host = self.listed_by(provider, host).is_empty();
+            if lists_none_for_host && self.provider(&wildcard) != Some(provider) {
                 all.extend(
                     self.listed_by(provider, &wildcard).into_iter().map(|certificate| (host.clone(), certificate)),
                 );
@@ -198,6 +199,7 @@ impl<'a> Hosts<'a> {
             let Some(provider) = self.provider(host).filter(|provider| *provider != namespace(id)) else { continue };
             let mut of_provider = self.listed(host).filter(|listed| namespace(listed.claim.id) == provider);
             let is_copy = of_provider.any(|listed| listed.certificate.chain == certificate.chain);
+            // Nothing is lost if the provider has the same certificate, or if a host below this wildcard still gets it.
             if !is_copy && !self.provides_below(id, ingress, host) {
                 let secret = &certificate.name;
                 messages.push(format!(

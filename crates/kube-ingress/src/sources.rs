@@ -177,7 +177,7 @@ impl<'a> Lookup<'a> {
         self.sources.ingresses.find(tls_key(host))
     }
 
-    /// Starts or keeps the watch of a Secret with users. `None` until it has been read.
+    /// Starts or keeps the watch of a Secret with basic auth users. Returns `Ok(None)` until the Secret has been read.
     pub(super) fn user_secret(&mut self, name: &Name) -> Result<Option<Arc<UserSecret>>, String> {
         let sources = self.depend_on(Kind::Secret, name);
         let secret = sources.users.watch(name, &sources.changes)?;
@@ -197,6 +197,7 @@ impl<'a> Lookup<'a> {
         self.depend_on(Kind::EndpointSlice, service).slices.find(Key::new(service))
     }
 
+    /// Returns the Namespace that the object `of` is in.
     pub(super) fn namespace(&mut self, of: &Name) -> Option<Arc<NamespaceInfo>> {
         let name = Name::new("", of.namespace.clone());
         self.depend_on(Kind::Namespace, &name).namespaces.get(&name)

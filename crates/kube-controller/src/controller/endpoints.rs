@@ -1,8 +1,8 @@
 //! A Service's Endpoints object. No I/O.
 //!
 //! It lists the pods at the app's own ports, so that a scrape neither wakes the service nor keeps it awake. Where an
-//! ingress may read it, the activators are the ready addresses on either path. The pods are then listed as not ready,
-//! which an ingress skips and Prometheus does not.
+//! ingress may read it, the activators are the ready addresses, even while the slices lead straight to the pods. The
+//! pods are then listed as not ready, which an ingress skips and Prometheus does not.
 
 use super::plan::Write;
 use super::{adopt, slices};
@@ -110,12 +110,14 @@ fn subset<'a>(
     })
 }
 
+/// Returns `None` if the pod has no address in the Service's primary IP family.
 fn address(service: &ServiceInfo, pod: &PodInfo) -> Option<EndpointAddress> {
     let is_ipv6 = service.spec.ip_families.iter().flatten().next().is_some_and(|family| family == "IPv6");
     let ip = pod.ips.iter().find(|ip| ip.is_ipv6() == is_ipv6)?.to_string();
     Some(EndpointAddress { ip, node_name: pod.node.clone(), target_ref: Some(slices::reference(pod)), hostname: None })
 }
 
+/// Returns `None` if the stored Endpoints object is current, as its hash label shows.
 fn write(BoundService { info, endpoints, .. }: &BoundService, subsets: Vec<EndpointSubset>) -> Option<Write> {
     let mut labels = info.labels.clone();
     labels.insert(NO_BACKUP_LABEL.to_owned(), "true".to_owned());

@@ -82,6 +82,7 @@ impl Handover<'_> {
             Resolution::Valid(new) => self.bind(new),
             other if must_release(object, scaled, other.refusals()) => self.unbind(),
             other => {
+                // The only other case in which `is_due` holds is a workload with a new selector.
                 let status = Status { binding: with_new_selector(scaled, other), ..self.inputs.stored_status() };
                 Plan { writes: vec![Write::Status(status.into())], recheck_after: Some(FAST_POLL), ..Plan::default() }
             }
@@ -95,6 +96,7 @@ impl Handover<'_> {
         replicas == Some(0) && !stays_stopped && one_copy::old_pod(inputs).is_some()
     }
 
+    /// Plans the next step towards storing the new binding. The Services that it drops are handed back first.
     fn bind(&self, Resolved { binding, additional_routes, .. }: &Resolved) -> Plan {
         let Inputs { object, scaled, .. } = *self.inputs;
         let mut plan = Plan { recheck_after: Some(FAST_POLL), ..Plan::default() };
@@ -129,6 +131,7 @@ impl Handover<'_> {
         plan
     }
 
+    /// Plans the next step towards handing all Services back, and then removing the finalizer.
     fn unbind(&self) -> Plan {
         let Inputs { object, scaled, .. } = *self.inputs;
         if scaled.deleting && !has_finalizer(object) {
@@ -164,6 +167,7 @@ impl Handover<'_> {
         start_release_timer(plan);
         let keeps_main_service =
             matches!(resolution, Resolution::Valid(new) if new.binding.service() == binding.service());
+        // A workload that stays scaled keeps its replicas, unless it has no pod for the Services that it hands back.
         if !keeps_main_service || replicas == Some(0) {
             self.restore_replicas(binding, plan);
         }
@@ -171,6 +175,7 @@ impl Handover<'_> {
         // Nothing would give a dozing pod its resource requests back once Zeroscale is gone.
         let awaits_end_of_doze =
             !keeps_main_service && inputs.pods.live().any(|pod| pod.doze.is_some()) && self.has_time_left();
+        // Waiting for a pod, for Kubernetes' slices or for kube-proxy saves requests only if a pod will serve them.
         let is_worth_waiting = !services.is_empty() && self.expects_pod() && self.has_time_left();
         let lacks_pod = !self.selects_other_pods() && !inputs.routed_pods().iter().any(|pod| pod.is_serving());
         if awaits_end_of_doze || (is_worth_waiting && lacks_pod) {
@@ -190,7 +195,7 @@ impl Handover<'_> {
         for service in services {
             remove_endpoints(service, plan);
         }
-        // The revision must outlast the routes and proxy rules that still lead to it.
+        // The binding stays for `PROXY_DELAY`, because routes and proxy rules may still lead to its revision.
         plan.remember(|progress, now| progress.released_since = progress.released_since.or(Some(now)));
         if is_worth_waiting && latest.elapsed(latest.progress.released_since) < PROXY_DELAY {
             return Release::Waiting;
@@ -261,6 +266,7 @@ impl Handover<'_> {
             return;
         }
         if let Some(asked_for) = overruled::at_deletion(inputs, self.latest, current) {
+            // Lowering a StatefulSet's replicas can delete its volume claims.
             if asked_for > current || (asked_for < current && !stateful::risks_claims(inputs)) {
                 plan.writes.push(Write::Replicas(asked_for));
             }
@@ -269,6 +275,7 @@ impl Handover<'_> {
         let original = inputs.scaled.status.members.unwrap_or(binding.original_replicas).max(1);
         if current < original {
             plan.writes.push(Write::Replicas(original));
+            // During a deletion, a later pass must tell this write from a change by the owner.
             let settled_at = inputs.scaled.deleting.then_some(original);
             plan.remember(move |progress, _| progress.settled_at = settled_at);
         }

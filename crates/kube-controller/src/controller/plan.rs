@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 pub(super) const SLOW_POLL: Duration = Duration::from_secs(3);
 /// Rechecks a handover that is under way.
 pub(super) const FAST_POLL: Duration = Duration::from_secs(1);
-/// Until a change of EndpointSlices is in force: kube-proxy applies them once a second.
+/// How long a change of EndpointSlices takes to come into force. kube-proxy applies changes once a second.
 pub(super) const PROXY_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Plan {
     /// In order. Each is safe only if those before it have succeeded.
     pub(super) writes: Vec<Write>,
-    /// Where the Service leads after them. `None` until it has been taken over.
+    /// Where the Service leads after the writes. `None` until it has been taken over.
     pub(super) path: Option<RequestPath>,
     /// The plan would go further if a probe passed.
     pub(super) needs_probe: bool,
@@ -41,13 +41,14 @@ pub(super) enum Write {
     DeleteEndpoints(Name),
     Slice(Box<EndpointSlice>),
     DeleteSlice(Name),
+    /// Sets a pod's deletion cost, or removes it for `None`.
     DeletionCost(Name, Option<&'static str>),
-    /// With its UID, since a StatefulSet reuses the name.
+    /// The pod's name and UID. The UID is needed because a StatefulSet reuses the name.
     DeletePod(Name, String),
     Replicas(i64),
     /// Becomes a second owner of the replicas, which have this value.
     ShareReplicas(i64),
-    /// A write of its own, so that a timer starts only when the writes before it have succeeded.
+    /// Changes the progress in memory. It is a write so that a timer starts only once the earlier writes succeed.
     Progress(Box<Update>),
 }
 

@@ -36,6 +36,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let resolution = &bind::resolve(context, scaled).await?;
     let inputs = &read::inputs(context, object, scaled);
     let unbound = execute(context, inputs, unbound::plan(inputs, resolution)).await;
+    // `unbound::plan` sets `recheck_after` only if it writes the ScaledService, which makes `inputs` out of date.
     let has_changed_object = unbound.as_ref().is_ok_and(|plan| plan.recheck_after.is_some());
     if has_changed_object {
         return unbound;
@@ -58,9 +59,9 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let latest = &context.latest(name);
     let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
     let observed = Observed { inputs, latest, replicas, symptoms };
-    // The status reports the first of these that has failed.
-    let scaling = unbound.and(falling_back).and(replacing).and(scaling);
-    let plan = status::plan(observed, resolution, routing, scaling)?;
+    // The status reports the first of these steps that has failed.
+    let other_steps = unbound.and(falling_back).and(replacing).and(scaling);
+    let plan = status::plan(observed, resolution, routing, other_steps)?;
     let plan = execute(context, inputs, plan).await?;
     // No request depends on the Endpoints or the profile, so their failures do not fail the pass.
     try_each(context, inputs, endpoints::writes(inputs)).await;
@@ -76,6 +77,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
 pub(super) async fn sweep(object: &ScaledService, context: &Context) -> kube::Result<bool> {
     let scaled = &Scaled::new(name_of(object), object.clone(), None);
     let is_observed = object.status.as_ref().is_some_and(|status| status.observed_generation == scaled.generation);
+    // The status has a path once the Service is taken over, so a mismatch means that a handover is unfinished.
     let is_route_settled = scaled.route().is_some() == scaled.status.path.is_some();
     if !is_observed || !is_route_settled || scaled.status.unbound.is_some() {
         return Ok(false);
@@ -98,7 +100,7 @@ async fn hand_over(context: &Context, inputs: &Inputs<'_>, resolution: &Resoluti
         }
         Err(error) => (None, Err(error)),
     };
-    // A conflict, an overloaded API server and a lost connection are transient, so they are not reported.
+    // A missing object, a conflict, an overloaded API server and a lost connection are transient, and not reported.
     if let Err(error) = &result
         && let Some(code) = code(error).filter(|code| !matches!(code, 404 | 409 | 429))
     {

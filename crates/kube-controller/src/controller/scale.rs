@@ -26,7 +26,8 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
         if was_dozing != doze {
             context.cluster.notify(&scaled.name);
         }
-        if previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path)) {
+        let is_unchanged = previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path));
+        if is_unchanged {
             continue;
         }
         let is_wake = wanted > 0 && previous.is_none_or(|previous| previous.wanted == 0);
@@ -64,6 +65,7 @@ pub(super) fn may_start(context: &Context, scaled: &Scaled) -> bool {
         return false;
     }
     let pods = context.cluster.pods_of(scaled);
+    // A new pod may start beside a terminating one, unless the workload is a worker or must run as one copy.
     let may_overlap = scaled.route().is_some() && !scaled.runs_once();
     let is_at_zero = if may_overlap { pods.iter().all(|pod| pod.terminating) } else { pods.is_empty() };
     is_at_zero && !context.startup(scaled, &pods).is_held()

@@ -23,7 +23,8 @@ const SETTLE_MAX: Duration = Duration::from_secs(30);
 /// How long the slices of services that have not been used lately keep listing a crashed activator. Its sockets stay
 /// open, so new connections wait for the restart.
 const RESTART_WAIT: Duration = Duration::from_secs(15);
-/// How many unused services make [`RESTART_WAIT`] worthwhile. A sweep of fewer is too short to delay the restart.
+/// How many unused services make [`RESTART_WAIT`] worthwhile. With fewer, the sweep's writes are too few to slow down
+/// the activator's restart.
 const UNUSED_MIN: usize = 500;
 const UNLISTED_POLL: Duration = Duration::from_millis(500);
 
@@ -39,7 +40,8 @@ pub(super) async fn follow(context: Arc<Context>) {
         let crashed = restarting(&listed, &context.cluster.replicas(ACTIVATOR));
         listed = list_current(&context, &mut changes, due);
         match crashed {
-            // The clone leaves a change during the wait unseen here, so that change gets its own sweep.
+            // `sweep_after_crash` may wait for a change. It gets a clone of the receiver, so that this loop sees that
+            // change too and sweeps for it.
             Some(crashed) => sweep_after_crash(&context, &crashed, changes.clone()).await,
             None => context.schedule_all(due),
         }
@@ -87,7 +89,8 @@ fn without_departing(activators: &Activators) -> Activators {
 /// Whether an activator was serving when it was listed, and still accepts connections now.
 fn still_accepts(listed: &PodInfo, current: &Activators) -> bool {
     let Some(pod) = current.all().find(|pod| is_same_endpoint(pod, listed)) else { return false };
-    // Activators of earlier releases, which lack the readiness gate, and those with a short grace period may not wait.
+    // A terminating activator keeps its ports open until `release` marks it as unlisted. One of an earlier release,
+    // which lacks the readiness gate, or one with a short grace period might close them sooner.
     let waits_to_be_unlisted = pod.ready && pod.has_gate && !pod.is_hurried && !pod.unlisted;
     listed.is_serving() && (pod.is_serving() || waits_to_be_unlisted)
 }
@@ -97,7 +100,7 @@ fn is_same_endpoint(pod: &PodInfo, other: &PodInfo) -> bool {
 }
 
 /// Returns the UIDs of the listed activators that have crashed and are about to restart, given their `pods` now.
-/// Returns `None` if no restart is worth waiting for: none has crashed, or another is gone or keeps failing.
+/// Returns `None` if no restart is worth waiting for: none has crashed, or a listed one is gone or keeps failing.
 pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<Vec<String>> {
     let mut crashed = Vec::new();
     for listed_pod in &listed.ready {
@@ -116,7 +119,8 @@ pub(super) fn restarting(listed: &Activators, pods: &[Arc<PodInfo>]) -> Option<V
     (!crashed.is_empty()).then_some(crashed)
 }
 
-/// Rewrites the slices of the services in use at once, and the others only if the `crashed` do not return.
+/// Rewrites the slices of the services in use at once. If the unused services are many, their slices are rewritten only
+/// if the `crashed` activators do not return.
 ///
 /// A restarted activator must first read all pods from the API server. Thousands of writes would slow that down, and
 /// be undone afterwards.

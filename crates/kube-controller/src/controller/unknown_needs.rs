@@ -1,4 +1,4 @@
-//! Records a warning event on each pod whose [`NEEDS_ANNOTATION`] has too many names, or that of no ScaledService.
+//! Records a warning event on each pod whose [`NEEDS_ANNOTATION`] lists too many names, or an unknown ScaledService.
 
 use super::events::{event, record};
 use super::slices::reference;
@@ -23,6 +23,7 @@ pub(super) async fn run(context: Arc<Context>) {
         if !context.is_leading() {
             continue;
         }
+        // The set is built anew in each round, so that it forgets the pods that are gone or no longer have a problem.
         let already_warned = std::mem::take(&mut warned);
         for pod in &context.cluster.pods.find(Key::new(NEEDS_ANNOTATION)) {
             let Some(problem) = problem(&context, pod) else { continue };

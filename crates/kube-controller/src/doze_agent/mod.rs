@@ -38,6 +38,7 @@ pub struct Options {
     node: String,
     /// Where the node's cgroup tree is mounted.
     root: PathBuf,
+    /// Whether a reclaim lifts a swap limit of 0, which the kubelet's `NoSwap` sets, while it runs.
     overrides_no_swap: bool,
 }
 
@@ -57,7 +58,7 @@ struct NodePod(Option<DozingPod>);
 #[derive(Clone, PartialEq)]
 struct DozingPod {
     uid: String,
-    /// When the controller asked to page the pod out.
+    /// When the controller asked to page the pod out. With `None`, the agent only reports the pod's memory.
     reclaim: Option<MicroTime>,
     /// The IDs of the containers, by name. Our sidecar is left out, since every request needs it.
     containers: BTreeMap<String, String>,

@@ -202,7 +202,8 @@ impl Family {
         self.sks.as_ref()?.parsed.as_ref().ok()
     }
 
-    /// A child object, and whether the PodAutoscaler controls it.
+    /// Returns a child object, and whether the PodAutoscaler controls it. A missing child is `Ok(None)`, and an invalid
+    /// one is an error.
     pub(super) fn existing<T: Clone>(&self, child: Option<&Stored<T>>) -> Result<Option<Existing<T>>, String> {
         let Some(child) = child else { return Ok(None) };
         let owned = child.controller.as_ref() == Some(&self.pa().meta.uid);
@@ -220,7 +221,8 @@ impl Family {
         self.pods.iter().filter(|pod| pod.is_serving()).count().try_into().unwrap_or(u32::MAX)
     }
 
-    /// `None` until an autoscaler has written the status.
+    /// Returns the state that the previous autoscaler has left. `None` until an autoscaler has written the status, and
+    /// while the Deployment is missing.
     pub(super) fn takeover(&self) -> Option<Takeover> {
         let status = &self.pa().status;
         status.desired_scale?;

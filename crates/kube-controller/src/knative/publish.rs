@@ -151,10 +151,10 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
         container_concurrency: pa.spec.container_concurrency,
         timeouts: NO_TIMEOUTS,
         scale: resolved.scale,
-        // An operator may have chosen a target for the whole cluster.
+        // A total other than Knative's default means that an operator has chosen a target for the whole cluster.
         has_target: pa.meta.annotations.contains_key(TARGET.annotation)
             || resolved.scale.total != ScaleSpec::KNATIVE.total,
-        // A revision's annotations and concurrency limit never change.
+        // A revision's annotations and concurrency limit never change, so they are read, and warned of, only once.
         learns_capacity: previous.map_or_else(|| learns_capacity(family), |view| view.spec.learns_capacity),
         windows: resolved.windows,
         bounds: resolved.bounds,
@@ -164,7 +164,9 @@ fn view(family: &Family, resolved: &Resolved, previous: Option<&ServiceView>, no
     pods.sort_by_key(|pod| pod.created);
     let proxied_since = family.sks().and_then(|sks| sks.status.through_activators_since()).map(clock::from_wall);
     let direct_since = previous.filter(|view| view.path == Path::Direct).map_or(now, |view| view.path_since);
-    let trouble = view::stall(&pods, resolved.bounds.progress_deadline, false, Timestamp::now()).map(|stall| {
+    let is_sidecar_proven = false;
+    let stall = view::stall(&pods, resolved.bounds.progress_deadline, is_sidecar_proven, Timestamp::now());
+    let trouble = stall.map(|stall| {
         let (kind, text) = match stall {
             Stall::Failed(kind, text) => (kind, text),
             Stall::Unschedulable(text) => (TroubleKind::StartTimeout, text),

@@ -25,7 +25,7 @@ const REFUSING: [Reason; 14] = [
     Reason::UnsupportedProtocol,
     Reason::UnsupportedValue,
 ];
-/// These are about objects that need not be among the manifests.
+/// The reasons that are not reported, because they are about objects that need not be among the manifests.
 const NEEDS_CLUSTER: [Reason; 2] = [Reason::BackendNotFound, Reason::InvalidCertificateRef];
 
 pub struct Report {
@@ -106,6 +106,7 @@ impl Findings {
 }
 
 fn notes_on_classes(objects: &[Value]) -> Vec<String> {
+    // `None` stands for the Ingresses without a class.
     let mut classes = BTreeSet::new();
     for ingress in objects.iter().filter(|object| is_ingress(object)) {
         let annotated = ingress["metadata"]["annotations"][CLASS_ANNOTATION].as_str();

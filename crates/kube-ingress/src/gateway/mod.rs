@@ -47,7 +47,7 @@ impl Entry for ClassInfo {
 pub struct GatewayInfo {
     pub origin: Origin,
     pub spec: GatewaySpec,
-    /// For an annotation that asks for guards.
+    /// The warning for an annotation that asks for guards, which a Gateway cannot have.
     pub warning: Option<Problem>,
 }
 
@@ -139,7 +139,8 @@ fn gateway_rejection(spec: &GatewaySpec, class: &ClassInfo) -> Option<Problem> {
     }
 }
 
-/// Returns the name of a Gateway's Service, in 63 characters at most. The hash is too long for anyone to find a name that collides.
+/// Returns the name of a Gateway's Service, in 63 characters at most. The hash is too long for anyone to find a name
+/// that collides.
 pub fn service_name(gateway: &Name) -> String {
     let hash = digest(&SHA256, gateway.to_string().as_bytes());
     let hash = hash.as_ref()[..10].iter().fold(0_u128, |number, byte| (number << 8) | u128::from(*byte));
@@ -205,7 +206,7 @@ fn listener_rejection(field: &str, spec: &api::Listener, gateway: &GatewaySpec) 
         return Some(Problem::new(Reason::ProtocolConflict, message));
     }
     if spec.protocol == "HTTPS" && !gateway.tls["frontend"].is_null() {
-        // Serving it would let in the clients that it is meant to keep out.
+        // `tls.frontend` asks for client certificates. Serving the listener without that check would let anyone in.
         return Some(unsupported(Reason::UnsupportedValue, "spec.tls.frontend"));
     }
     let error = hostname(spec).err()?;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 /// The valid parts of a spec, and what is wrong with the others.
 #[derive(Default, PartialEq)]
 pub struct Parsed {
+    /// The hash of the spec, or `None` if the spec cannot be decoded.
     pub hash: Option<HeaderValue>,
     /// Public requests in clear text are redirected to HTTPS.
     pub(super) redirected: bool,
@@ -36,7 +37,7 @@ pub(super) struct HostRule {
 #[derive(PartialEq)]
 pub struct PathRule {
     pub(super) field: String,
-    /// Its backends are unresolved.
+    /// Its backends have `Target::Unresolved`, and `splits` names their Services.
     pub(super) rule: Rule,
     /// One for each backend.
     pub(super) splits: Vec<Split>,
@@ -97,6 +98,7 @@ impl Parsed {
 
     fn hosts(&mut self, field: &str, hosts: &[String]) -> Vec<Host> {
         let host = |text: &String| match text.parse().map_err(|error| format!("{field}.hosts: {error}"))? {
+            // A KIngress's wildcard stands for one label.
             Host::Subdomains(domain) => Ok(Host::OneLabel(domain)),
             host => Ok(host),
         };
@@ -148,8 +150,8 @@ fn path(name: &Name, source: &api::Path) -> Result<(Rule, Vec<Split>), String> {
     }
 }
 
-/// The filters that set these headers, and the original host among them. The revision headers are
-/// left out: they are meant for an activator behind the ingress.
+/// Returns the filters that set these headers, and apart from them the value of [`ORIGINAL_HOST`]. The revision headers
+/// are left out, because they are meant for an activator behind the ingress.
 fn appended<'a>(
     field: &str,
     source: impl Iterator<Item = (&'a String, &'a String)>,

@@ -14,6 +14,7 @@ use routes::guards::{Guards, HttpsRedirect};
 use routes::rule::Route;
 use std::sync::Arc;
 
+/// Sets `https_redirect` in the guards of each rule of `route`, which the Ingress `own` has for `host`.
 pub(super) fn set_redirects(
     own: &IngressInfo,
     host: &Host,
@@ -40,7 +41,7 @@ pub(super) fn set_redirects(
         } else {
             guards.https_redirect
         };
-        // Only guards with basic auth ever have `Never`.
+        // Only guards with basic auth ever have `Never`, so such a rule asks for a password.
         if is_https_host && redirect == Some(HttpsRedirect::Never) {
             let text = "the redirect to HTTPS is turned off, so the password is also asked for over plain HTTP";
             result.warnings.push(Problem::new(Reason::ClearTextPassword, text));
@@ -74,5 +75,6 @@ fn has_tls_section(own: &IngressInfo, host: &Host, lookup: &mut Lookup<'_>) -> b
     }
     let reserves_hosts = lookup.sources.options.reserves_hosts;
     let mut peers = covering(host).flat_map(|host| lookup.ingresses_with_tls(&host));
+    // A canary's section does not count, nor does another namespace's if hosts are reserved.
     peers.any(|peer| peer.annotations().canary.is_none() && (!reserves_hosts || peer.shares_namespace(&own.id)))
 }

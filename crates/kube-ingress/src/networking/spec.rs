@@ -20,6 +20,7 @@ use std::sync::Arc;
 pub(super) struct Spec {
     pub(super) routes: Vec<HostRules>,
     pub(super) tls: Vec<TlsEntry>,
+    /// The problems of the spec, including warnings about rules that are still served.
     pub(super) invalid: Vec<Problem>,
 }
 
@@ -78,7 +79,8 @@ pub(super) struct Parser<'a> {
     annotations: &'a Annotations,
     /// The annotations' guards, with the users of basic auth filled in.
     guards: Option<Arc<Guards>>,
-    /// An Ingress of the namespace makes the paths of these hosts regular expressions.
+    /// The hosts on which some Ingress of the namespace asks for regular expressions. As in ingress-nginx, that applies
+    /// to the paths of the host's other ingress-nginx Ingresses too.
     regex_hosts: &'a BTreeSet<Host>,
     spec: Spec,
 }
@@ -103,6 +105,7 @@ impl<'a> Parser<'a> {
         }
         for (index, tls) in source.tls.iter().flatten().enumerate() {
             let hosts = match tls.hosts.as_deref().unwrap_or_default() {
+                // An entry without hosts applies to those of all rules.
                 [] => rule_hosts.iter().cloned().collect(),
                 hosts => hosts.iter().filter_map(|host| self.host(&format!("spec.tls[{index}].hosts"), host)).collect(),
             };
@@ -162,6 +165,7 @@ impl<'a> Parser<'a> {
         Some(host)
     }
 
+    /// Returns the match for `path`, whose `text` is `/` if none is written. Fails for an invalid regular expression.
     fn conditions(&mut self, field: &str, host: &Host, path: &HTTPIngressPath, text: &str) -> Result<Match, String> {
         let Annotations { is_nginx, canary, .. } = self.annotations;
         if canary.is_some() {

@@ -15,8 +15,8 @@ const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 pub(super) fn patch(pod: &ObjectMeta, record: Option<&Record>, may_protect: bool) -> Value {
     let annotation = |key: &str| pod.annotations.as_ref()?.get(key);
     let was_protected = Record::read(pod).is_some_and(|old| old.do_not_disrupt);
-    // An annotation of the user's stays as it is.
-    let do_not_disrupt = may_protect && record.is_some() && (was_protected || annotation(DO_NOT_DISRUPT).is_none());
+    let is_set_by_user = !was_protected && annotation(DO_NOT_DISRUPT).is_some();
+    let do_not_disrupt = may_protect && record.is_some() && !is_set_by_user;
     let text = record.map(|record| json!(Record { do_not_disrupt, ..record.clone() }).to_string());
     let mut patch = json!({DOZE_ANNOTATION: text});
     if do_not_disrupt != was_protected {

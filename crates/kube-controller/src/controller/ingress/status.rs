@@ -64,6 +64,7 @@ pub(super) fn class(class: &ClassInfo) -> Option<Report> {
     class.is_ours.then(|| Report { origin: class.origin.clone(), status, problems: Vec::new() })
 }
 
+/// `attached` counts the routes of each listener. `service_error` is why the Gateway's Service could not be written.
 pub(super) fn gateway(
     name: &Name,
     gateway: &Gateway,
@@ -104,7 +105,7 @@ fn gateway_accepted(gateway: &Gateway) -> Value {
 
 /// Returns why the Gateway is not programmed. An invalid listener counts only if all are invalid.
 fn gateway_unprogrammed(gateway: &Gateway) -> Option<Problem> {
-    let problems = gateway.listeners.iter().filter_map(|listener| unprogrammed(gateway, listener));
+    let problems = gateway.listeners.iter().filter_map(|listener| listener_unprogrammed(gateway, listener));
     let (invalid, pending): (Vec<_>, Vec<_>) = problems.partition(|problem| problem.reason == Reason::Invalid);
     if invalid.len() == gateway.listeners.len() {
         invalid.first().cloned()
@@ -119,7 +120,7 @@ fn listener_status(gateway: &Gateway, listener: &Listener, attached_routes: usiz
     let origin = &gateway.source.origin;
     let mut conditions = vec![
         unless(origin, "Accepted", listener.rejected.as_ref()),
-        unless(origin, "Programmed", unprogrammed(gateway, listener).as_ref()),
+        unless(origin, "Programmed", listener_unprogrammed(gateway, listener).as_ref()),
         unless(origin, "ResolvedRefs", listener.unresolved.first()),
     ];
     if let Some(problem) = &listener.rejected
@@ -131,7 +132,8 @@ fn listener_status(gateway: &Gateway, listener: &Listener, attached_routes: usiz
     json!({"name": listener.name, "supportedKinds": kinds, "attachedRoutes": attached_routes, "conditions": conditions})
 }
 
-fn unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
+/// Returns why the listener is not programmed: it is invalid, or no ready activator serves its port yet.
+fn listener_unprogrammed(gateway: &Gateway, listener: &Listener) -> Option<Problem> {
     let unusable = if listener.usable { None } else { listener.unresolved.first() };
     match listener.rejected.as_ref().or(unusable) {
         Some(problem) => Some(Problem::new(Reason::Invalid, &problem.message)),
@@ -169,7 +171,7 @@ pub(super) fn route(route: &Translation, conflict: &[Problem]) -> Report {
     Report { origin: origin.clone(), status, problems: problems(route, conflict) }
 }
 
-/// An Ingress of another class is touched only if it still has our addresses.
+/// Returns `None` for an Ingress of another class, unless its status still has our addresses, which are then removed.
 pub(super) fn ingress(ingress: &Translation, conflict: &[Problem], addresses: &[String]) -> Option<Report> {
     if ingress.foreign && ingress.origin.status != Some(fingerprint(ingress_status(addresses))) {
         return None;

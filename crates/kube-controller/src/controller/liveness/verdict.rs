@@ -50,7 +50,7 @@ impl Replica {
     }
 }
 
-/// `reporters` gives the nodes from which sidecars should be heard, and whether they are.
+/// `reporters` gives each node whose sidecars should be sending stats, and whether the leader hears any of them.
 pub(super) fn decide(
     replicas: &[Replica],
     own_node: Option<&str>,
@@ -73,8 +73,8 @@ pub(super) fn decide(
         if !is_among_last_activators {
             changes.push((replica.pod.clone(), Change::Remove(replica.cause_of_silence())));
         } else if !replica.is_stale {
-            // The last activators stay in service, and another leader may be able to hear them. That would not help
-            // a stale one, which this leader reaches already.
+            // The last activators stay in service. The leader counts as cut off, because another leader may be able to
+            // hear them. A change of leader would not help a stale activator, which this leader reaches already.
             is_cut_off = true;
         }
     }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tower::BoxError;
 
 impl Webhook {
+    /// Returns `None` for a pod that belongs to no scaled Service, or that is meant to end, as a Job's is.
     pub(super) fn pod(&self, name: Name, object: &Value) -> Result<Option<Mutation>, BoxError> {
         let context = &self.context;
         let pod = PodInfo::new(name, decode(object)?, None);
@@ -112,11 +113,13 @@ fn wants_sidecar(context: &Context, scaled: &Scaled) -> bool {
     if !scaled.spec.sidecar || scaled.bypasses_sidecar() || is_leaving {
         return false;
     }
-    // The sidecar would keep the pod from being ready until the app listens on a port that is no longer used.
+    // If the Service no longer has the bound port, the app may not listen there. The sidecar would wait for that port,
+    // and keep the pod from being ready.
     let is_route_lost = scaled.route().is_some_and(|route| {
         let service = context.caches.service(&scaled.name, &route.service);
         service.is_some_and(|service| ports::served_by(route, &service).is_none())
     });
+    // A sidecar that has failed is tried again only after something that affects the injection has changed.
     let fallback = scaled.status.sidecar_fallback.as_ref();
     let has_failed_before = fallback.is_some_and(|fallback| fallback.hash == context.injection_hash(scaled));
     !is_route_lost && !has_failed_before
