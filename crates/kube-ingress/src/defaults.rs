@@ -108,7 +108,7 @@ impl<'a> Defaults<'a> {
             if let Some(winner) = self.prevailing.get(host)
                 && (is_root_without_host(place) || self.is_overruled(id, place))
             {
-                messages.push(format!("the requests for {host} that match no longer path go to {}", winner.id));
+                messages.push(format!("the requests for {host} that match no more specific path go to {}", winner.id));
             }
             let wants_only_unmatched = place.listener == ListenerId::Unmatched
                 && checks_or_rewrites(&place.route)

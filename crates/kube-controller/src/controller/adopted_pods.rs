@@ -87,29 +87,31 @@ fn is_known_as_ready(latest: &Latest, pod: &PodInfo) -> bool {
 /// adopted pod is unknown, so each is taken to be fully loaded.
 pub(super) fn hold(inputs: &Inputs<'_>, latest: &Latest, ordered: i64, current: i64) -> Option<Hold> {
     let adopted = next(inputs, latest)?;
-    // An order for as many pods as were adopted needs no hold, unless a spare pod is already running.
-    // That pod may itself have raised the order, which falls by at most half of the ready pods at a time.
+    // An order for at least as many pods as were adopted needs no hold, unless our spare pod may have caused it. An
+    // order falls by at most half of the ready pods, so one adopted pod and its spare raise an order of 0 to 1.
+    // Following that order would remove the spare and leave the adopted pod.
     let has_spare = ordered == adopted.count && current == adopted.count + 1;
     if ordered >= adopted.count && !has_spare {
         return None;
     }
     let pods = inputs.adopted_pods(Some(&adopted));
-    // The replicas neither rise for the adopted pods, nor fall below the order.
-    let keep = |replicas: i64| Hold { replicas: replicas.min(current).max(ordered), removed: None };
+    // Keeps up to `limit` of the current replicas, and adds only those that the order asks for.
+    let keep = |limit: i64| Hold { replicas: limit.min(current).max(ordered), removed: None };
     // We cannot replace these pods, so they stay until their owner restarts them.
     if inputs.needs_restart(Some(&adopted)) {
         return Some(keep(adopted.count));
     }
     // The ordered pods serve the counted load, and each adopted pod serves its own clients. The spare pod takes the
-    // clients of the next adopted pod that goes.
+    // clients of the next adopted pod that goes. The total is at most one more than the pods that were adopted.
     let live: Vec<_> = pods.iter().filter(|pod| !pod.terminating).collect();
-    let with_spare = ordered + live.len() as i64 + 1;
+    let with_spare = (ordered + live.len() as i64).min(adopted.count) + 1;
     if !is_settled(inputs, latest, &pods) {
+        // No spare starts yet. A running one stays, unless it exceeds the number of pods that were adopted.
         return Some(keep(with_spare.min(adopted.count)));
     }
     // A pod that does not serve goes first.
     let next_to_go = live.iter().min_by_key(|pod| pod.is_serving())?;
-    Some(replace(inputs, latest, next_to_go, with_spare.min(adopted.count + 1), current))
+    Some(replace(inputs, latest, next_to_go, with_spare, current))
 }
 
 /// Scales to `with_spare` replicas, and removes `old` once all the others are ready.
@@ -117,6 +119,7 @@ fn replace(inputs: &Inputs<'_>, latest: &Latest, old: &PodInfo, with_spare: i64,
     let ready_others =
         inputs.pods.all.iter().filter(|pod| pod.uid != old.uid && is_known_as_ready(latest, pod)).count();
     let without_old = with_spare - 1;
+    // Only `old` is marked to go first, so any surplus beyond the spare goes in an earlier step.
     if ready_others as i64 >= without_old && current <= with_spare {
         Hold { replicas: without_old, removed: Some(old.name.clone()) }
     } else {

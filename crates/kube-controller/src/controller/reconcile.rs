@@ -1,8 +1,8 @@
 //! One pass over one ScaledService.
 //!
 //! A pass first routes the Services that a refused spec would leave without endpoints (`unbound`). If the binding must
-//! change, the rest of the pass is a `handover`. Otherwise its steps are the `route`, the `replicas`, the replacement
-//! of pods and the `status`. Each step is planned after the one before has been written or has failed, so that the
+//! change, the rest of the pass is a `handover`. Otherwise its steps are `route`, `replicas`, `fallback`, `nodes`
+//! and `status`. Each step is planned after the one before has been written or has failed, so that the
 //! replicas follow the latest order and the real path. A plan writes only what differs, and every write triggers the
 //! next pass.
 //!
@@ -35,6 +35,7 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let name = &scaled.name;
     let resolution = &bind::resolve(context, scaled).await?;
     let inputs = &read::inputs(context, object, scaled);
+    // A failed step does not stop the later ones. Its result is kept for `status::plan`.
     let unbound = execute(context, inputs, unbound::plan(inputs, resolution)).await;
     // `unbound::plan` sets `recheck_after` only if it writes the ScaledService, which makes `inputs` out of date.
     let has_changed_object = unbound.as_ref().is_ok_and(|plan| plan.recheck_after.is_some());
@@ -59,7 +60,8 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let latest = &context.latest(name);
     let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
     let observed = Observed { inputs, latest, replicas, symptoms };
-    // The status reports the first of these steps that has failed.
+    // `status::plan` takes the first error, that of `routing` before these, and reports it or fails the pass.
+    // `scaling` must come last: `and` keeps only the last plan, and `status::plan` uses its `recheck_after`.
     let other_steps = unbound.and(falling_back).and(replacing).and(scaling);
     let plan = status::plan(observed, resolution, routing, other_steps)?;
     let plan = execute(context, inputs, plan).await?;

@@ -11,18 +11,20 @@ use kube_state::inputs::Inputs;
 use kube_state::objects::ServiceInfo;
 
 /// The selector that the Service's owner intends, including an update that is due but not saved yet.
+/// `meant_selector` is the live selector, the saved one, or the saved one with a live patch.
 pub(super) fn current(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
-    followed(inputs, service).or_else(|| service.meant_selector.clone())
+    due_update(inputs, service).or_else(|| service.meant_selector.clone())
 }
 
 /// Returns the saved selector with the template's new labels, or `None` unless it is due to change.
-fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
+fn due_update(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
     let new_labels = &inputs.workload.info.as_ref()?.labels;
+    // These are only the labels that a selector names, as `template_labels` has recorded them.
     let old_labels = inputs.scaled.status.template_labels.as_ref()?;
     let saved = service.saved_selector.as_ref()?;
     let has_live_selector = service.selector().is_some();
     let selects_another_workload = inputs.services.is_shared;
-    // Kubernetes would keep sending to the pods that still have the old labels, and to no others.
+    // The update waits while a serving pod matches. Without the adoption, only such pods would get requests.
     let selects_serving_pod = inputs.pods.all.iter().any(|pod| pod.is_serving() && service.selects(&pod.labels));
     if has_live_selector || selects_serving_pod || selects_another_workload {
         return None;
@@ -30,7 +32,7 @@ fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
     let mut selector = saved.clone();
     for (key, old_value) in old_labels {
         let Some(new_value) = new_labels.get(key) else {
-            // The template has dropped this label.
+            // The template has dropped this label, so no value of it would select a new pod.
             selector.remove(key);
             continue;
         };
@@ -48,7 +50,7 @@ fn followed(inputs: &Inputs<'_>, service: &ServiceInfo) -> Option<Labels> {
 
 pub(super) fn writes(inputs: &Inputs<'_>) -> impl Iterator<Item = Write> {
     inputs.services.bound.iter().filter_map(|service| {
-        let selector = followed(inputs, &service.info)?;
+        let selector = due_update(inputs, &service.info)?;
         Some(Write::Service(service.info.name.clone(), adopt::save(&service.info, &selector)))
     })
 }

@@ -157,8 +157,9 @@ impl Worker {
     async fn reconcile(&mut self) -> kube::Result<Recheck> {
         let context = self.context.clone();
         let inbox = self.inbox.clone();
-        let mut turn = pin!(context.limits.writers.acquire());
-        let mut permit = None;
+        let mut place_in_queue = pin!(context.limits.writers.acquire());
+        let mut write_permit = None;
+        // The worker plans anew after each scale-up, after each change, and once more when the permit arrives.
         let (family, plan) = loop {
             let Some((family, plan)) = self.plan(Probe::NotSent) else { return Ok(None) };
             if let Some(pods) = plan.scale.filter(|&pods| i64::from(pods) > self.replicas(&family)) {
@@ -170,19 +171,20 @@ impl Worker {
             if let Some(pause) = self.pause() {
                 return Ok(Some(pause));
             }
-            let needs_turn = plan.scale.is_some() || !plan.writes.is_empty() || plan.metric_status.is_some();
-            if permit.is_some() || !needs_turn {
+            let has_writes = plan.scale.is_some() || !plan.writes.is_empty() || plan.metric_status.is_some();
+            if write_permit.is_some() || !has_writes {
                 break (family, plan);
             }
             // The place in the queue is kept while a new decision is checked for a scale-up.
             tokio::select! {
                 biased;
-                acquired = &mut turn => permit = Some(acquired),
+                acquired = &mut place_in_queue => write_permit = Some(acquired),
                 () = inbox.changed.notified() => {}
             }
         };
         within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
-        drop(permit);
+        drop(write_permit);
+        // If `apply` has just written an object, the rest waits until the caches show it.
         if self.awaited.is_some() {
             return Ok(Some(CACHE_LAG_MAX));
         }
