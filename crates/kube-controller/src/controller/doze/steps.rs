@@ -203,7 +203,7 @@ impl Steps<'_> {
             obstacle: self.obstacle(&scaled, &fresh).await,
             ranges: &self.context.caches.limit_ranges.find(Key::label(&self.pod.name.namespace, None)),
             report,
-            cap: super::cap(self.context, node, report.map_or(0, |report| report.swap)),
+            cap: super::node_cap(self.context, node, report.map_or(0, |report| report.swap)),
         };
         self.write(Some(&lowering.apply(Record { problems, ..old.clone() }))).await
     }
