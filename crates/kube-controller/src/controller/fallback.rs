@@ -70,8 +70,11 @@ fn blame_pod(inputs: &Inputs<'_>, latest: &Latest, symptoms: &Symptoms, pod: &Po
     if works_in_another_pod {
         return None;
     }
-    if sidecar.is_suspect(proven(inputs).is_some()) {
-        if inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs) {
+    let app_crashes_beside_unproven_sidecar = sidecar.is_suspect(proven(inputs).is_some());
+    if app_crashes_beside_unproven_sidecar {
+        // The app may crash for want of a dependency, or fail without the sidecar too.
+        let has_other_cause = inputs.startup.explains_crash(pod) || fails_without_sidecar(inputs);
+        if has_other_cause {
             return None;
         }
         let failure = pod.failure.as_ref()?;

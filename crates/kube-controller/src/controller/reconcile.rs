@@ -61,9 +61,11 @@ pub(super) async fn reconcile(object: &ScaledService, context: &Context) -> kube
     let replacing = execute(context, inputs, nodes::plan(inputs, latest)).await;
     let observed = Observed { inputs, latest, replicas, symptoms };
     // `status::plan` takes the first error, that of `routing` before these, and reports it or fails the pass.
-    // `scaling` must come last: `and` keeps only the last plan, and `status::plan` uses its `recheck_after`.
-    let other_steps = unbound.and(falling_back).and(replacing).and(scaling);
-    let plan = status::plan(observed, resolution, routing, other_steps)?;
+    let scaling_or_error = match unbound.err().or(falling_back.err()).or(replacing.err()) {
+        Some(error) => Err(error),
+        None => scaling,
+    };
+    let plan = status::plan(observed, resolution, routing, scaling_or_error)?;
     let plan = execute(context, inputs, plan).await?;
     // No request depends on the Endpoints or the profile, so their failures do not fail the pass.
     try_each(context, inputs, endpoints::writes(inputs)).await;

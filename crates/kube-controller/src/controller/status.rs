@@ -22,16 +22,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Plans the status from the results of the pass's other plans. Fails if the pass must be retried.
+/// `scaling_or_error` is the plan for the replicas, or the first error of any step other than routing.
 pub(super) fn plan(
     observed: Observed<'_>,
     resolution: &Resolution,
     routing: kube::Result<Plan>,
-    scaling: kube::Result<Plan>,
+    scaling_or_error: kube::Result<Plan>,
 ) -> kube::Result<Plan> {
     let Observed { inputs, latest, .. } = observed;
     // Where the Service leads. `None` until it has been taken over.
     let path = routing.as_ref().map_or(inputs.scaled.status.path, |routing| routing.path);
-    let (scaling_recheck, error) = match (routing, scaling) {
+    let (scaling_recheck, error) = match (routing, scaling_or_error) {
         (Ok(_), Ok(scaling)) => (scaling.recheck_after, None),
         (Err(error), _) | (_, Err(error)) => (None, Some(error)),
     };
@@ -39,9 +40,8 @@ pub(super) fn plan(
 
     let pod_poll = pod_poll(observed);
     let awaits_takeover = invalid.is_none() && path.is_none() && inputs.scaled.route().is_some();
-    // A Service that awaits its takeover is polled, in place of the scaling plan's timer, unless `pod_poll` repeats
-    // the pass anyway.
-    let planned_recheck = if awaits_takeover && pod_poll.is_none() { Some(FAST_POLL) } else { scaling_recheck };
+    // `pod_poll` repeats the pass too, so with it the takeover needs no poll of its own.
+    let takeover_poll = (awaits_takeover && pod_poll.is_none()).then_some(FAST_POLL);
 
     let old = inputs.object.status.clone().unwrap_or_default();
     let mut new = build(observed, |next| conditions::ready(inputs, invalid.as_ref(), next), path, &old);
@@ -51,7 +51,7 @@ pub(super) fn plan(
         new.kept_awake = has_replicas && !inputs.scaled.spec.needs.is_empty();
     }
     let timers = [
-        planned_recheck,
+        takeover_poll.or(scaling_recheck),
         pod_poll,
         template::recheck_after(inputs, latest, &new),
         fallback::recheck_after(latest, &new),

@@ -81,7 +81,7 @@ fn https_redirect(reader: &mut Reader<'_>, guards: &Guards) -> Option<HttpsRedir
     let has_login = guards.basic_auth.is_some() || guards.external_auth.is_some();
     match ssl_redirect {
         Some(true) => Some(HttpsRedirect::WithCertificate),
-        // Only the guard for basic auth redirects when this is `None`, so only that guard needs an explicit `Never`.
+        // Basic auth redirects by itself before it asks for a password, unless the guards say `Never`.
         Some(false) => guards.basic_auth.is_some().then_some(HttpsRedirect::Never),
         // ingress-nginx redirects by default. We do so unasked only where credentials would go in the clear.
         None => has_login.then_some(HttpsRedirect::WithCertificate),

@@ -171,7 +171,8 @@ impl IngressInfo {
         let read_users = |source: &_| users::read(source, &self.id, lookup, problems);
         let guards = annotations.guards.as_ref().map(|guards| guards.with_users(read_users));
         problems.extend_from_slice(&annotations.problems);
-        let regex_hosts = spec.hosts().filter(|host| Neighbours::new(self, host, lookup).is_regex()).cloned().collect();
+        let regex_hosts =
+            spec.hosts().filter(|host| Neighbours::new(self, host, lookup).is_regex_for_us()).cloned().collect();
         Parser::new(&self.id, annotations, guards, &regex_hosts).parse(source)
     }
 

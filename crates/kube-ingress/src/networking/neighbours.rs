@@ -55,16 +55,16 @@ impl<'a> Neighbours<'a> {
         })
     }
 
-    /// Whether an Ingress in the namespace of `own` makes the host's paths regular expressions. Other namespaces do not
-    /// count, because they must not widen the paths of `own`.
-    pub(super) fn is_regex(&self) -> bool {
+    /// Whether we read the paths of `own` as regular expressions. Only an Ingress in its namespace can cause that,
+    /// because other namespaces must not widen its paths.
+    pub(super) fn is_regex_for_us(&self) -> bool {
         self.regex_sources().any(|source| source.shares_namespace(&self.own.id))
     }
 
     /// Whether ingress-nginx may take the host's paths for regular expressions, as it does when a rewrite's target
     /// differs from a path. ingress-nginx also compares paths that it adds by itself. `/` stands for all of those
     /// here, so the result errs towards true.
-    pub(super) fn may_be_regex(&self) -> bool {
+    pub(super) fn may_be_regex_in_nginx(&self) -> bool {
         self.influential.iter().any(|peer| {
             let paths = peer.paths(self.host).map(|(text, _)| text);
             paths.chain(["/"]).any(|text| peer.annotations().asks_for_regex(text))
@@ -105,7 +105,9 @@ impl<'a> Neighbours<'a> {
             // ingress-nginx applies the oldest Ingress's annotations to the requests that match no path.
             let is_oldest = peer.id == self.all_if_checked[0].id;
             let gets_unmatched = is_oldest || peer.has_rules_at(&ListenerId::DefaultBackend, self.host);
-            gets_unmatched || peer.paths(self.host).any(|(text, _)| path.starts_with(text.trim_end_matches('/')))
+            // A path such as `/` that `/api` starts with is also the start of `/api-keys`.
+            let has_prefix = peer.paths(self.host).any(|(text, _)| path.starts_with(text.trim_end_matches('/')));
+            gets_unmatched || has_prefix
         })
     }
 

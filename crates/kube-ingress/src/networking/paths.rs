@@ -44,7 +44,7 @@ pub(super) struct Fitter<'a> {
 
 impl<'a> Fitter<'a> {
     pub(super) fn new(annotations: &'a Annotations, neighbours: &'a Neighbours<'a>) -> Fitter<'a> {
-        let is_ambiguous = neighbours.has_check() && neighbours.may_be_regex();
+        let is_ambiguous = neighbours.has_check() && neighbours.may_be_regex_in_nginx();
         let exact_paths = if is_ambiguous { neighbours.exact_paths() } else { HashSet::new() };
         Fitter { annotations, neighbours, is_ambiguous, exact_paths, problems: Vec::new() }
     }

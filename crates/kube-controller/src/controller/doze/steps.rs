@@ -176,10 +176,10 @@ impl Steps<'_> {
     /// has undone the first reclaim, the record asks for a second one instead.
     async fn measure(&self, old: &Record) -> kube::Result<()> {
         let Some(scaled) = self.context.cluster.services_of(self.pod).next() else { return Ok(()) };
-        let mut report = self.await_reclaim(old).await;
+        let reclaimed = self.await_reclaim(old).await;
         let Some(fresh) = self.unchanged().await? else { return Ok(()) };
-        let problems = match &mut report {
-            Err(cause) => problem(reason::NO_AGENT, format!("no memory is given back, because {cause}")),
+        let (report, problems) = match reclaimed {
+            Err(cause) => (None, problem(reason::NO_AGENT, format!("no memory is given back, because {cause}"))),
             Ok(report) => {
                 let mut problems = report.problems.clone();
                 if let Some(warm_up) = self.warm_up(&scaled, &fresh)
@@ -189,11 +189,10 @@ impl Steps<'_> {
                 }
                 // The usage from before the warm-up would be too low to base a memory request on.
                 let Some(warmed) = self.report().await else { return Ok(()) };
-                report.usage = warmed.usage;
-                problems
+                (Some(Report { usage: warmed.usage, ..report }), problems)
             }
         };
-        let report = report.as_ref().ok();
+        let report = report.as_ref();
         let node = self.pod.node.as_deref().unwrap_or_default();
         if let Some(second) = report.and_then(|report| plan::after_warm_up(old, report, Timestamp::now())) {
             return self.write(Some(&second)).await;
