@@ -103,8 +103,8 @@ impl<'a> Hosts<'a> {
             let listed = ingress.served.certificates.iter();
             all.extend(listed.filter(|(host, _)| self.provider(host) == Some(namespace(id))).cloned());
         }
-        // Several namespaces may list a certificate for the same wildcard, which has only one provider. The others
-        // still use their wildcard certificates for the exact hosts that they provide for.
+        // If namespaces A and B both list `*.example.com` and A is its provider, the loop above has dropped B's
+        // certificate. B may still be the provider of `b.example.com`, so it is added again for that exact host.
         for &host in self.claims.keys() {
             let (Some(wildcard), Some(provider)) = (wildcard_of(host), self.provider(host)) else { continue };
             let lists_none_for_host = self.listed_by(provider, host).is_empty();
@@ -146,9 +146,12 @@ impl<'a> Hosts<'a> {
         }
         let under_tls = route.served.tls_hosts.iter().map(|tls| &tls.host);
         let of_rules = route.served.placements.iter().map(|place| &place.host).filter(|host| **host != Host::Any);
-        let mut without_own = under_tls.chain(of_rules).filter(|host| !route.served.names_secret_for(host));
-        let host =
-            without_own.find(|host| !self.ingresses.iter().any(|(_, other)| other.served.names_secret_for(host)))?;
+        // A default certificate is listed for `Host::Any`, and so counts for every host.
+        let has_secret = |host: &Host| {
+            route.served.names_secret_for(host)
+                || self.ingresses.iter().any(|(_, other)| other.served.names_secret_for(host))
+        };
+        let host = under_tls.chain(of_rules).find(|host| !has_secret(host))?;
         let text = format!("spec.tls: no Ingress names a Secret for {host}, and there is no default certificate");
         Some(Problem::new(Reason::NoCertificate, format!("{text}; its TLS handshakes fail")))
     }

@@ -60,7 +60,7 @@ fn is_settled(inputs: &Inputs<'_>, latest: &Latest, pods: &[&Arc<PodInfo>]) -> b
 }
 
 /// Remembers since when the number of adopted pods is unchanged.
-pub(super) fn time(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
+pub(super) fn remember_count(inputs: &Inputs<'_>, latest: &Latest, plan: &mut Plan) {
     let Some(adopted) = next(inputs, latest) else { return };
     let pods = inputs.adopted_pods(Some(&adopted));
     let count = pods.len();

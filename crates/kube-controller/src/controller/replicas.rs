@@ -19,7 +19,7 @@ use std::time::Duration;
 pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, replicas: Option<i64>, probe_passed: bool) -> Plan {
     let scaled = inputs.scaled;
     let mut plan = Plan::default();
-    adopted_pods::time(inputs, latest, &mut plan);
+    adopted_pods::remember_count(inputs, latest, &mut plan);
     if scaled.spec.is_scaled_by_keda() {
         return plan;
     }
@@ -85,7 +85,8 @@ fn share_ownership(inputs: &Inputs<'_>, latest: &Latest, current: i64, plan: &mu
 /// Remembers that the replicas are as wanted, so that any other number is somebody else's change.
 fn settle(inputs: &Inputs<'_>, latest: &Latest, wanted: i64, plan: &mut Plan) {
     let mut obeyed = latest.progress.obeyed;
-    // A pause puts overruled replicas in force once. After that the owner may scale by hand.
+    // A pause first applies the replicas that the owner has lately asked for in vain. Marking them as obeyed keeps
+    // later passes from applying them again, so that the owner may scale by hand.
     if inputs.scaled.pause.is_some() {
         obeyed = overruled::pending(inputs, latest).or(obeyed);
     }
@@ -113,6 +114,7 @@ fn grace_left(inputs: &Inputs<'_>, latest: &Latest) -> Duration {
 fn deletion_costs(inputs: &Inputs<'_>, latest: &Latest, current: i64) -> Vec<Write> {
     let order = latest.progress.order.as_ref();
     let replaced_adopted_pod = order.and_then(|order| {
+        // `wanted::replicas` makes the same call of `hold`, but keeps only the count and not the pod that goes.
         let for_own_load = wanted::with_doze(inputs, order, current).replicas - i64::from(order.for_needs);
         adopted_pods::hold(inputs, latest, for_own_load, current)?.removed
     });

@@ -27,9 +27,9 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
         progress.released_since = None;
     });
 
-    let is_routed = scaled.status.path.is_some();
+    let status_has_path = scaled.status.path.is_some();
     // The activators learn from the status which pods they may use, so the first takeover waits for that status.
-    let awaits_status = !is_routed && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
+    let awaits_status = !status_has_path && inputs.narrow_selector() != scaled.status.service_selector.as_ref();
     // A new port is closed until the activators listen on it and its NetworkPolicy is in force.
     let ports: Vec<_> = scaled.routes().map(|route| route.activator_port).collect();
     let known_ports = open_ports(inputs, latest);
@@ -54,6 +54,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     }
 
     let path = destination.path;
+    // `remember` has only queued the reset above, so this is still the value from before this plan.
     let proxied_since = latest.progress.proxied_since;
     let is_taken_over = takeover.is_empty() && inputs.main_service().is_some();
     if is_taken_over && path == RequestPath::Activator {
@@ -62,7 +63,7 @@ pub(super) fn plan(inputs: &Inputs<'_>, latest: &Latest, probe_passed: bool) -> 
     // The first path makes the service `Ready`, and a client that has waited for that expects it to work at once.
     let is_in_force =
         path == RequestPath::Direct || proxied_since.is_some_and(|since| latest.now - since >= PROXY_DELAY);
-    if is_routed || (is_taken_over && is_in_force) {
+    if status_has_path || (is_taken_over && is_in_force) {
         plan.path = Some(path);
     }
     plan.writes.extend(takeover);

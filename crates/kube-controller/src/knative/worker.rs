@@ -159,7 +159,11 @@ impl Worker {
         let inbox = self.inbox.clone();
         let mut place_in_queue = pin!(context.limits.writers.acquire());
         let mut write_permit = None;
-        // The worker plans anew after each scale-up, after each change, and once more when the permit arrives.
+        // Each round plans anew, and takes the first step that applies:
+        // 1. Write a scale-up, which needs no `write_permit`, and start over.
+        // 2. Return, while the caches lag behind our writes or a woken pod is starting.
+        // 3. Leave the loop with the plan, if it has the permit or nothing to write.
+        // 4. Wait for the permit or for a change, and start over.
         let (family, plan) = loop {
             let Some((family, plan)) = self.plan(Probe::NotSent) else { return Ok(None) };
             if let Some(pods) = plan.scale.filter(|&pods| i64::from(pods) > self.replicas(&family)) {
@@ -168,8 +172,8 @@ impl Worker {
                 continue;
             }
             self.forget_finished_waits(&family);
-            if let Some(pause) = self.pause() {
-                return Ok(Some(pause));
+            if let Some(wait) = self.wait_left() {
+                return Ok(Some(wait));
             }
             let has_writes = plan.scale.is_some() || !plan.writes.is_empty() || plan.metric_status.is_some();
             if write_permit.is_some() || !has_writes {
@@ -184,7 +188,7 @@ impl Worker {
         };
         within(PASS_DEADLINE, self.apply(&family, &plan)).await?;
         drop(write_permit);
-        // If `apply` has just written an object, the rest waits until the caches show it.
+        // Step 2 has ruled out an earlier `awaited`, so this one is from `apply`. The rest waits for the caches.
         if self.awaited.is_some() {
             return Ok(Some(CACHE_LAG_MAX));
         }
@@ -239,7 +243,7 @@ impl Worker {
     }
 
     /// How long everything but a scale-up must wait.
-    fn pause(&self) -> Option<Duration> {
+    fn wait_left(&self) -> Option<Duration> {
         let lag = self.awaited.as_ref().map(|awaited| CACHE_LAG_MAX.saturating_sub(awaited.since.elapsed()));
         lag.or(self.woken.map(|woken| WAKE_QUIET.saturating_sub(woken.elapsed())))
     }

@@ -205,7 +205,9 @@ impl Lowering<'_> {
     /// Records each request that can be lowered. Without a `report`, the memory requests stay.
     fn lower_requests(&self, record: &mut Record, report: Option<&Report>) {
         // One pod gives back at most the cap. A pod that exceeded the cap by itself would be scaled to zero at once.
-        let mut memory_left = i64::try_from(self.cap >> 20).unwrap_or(i64::MAX).saturating_mul(resources::MIB);
+        let cap_mebibytes = i64::try_from(self.cap >> 20).unwrap_or(i64::MAX);
+        // The amounts below are in thousandths of a byte or a core. `resources::MIB` is one MiB in that unit.
+        let mut may_give_back = cap_mebibytes.saturating_mul(resources::MIB);
         for container in &self.spec.containers {
             let name = &container.name;
             let usage = report.and_then(|report| report.usage.get(name)).copied();
@@ -224,9 +226,9 @@ impl Lowering<'_> {
                 let limit = limits.and_then(|limits| thousandths(&limits.get(resource)?.0));
                 let mut request = needed.max(resources::least_request(self.ranges, resource, limit));
                 if resource == MEMORY {
-                    let least_under_cap = original.saturating_sub(memory_left);
+                    let least_under_cap = original.saturating_sub(may_give_back);
                     request = request.max(least_under_cap);
-                    memory_left -= original.saturating_sub(request).max(0);
+                    may_give_back -= original.saturating_sub(request).max(0);
                 }
                 if request < original {
                     let lowered = record.lowered.entry(name.clone()).or_default();

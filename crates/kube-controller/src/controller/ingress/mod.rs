@@ -210,11 +210,16 @@ fn unpublished(warned: &mut HashMap<Id, Key>, id: Id, report: Option<Report>) ->
     if !report.problems.is_empty() {
         let key = Key::new((&report.origin.uid, report.origin.generation, &report.problems));
         warned.insert(id.clone(), key);
-        report.problems.dedup();
-        report.problems.truncate(if last_published == Some(key) { 0 } else { EVENTS_MAX });
+        if last_published == Some(key) {
+            report.problems.clear();
+        } else {
+            report.problems.dedup();
+            report.problems.truncate(EVENTS_MAX);
+        }
     }
-    let is_current = report.problems.is_empty() && report.origin.status == Some(fingerprint(report.status.clone()));
-    (!is_current).then_some((id, report))
+    let has_new_events = !report.problems.is_empty();
+    let needs_write = has_new_events || report.origin.status != Some(fingerprint(report.status.clone()));
+    needs_write.then_some((id, report))
 }
 
 /// Writes the report's status and publishes its problems as Events. It reads the object first, because the cache does
