@@ -35,7 +35,10 @@ pub(crate) async fn client() -> Result<Client, BoxError> {
         return Err("server: it must start with https:// or http://".into());
     }
     let mut tls = tls_config(config.clone())?;
-    if let Some(roots) = config.root_cert.clone().filter(|_| !config.accept_invalid_certs) {
+    // kube's verifier refuses a self-signed server whose certificate is its own authority.
+    if !config.accept_invalid_certs
+        && let Some(roots) = config.root_cert.clone()
+    {
         let verifier = runtime::tls::client::verifier(roots.into_iter().map(CertificateDer::from).collect())?;
         tls.dangerous().set_certificate_verifier(verifier);
     }

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use verdict::{Change, Replica, SILENT_AFTER, Verdict};
 
-/// The gauge of the activators and autoscalers that the leader has taken out of service.
+/// Activators and autoscalers that the leader has taken out of service.
 const SILENT: &str = "zeroscale_kubernetes_silent_replicas";
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 const EVALUATE_EVERY: Duration = Duration::from_millis(250);
