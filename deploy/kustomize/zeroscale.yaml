@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 value: 1000000
 description: Every scaled service depends on these pods, so its own must not preempt them.
 
@@ -27,8 +27,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: activator}
@@ -78,8 +78,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -104,8 +104,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -123,8 +123,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -142,8 +142,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 ---
 # Source: zeroscale/templates/components.yaml
 apiVersion: v1
@@ -156,8 +156,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 ---
 # Source: zeroscale/templates/webhook.yaml
 # The autoscalers fill in this Secret and the caBundles below, and rotate them.
@@ -171,8 +171,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 ---
 # Source: zeroscale/templates/crd.yaml
 # 
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
   annotations:
     helm.sh/resource-policy: keep
   name: scaledservices.zeroscale.dev
@@ -1445,8 +1445,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   - {apiGroups: [""], resources: [secrets, configmaps], verbs: [get]}
   - {apiGroups: [keda.sh], resources: [triggerauthentications], verbs: [get]}
@@ -1464,8 +1464,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1481,8 +1481,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -1543,8 +1543,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [create, update, patch, delete, deletecollection]}
@@ -1559,8 +1559,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - {apiGroups: [zeroscale.dev], resources: [scaledservices], verbs: [get, list, watch]}
@@ -1576,8 +1576,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1592,8 +1592,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1609,8 +1609,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
   # Replicas of earlier releases use patch, and still run during an upgrade.
@@ -1631,8 +1631,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   # Our own addresses, which routes must not lead to.
   - {apiGroups: [""], resources: [services], verbs: [list, watch]}
@@ -1649,8 +1649,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [zeroscale-autoscaler], verbs: [get]}
   - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
@@ -1667,8 +1667,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-activator}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-activator, namespace: "zeroscale-system"}
@@ -1684,8 +1684,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: zeroscale-autoscaler}
 subjects:
   - {kind: ServiceAccount, name: zeroscale-autoscaler, namespace: "zeroscale-system"}
@@ -1702,8 +1702,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1724,8 +1724,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1745,8 +1745,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: zeroscale, app.kubernetes.io/component: autoscaler}
@@ -1764,8 +1764,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   replicas: 2
   strategy:
@@ -1779,8 +1779,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.5.0
-        helm.sh/chart: zeroscale-0.5.0
+        app.kubernetes.io/version: 0.6.0
+        helm.sh/chart: zeroscale-0.6.0
         zeroscale.dev/service-ports: closed
       annotations:
         kubectl.kubernetes.io/default-container: activator
@@ -1809,7 +1809,7 @@ spec:
       containers:
         # Holds the listening sockets, so that a crash refuses no connection.
         - name: socket-keeper
-          image: "localhost/zeroscale/activator:0.5.0"
+          image: "localhost/zeroscale/activator:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           args: [--keep-sockets]
@@ -1817,7 +1817,7 @@ spec:
             requests: {cpu: 1m, memory: 8Mi}
             limits: {memory: 1Gi}
         - name: activator
-          image: "localhost/zeroscale/activator:0.5.0"
+          image: "localhost/zeroscale/activator:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           env:
@@ -1863,8 +1863,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   replicas: 2
   strategy:
@@ -1878,8 +1878,8 @@ spec:
         app.kubernetes.io/instance: zeroscale
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: zeroscale
-        app.kubernetes.io/version: 0.5.0
-        helm.sh/chart: zeroscale-0.5.0
+        app.kubernetes.io/version: 0.6.0
+        helm.sh/chart: zeroscale-0.6.0
       annotations:
         kubectl.kubernetes.io/default-container: autoscaler
         prometheus.io/port: "9090"
@@ -1903,7 +1903,7 @@ spec:
         - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       containers:
         - name: autoscaler
-          image: "localhost/zeroscale/autoscaler:0.5.0"
+          image: "localhost/zeroscale/autoscaler:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext: {"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true}
           env:
@@ -1912,7 +1912,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SYSTEM_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: "ZEROSCALE_DEFAULT_CALLERS", value: "[]"}
-            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.5.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
+            - {name: "ZEROSCALE_INJECTOR", value: "{\"announce\":true,\"clusterDomain\":\"cluster.local\",\"env\":{},\"image\":\"localhost/zeroscale/queue-proxy:0.6.0\",\"imagePullPolicy\":\"IfNotPresent\",\"namespace\":\"zeroscale-system\",\"resources\":{\"limits\":{\"memory\":\"256Mi\"},\"requests\":{\"cpu\":\"10m\",\"memory\":\"16Mi\"}},\"trustedRanges\":[\"10.0.0.0/8\",\"172.16.0.0/12\",\"192.168.0.0/16\",\"100.64.0.0/10\",\"fc00::/7\"]}"}
             - {name: "ZEROSCALE_LEADER_LEASE_DURATION", value: "15s"}
             - {name: "ZEROSCALE_LEADER_RENEW_DEADLINE", value: "10s"}
             - {name: "ZEROSCALE_LEADER_RETRY_PERIOD", value: "2s"}
@@ -1945,8 +1945,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
   annotations:
     # AKS would rewrite the namespaceSelectors, and each upgrade with Helm 4 would conflict with that.
     admissions.enforcer/disabled: "true"
@@ -2013,8 +2013,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -2124,8 +2124,8 @@ metadata:
     app.kubernetes.io/instance: zeroscale
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: zeroscale
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: zeroscale-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: zeroscale-0.6.0
 spec:
   policyName: zeroscale-autoscaler
   validationActions: [Deny]
