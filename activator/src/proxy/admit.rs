@@ -41,8 +41,9 @@ pub(super) fn admit(
     };
     admission.memory = Some(memory);
     let has_slot = matches!(admission.slot, Slot::Requested(Acquisition::Go(_)));
-    if !has_slot {
-        // A later refusal may name the cause of a failed start, which only the owner may see.
+    if !has_slot && revision.is_at_zero() {
+        // A later refusal may name the cause of a failed start, which only the owner may see. A request that queues for
+        // running pods awaits no start, and the check would take an eighth of its instructions.
         client::note_origin(session, head);
     }
     if (session.has_affinity || session.downstream.has_login())
