@@ -26,21 +26,17 @@ pub(super) enum EventReason {
 
 /// Returns the write that publishes an Event. [`record`] is what sends one.
 pub(super) fn publish(type_: EventType, reason: EventReason, note: &str) -> Write {
-    // The recorder merges Events that differ only in their note. Those that must stay apart repeat it as their action.
-    let action = match reason {
-        EventReason::Scaled | EventReason::ScaleUndone | EventReason::PodReplaced => note,
-        EventReason::RestoreFailed | EventReason::NoSelector | EventReason::Condition(_) => "Reconcile",
-    };
     let reason = match reason {
         EventReason::Condition(reason) => reason.to_string(),
         other => format!("{other:?}"),
     };
-    Write::Event(event(type_, &reason, action, note))
+    Write::Event(event(type_, &reason, note))
 }
 
-pub(super) fn event(type_: EventType, reason: &str, action: &str, note: &str) -> Event {
+pub(super) fn event(type_: EventType, reason: &str, note: &str) -> Event {
     let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
-    let action = cut(action, ACTION_BYTES_MAX);
+    // The recorder merges Events that differ only in their note, and would show an earlier failure's cause.
+    let action = cut(note, ACTION_BYTES_MAX);
     let note = Some(cut(note, NOTE_BYTES_MAX));
     Event { type_, reason: reason.to_owned(), note, action, secondary: None }
 }

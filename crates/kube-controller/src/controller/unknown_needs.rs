@@ -30,7 +30,7 @@ pub(super) async fn run(context: Arc<Context>) {
             warned.insert(pod.uid.clone());
             if !already_warned.contains(&pod.uid) {
                 let note = format!("{NEEDS_ANNOTATION}: {problem}");
-                record(&context, &reference(pod), &event(EventType::Warning, "UnknownNeed", "Reconcile", &note)).await;
+                record(&context, &reference(pod), &event(EventType::Warning, "UnknownNeed", &note)).await;
             }
         }
     }

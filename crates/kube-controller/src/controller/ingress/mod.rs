@@ -244,8 +244,7 @@ async fn write(context: &Context, id: &Id, report: Report) -> kube::Result<()> {
         api.patch_status(&id.name.name, &patch_params(), &Patch::Merge(patch)).await?;
     }
     for Problem { reason, message } in &report.problems {
-        // The recorder merges Events that differ only in their note, so the message is also the action.
-        let event = event(EventType::Warning, &reason.to_string(), message, message);
+        let event = event(EventType::Warning, &reason.to_string(), message);
         record(context, &object.object_ref(&resource), &event).await;
     }
     Ok(())

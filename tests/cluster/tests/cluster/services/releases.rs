@@ -23,6 +23,10 @@ fn a_template_that_changes_at_zero_is_tried_before_any_request() {
     verdict(&ns).unwrap();
     assert!(is_ready(&ns.get("scaledservices/web")));
     ns.until_reason("web", "Active", "Idle");
+
+    // A second failure has the same reason, but its own cause.
+    set(json!({"envFrom": [{"secretRef": {"name": "missing"}}]}));
+    ns.until_event("web", "TemplateFailed", "CreateContainerConfigError");
 }
 
 #[test]
