@@ -160,7 +160,8 @@ mod tests {
     /// The route, the client and the user of the nth guess.
     type Guesser = fn(usize) -> (&'static str, u128, String);
 
-    #[tokio::test]
+    // The clock is paused, because a busy machine would reach `WAIT_MAX`.
+    #[tokio::test(start_paused = true)]
     async fn whoever_guesses_is_bounded_and_delays_others_by_one_check() {
         let guessers: [(Guesser, usize); 5] = [
             (|_| ("shop", 2, "ann".into()), WAITING_PER_USER_MAX),

@@ -92,7 +92,9 @@ fn own_node_a_dozing_pod_gives_its_requests_back_and_regains_them() {
     let fixed = json!({"cpu": "20m", "memory": "64Mi"});
     let single = dozing_app("single", "20m").workload(json!({"strategy": {"type": "Recreate"}}));
     ns.apply(&single.container(json!({"resources": {"requests": fixed}})).yaml());
-    ns.deploy(&dozing_app("web", "500m"));
+    // Only the lack of room may order a second pod, however slowly the first one responds.
+    let unlimited = json!({"containerConcurrency": null, "scaling": {"target": 10_000}});
+    ns.deploy(&dozing_app("web", "500m").scaled(unlimited));
     let first = until_pod(&ns, "web", "lower requests", is_shrunk);
     assert!(amount(&requests(&first)["memory"]) < 64.0 && record(&first)["problems"].is_null(), "{}", record(&first));
     until("the status", || ns.status("web")["doze"]["givenBack"]["cpu"] == "490m");
