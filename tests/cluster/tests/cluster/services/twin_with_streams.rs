@@ -5,13 +5,6 @@
 use crate::support::*;
 use fastrand::Rng;
 
-/// curl's arguments for each kind of client that stays.
-const CLIENTS: [&str; 4] = [
-    "web/open/websocket -H connection:upgrade -H upgrade:websocket",
-    "web/open/events -H accept:text/event-stream",
-    "web/open/grpc --http2-prior-knowledge -H content-type:application/grpc -H te:trailers -d x",
-    "web/open/request -d x",
-];
 const EVENTS: [Event; 3] = [Event::Release, Event::Eviction, Event::ScaleIn];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -46,7 +39,7 @@ fn until_served(ns: &Namespace) {
     until("a response", || ns.try_exec("curl -fsS --max-time 5 web", b"").is_ok());
 }
 
-fn stop(app: &App, client: &str, event: Event, is_ours: bool) -> Stop {
+fn stop(app: &App, client: Client, event: Event, is_ours: bool) -> Stop {
     let ns = Namespace::new("streams");
     ns.add_claim();
     if is_ours {
@@ -59,7 +52,7 @@ fn stop(app: &App, client: &str, event: Event, is_ours: bool) -> Stop {
     let pod = name(&pod);
     let note = || std::fs::read_to_string(format!("{}/{}-0/{pod}", own_node(), ns.0));
     until_served(&ns);
-    ns.exec(&format!("busybox sh -c 'busybox setsid curl -N --max-time 600 {client} >/dev/null 2>&1 </dev/null &'"));
+    ns.connect(client);
     until("the client to connect", || note().is_ok());
 
     let began = now();
@@ -82,11 +75,11 @@ fn stop(app: &App, client: &str, event: Event, is_ours: bool) -> Stop {
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
 fn our_app_has_no_less_time_after_sigterm_than_its_twin_on_own_node() {
-    let cases = CLIENTS.len() * EVENTS.len();
+    let cases = Client::ALL.len() * EVENTS.len();
     let first: usize = std::env::var("ZEROSCALE_TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     in_parallel(0..cases, |case| {
-        let client = CLIENTS[case % CLIENTS.len()];
-        let event = EVENTS[case / CLIENTS.len()];
+        let client = Client::ALL[case % Client::ALL.len()];
+        let event = EVENTS[case / Client::ALL.len()];
         let (app, settings) = &generated_app(&mut Rng::with_seed((first * cases + case) as u64), event);
         let [ours, plain] = std::thread::scope(|scope| {
             let twins = [true, false].map(|is_ours| scope.spawn(move || stop(app, client, event, is_ours)));
@@ -94,7 +87,7 @@ fn our_app_has_no_less_time_after_sigterm_than_its_twin_on_own_node() {
         });
         let delay = ours.seconds_in_all - plain.seconds_in_all;
         println!(
-            "figure: {event:?}, {settings}, {client:.18}: {:.1} s after SIGTERM, the twin {:.1} s; {delay:.0} s later",
+            "figure: {event:?}, {settings}, {client:?}: {:.1} s after SIGTERM, the twin {:.1} s; {delay:.0} s later",
             ours.seconds_after_term, plain.seconds_after_term
         );
         assert!(ours.seconds_after_term >= plain.seconds_after_term);

@@ -5,6 +5,7 @@ mod load;
 mod namespace;
 mod readers;
 mod state;
+mod streams;
 mod system;
 #[path = "../../../../src/support/task.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the other tests export all of it")]
@@ -16,6 +17,7 @@ pub(crate) use load::*;
 pub(crate) use namespace::*;
 pub(crate) use readers::*;
 pub(crate) use serde_json::{Value, json};
+pub(crate) use streams::*;
 pub(crate) use system::*;
 
 use std::io::Write;

@@ -14,11 +14,6 @@ fn install_release() {
     until_settled();
 }
 
-fn roll_back() {
-    sh(&format!("helm rollback zeroscale -n {SYSTEM} --wait"));
-    until_settled();
-}
-
 fn runs_release(pod: &Value) -> bool {
     pod["spec"].to_string().contains(":released")
 }
@@ -36,6 +31,32 @@ fn pod_names(ns: &Namespace) -> Vec<String> {
     ns.until_pods("web", 2).iter().map(|pod| name(pod).to_owned()).collect()
 }
 
+/// A service behind the activators, whose app ends no stream.
+fn streaming() -> Namespace {
+    let ns = Namespace::new("streaming");
+    let container = json!({"args": ["stopping"], "volumeMounts": [{"name": "tmp", "mountPath": "/data"}]});
+    let scaled = json!({"scaling": {"minScale": 1, "targetBurstCapacity": -1}, "timeouts": {"stop": "1s"}});
+    ns.deploy(&App::new("web").container(container).scaled(scaled));
+    ns
+}
+
+/// Runs a Helm command while streams keep the old activators alive, so that both versions serve side by side.
+fn helm_with_streams_open(command: &str, streaming: &Namespace, sleeping: &Namespace) {
+    for client in [Client::WebSocket, Client::Events, Client::Grpc] {
+        streaming.connect(client);
+        until("the stream to begin", || streaming.has_response(client));
+    }
+    sh(&format!("helm {command} -n {SYSTEM} --wait"));
+    assert_eq!(sleeping.pods("web"), [] as [Value; 0]);
+    // This request outlasts the 15 s for which a draining activator accepts new ones.
+    assert_eq!(sleeping.curl("web/20000")["via"], "activator");
+    // A drain closes the WebSocket after a minute.
+    assert!(streaming.is_connected(Client::Events), "helm {command} cut an event stream");
+    assert!(streaming.is_connected(Client::Grpc), "helm {command} cut a gRPC stream");
+    streaming.disconnect_all();
+    until_settled();
+}
+
 #[test]
 fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_stored() {
     install_release();
@@ -44,16 +65,19 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     let sleeping = Namespace::new("sleeping");
     sleeping.deploy(&App::new("web"));
     sleeping.deploy(&App::new("other"));
+    let streaming = streaming();
     let pods = [&proxied, &direct].map(pod_names);
 
+    let upgrade =
+        || helm_with_streams_open("upgrade zeroscale deploy/helm/zeroscale --reset-values", &streaming, &sleeping);
     let mut direct_report = Value::Null;
-    let proxied_report = proxied.under_load(|| direct_report = direct.under_load(|| helm_upgrade("")));
+    let proxied_report = proxied.under_load(|| direct_report = direct.under_load(upgrade));
     assert!(!list(SYSTEM, "pods", "").iter().any(runs_release));
     assert_none_lost("upgrade from the release, activator path", &proxied_report);
     assert_none_lost("upgrade from the release, direct path", &direct_report);
     assert_eq!([&proxied, &direct].map(pod_names), pods, "the upgrade replaced an app's pods");
 
-    assert_eq!(sleeping.pods("web"), [] as [Value; 0]);
+    sleeping.until_pods("web", 0);
     assert_eq!(sleeping.curl("web")["via"], "activator");
     sleeping.until_pods("web", 0);
     // This version has never served it, so all that it knows of the Service is what the release stored.
@@ -72,6 +96,7 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     }
 
     // The release now gets this version's sidecars, and the statuses that this version has written.
+    let roll_back = || helm_with_streams_open("rollback zeroscale", &streaming, &sleeping);
     let proxied_report = proxied.under_load(|| direct_report = direct.under_load(roll_back));
     assert!(list(SYSTEM, "pods", "").iter().all(runs_release));
     assert_none_lost("rollback to the release, activator path", &proxied_report);
