@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 const LOAD_INTERVAL: Duration = Duration::from_millis(5);
 /// Half an hour, in case the test that started the load has died.
 const LOAD_REQUESTS_MAX: usize = 360_000;
 
 async fn post(pool: Pool) -> Result<Value> {
-    let (response, is_new) = tokio::time::timeout(TIMEOUT, pool.post()).await?;
+    let (response, is_new) = pool.post().await;
     let connection = if is_new { "on a new connection" } else { "on a reused connection" };
     let (head, body) = response.context(connection)?.into_parts();
     ensure!(head.status == 200, "{connection}: {} {:?} {body:?}", head.status, head.headers.get("x-zeroscale-reason"));
@@ -29,7 +28,8 @@ pub(crate) async fn once(url: Uri) -> Result<Value> {
 }
 
 pub(crate) async fn burst(url: Uri, count: usize) -> Value {
-    tally(&(0..count).map(|_| post(Pool::new(url.clone(), 0))).collect::<JoinSet<_>>().join_all().await)
+    let fresh = Pool::new(url, 0);
+    tally(&(0..count).map(|_| post(fresh.clone())).collect::<JoinSet<_>>().join_all().await)
 }
 
 pub(crate) async fn impatient(url: Uri, rate: u32, seconds: u32) -> Value {

@@ -7,10 +7,14 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
+use std::time::Duration;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, timeout_at};
 
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// That of Go's default transport.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -20,6 +24,8 @@ type Connection = SendRequest<Full<Bytes>>;
 #[derive(Clone)]
 pub(crate) struct Pool {
     url: Uri,
+    /// Looked up once, so that a slow DNS server fails no request. A Service keeps its address.
+    addresses: Arc<OnceCell<Vec<SocketAddr>>>,
     idle_max: usize,
     /// With the time since when each is idle; the most recent is last.
     idle: Arc<Mutex<Vec<(Connection, Instant)>>>,
@@ -27,15 +33,16 @@ pub(crate) struct Pool {
 
 impl Pool {
     pub(crate) fn new(url: Uri, idle_max: usize) -> Pool {
-        Pool { url, idle_max, idle: Arc::default() }
+        Pool { url, addresses: Arc::default(), idle_max, idle: Arc::default() }
     }
 
     /// Sends a POST, and again only if none of it was written. Also returns whether its connection was a new one.
     pub(crate) async fn post(&self) -> (Result<Response<Bytes>>, bool) {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             let kept = self.take();
             let is_new = kept.is_none();
-            match self.try_post(kept).await {
+            match self.try_post(kept, deadline).await {
                 Ok(None) if !is_new => {}
                 result => return (result.and_then(|response| response.context("closed before the request")), is_new),
             }
@@ -43,11 +50,15 @@ impl Pool {
     }
 
     /// `None` if the connection closed before the request was written.
-    async fn try_post(&self, kept: Option<Connection>) -> Result<Option<Response<Bytes>>> {
-        let mut connection = match kept {
+    async fn try_post(&self, kept: Option<Connection>, deadline: Instant) -> Result<Option<Response<Bytes>>> {
+        let connection = match kept {
             Some(connection) => connection,
-            None => self.connect().await.context("connect")?,
+            None => timeout_at(deadline, self.connect()).await.context("no connection")?.context("connect")?,
         };
+        timeout_at(deadline, self.send(connection)).await.context("no response")?
+    }
+
+    async fn send(&self, mut connection: Connection) -> Result<Option<Response<Bytes>>> {
         if connection.ready().await.is_err() {
             return Ok(None);
         }
@@ -65,11 +76,17 @@ impl Pool {
     }
 
     async fn connect(&self) -> Result<Connection> {
-        let host = self.url.host().context("the URL has no host")?.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, self.url.port_u16().unwrap_or(80))).await?;
+        let addresses = self.addresses.get_or_try_init(|| self.look_up()).await?;
+        let stream = TcpStream::connect(addresses.as_slice()).await?;
         let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
         tokio::spawn(driver);
         Ok(connection)
+    }
+
+    async fn look_up(&self) -> Result<Vec<SocketAddr>> {
+        let host = self.url.host().context("the URL has no host")?.trim_matches(['[', ']']);
+        let port = self.url.port_u16().unwrap_or(80);
+        Ok(lookup_host((host, port)).await?.collect())
     }
 
     fn take(&self) -> Option<Connection> {
