@@ -3,6 +3,7 @@
 use crate::support::*;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const SERVICES: usize = 30;
@@ -13,6 +14,18 @@ struct Excuse {
     from: f64,
     to: f64,
     service: Option<SocketAddr>,
+}
+
+/// Returns when the kill began, and when the process was gone. On a busy host its sockets outlive the signal.
+fn timed_kill(pod: &Value, container: &str) -> (f64, f64) {
+    let entry = PathBuf::from(format!("/proc/{}", process(pod, container)));
+    let began = now();
+    kill(pod, container);
+    // The long pauses of `until` would excuse requests that were sent after the exit.
+    while entry.exists() {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    (began, now())
 }
 
 struct Campaign<'a> {
@@ -43,10 +56,9 @@ impl Campaign<'_> {
     /// After a container's second crash the kubelet waits 10 s or more, and a plain Service would fail meanwhile too.
     fn kill_app(&mut self, pod: &Value) -> String {
         let restarts = |pod: &Value| container_status(pod, "app")["restartCount"].as_u64();
-        let began = now();
-        kill(pod, "app");
+        let (began, gone) = timed_kill(pod, "app");
         if restarts(pod) == Some(0) {
-            self.excuse("its app was killed", began, now(), Some(pod));
+            self.excuse("its app was killed", began, gone, Some(pod));
             return "app killed".to_owned();
         }
         let is_down = |it: &Value| name(it) == name(pod) && !(is_ready(it) && restarts(it) > restarts(pod));
@@ -57,7 +69,7 @@ impl Campaign<'_> {
 
     /// Returns what has happened.
     fn disrupt(&mut self) -> Option<String> {
-        let (name_of_node, began) = (self.random.choice(["n2", "n3"])?, now());
+        let name_of_node = self.random.choice(["n2", "n3"])?;
         let program = self.random.choice(["activator", "autoscaler"])?;
         Some(match self.random.usize(..6) {
             0 => {
@@ -98,9 +110,9 @@ impl Campaign<'_> {
             4 => {
                 let pod =
                     self.victim(if program == "activator" { replicas(program) } else { Vec::from_iter(leader()) })?;
-                kill(&pod, program);
+                let (began, gone) = timed_kill(&pod, program);
                 if program == "activator" {
-                    self.excuse("its activator was killed", began, now(), None);
+                    self.excuse("its activator was killed", began, gone, None);
                 }
                 until_restarted(&pod, program);
                 format!("{program} killed")
