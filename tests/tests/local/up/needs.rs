@@ -1,7 +1,7 @@
 //! Services that need each other, in the files of `up`.
 
 use super::*;
-use crate::support::{free_port, installed};
+use crate::support::{free_port, installed, until_logged};
 use rustix::process::Signal;
 use std::path::Path;
 
@@ -132,6 +132,8 @@ async fn a_service_with_initial_pods_waits_for_a_port_of_its_dependency() {
         let file = File::with(yaml(&[&annotated(service("web", &app.command), annotations), &db]));
         let instance = file.up("").await;
         until_pods(&instance, "ready", 2).await;
+        // The log is written a moment after the status changes.
+        until_logged(&instance, "pod starting pod=web-").await;
         let log = instance.output();
         let line_of = |parts: [&str; 2]| log.lines().position(|line| parts.iter().all(|part| line.contains(part)));
         assert!(line_of(["pod ready", "db-"]).unwrap() < line_of(["pod starting", "web-"]).unwrap(), "{log}");
