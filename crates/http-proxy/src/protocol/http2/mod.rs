@@ -42,15 +42,14 @@ pub(crate) use server::{Limits, serve};
 /// The window of a request's stream that is read, as Knative announces it.
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// A request's window until it is read, small so that queued requests cannot starve running ones.
+/// A request's window until it is read, small so that queued requests hold little memory.
 /// It cannot be lower, since a client may send this much before our SETTINGS.
 const UNREAD_WINDOW_BYTES: u32 = 65_535;
 
 /// A response's window in our SETTINGS. It grows with the request's head, as memory allows.
 const RESPONSE_WINDOW_BYTES_MIN: u32 = 4 << 10;
 
-/// A response's full window. It bounds what a stalled client buffers and takes from the shared upstream
-/// connection.
+/// A response's full window. It bounds what we buffer for a stalled client.
 const RESPONSE_WINDOW_BYTES: u32 = 96 << 10;
 
 /// The connection closes when the peer's stream errors outnumber its completed streams by this

@@ -1,13 +1,16 @@
 //! Flow control: the connection's windows, the streams' receive windows, and the memory of what is unread.
 
-use super::super::reason::Reason;
+use super::super::reason::{Error, Reason};
 use super::super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES, WINDOW_BYTES, frame};
-use super::{Connection, DEFAULT_WINDOW_BYTES, Key, Side};
+use super::{Connection, DEFAULT_WINDOW_BYTES, Key, Side, WINDOW_BYTES_MAX};
 use crate::admission::memory::{self, Unread};
 use std::task::Context;
 
+/// Our window for a connection. It covers the windows of all streams, however far they grow, so stalled streams cannot
+/// use it up. Those windows and the memory budgets bound what is unread.
+pub(super) const CONNECTION_WINDOW_BYTES: i64 = WINDOW_BYTES_MAX;
 /// Consumed bytes that trigger a WINDOW_UPDATE for the connection.
-const UNANNOUNCED_BYTES_MAX: u32 = WINDOW_BYTES / 2;
+const UNANNOUNCED_BYTES_MAX: u32 = WINDOW_BYTES / 4;
 
 /// The windows of the connection as a whole.
 pub(super) struct FlowControl {
@@ -18,19 +21,16 @@ pub(super) struct FlowControl {
     pub(super) window: i64,
     /// Bytes consumed since the last WINDOW_UPDATE.
     pub(super) unannounced: u32,
-    /// `window` when nothing is unread or unannounced.
-    whole_window: u32,
     unread: Unread,
 }
 
 impl FlowControl {
-    pub(super) fn new(window: u32) -> FlowControl {
+    pub(super) fn new() -> FlowControl {
         FlowControl {
             send_window: DEFAULT_WINDOW_BYTES,
             data_sent: 0,
-            window: i64::from(window),
+            window: CONNECTION_WINDOW_BYTES,
             unannounced: 0,
-            whole_window: window,
             unread: Unread::new(),
         }
     }
@@ -50,7 +50,7 @@ impl FlowControl {
     /// False if the process has no memory for the unread data.
     #[inline]
     fn charge_unread(&mut self) -> bool {
-        let unread = i64::from(self.whole_window) - self.window - i64::from(self.unannounced);
+        let unread = CONNECTION_WINDOW_BYTES - self.window - i64::from(self.unannounced);
         self.unread.resize(unread.max(0) as usize)
     }
 }
@@ -101,13 +101,14 @@ impl Connection {
     /// Resets the stream with the most unread data, and drops that. False if no stream has any.
     #[cold]
     pub(super) fn reset_fullest(&mut self) -> bool {
-        let open =
-            self.streams.slots.iter_mut().zip(0..).filter(|(stream, _)| stream.open && stream.unread_bytes() > 0);
-        let Some((stream, key)) = open.max_by_key(|(stream, _)| stream.unread_bytes()) else { return false };
+        let with_data = self.streams.slots.iter_mut().zip(0..).filter(|(stream, _)| stream.unread_bytes() > 0);
+        let Some((stream, key)) = with_data.max_by_key(|(stream, _)| stream.unread_bytes()) else { return false };
         tracing::debug!(stream = stream.id, "no memory left for unread request data");
         self.wakes.extend(stream.reader.take());
         self.flow.unannounced += stream.discard();
         stream.got_end = false;
+        // A stream that has closed can hold data too, and its reader must learn of the loss.
+        stream.give_up(Error::GivenUp(Reason::ENHANCE_YOUR_CALM));
         self.reset(key, Reason::ENHANCE_YOUR_CALM);
         true
     }

@@ -1,7 +1,7 @@
 //! The HTTP/2 state machine for either side, without I/O. Input goes to [`Connection::receive`],
 //! and output collects in the outbox.
 //!
-//! Everything is bounded: streams by their limit, unread data by our flow-control windows, outgoing
+//! Everything is bounded: streams by their limit, unread data by the streams' windows, outgoing
 //! data by [`OUTBOX_BYTES_MAX`], and control replies by pausing reads ([`Connection::may_read`]).
 
 mod control;
@@ -23,7 +23,7 @@ use super::hpack::Encoder;
 use super::message::RequestHead;
 use super::outbox::Outbox;
 use super::reason::{Error, Reason};
-use super::{RESPONSE_WINDOW_BYTES, RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES, WINDOW_BYTES};
+use super::{RESPONSE_WINDOW_BYTES_MIN, UNREAD_WINDOW_BYTES};
 use driver_waker::DriverWaker;
 use floods::FloodLimits;
 use flow::FlowControl;
@@ -39,8 +39,6 @@ use streams::Streams;
 pub(super) const OUTBOX_BYTES_MAX: usize = 128 * 1024;
 /// Heads can grow the outbox further. At this size, reading and opening streams pause.
 const OUTBOX_STOP_BYTES: usize = 4 * OUTBOX_BYTES_MAX;
-/// The most unread data per connection.
-const CONNECTION_WINDOW_BYTES_MAX: u32 = 32 << 20;
 /// The protocol's largest window.
 const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
 /// The window before any SETTINGS.
@@ -69,15 +67,6 @@ pub(super) struct Limits {
     pub(super) streams_max: u32,
     /// The largest header list.
     pub(super) head_bytes_max: usize,
-}
-
-impl Limits {
-    /// The connection window, large enough that unread streams cannot starve one that is being
-    /// read.
-    fn window(&self, side: Side) -> u32 {
-        let unread = if side == Side::Server { UNREAD_WINDOW_BYTES } else { RESPONSE_WINDOW_BYTES };
-        self.streams_max.saturating_add(1).saturating_mul(unread).clamp(WINDOW_BYTES, CONNECTION_WINDOW_BYTES_MAX)
-    }
 }
 
 /// A stream's slot, valid while a handle exists.
@@ -120,7 +109,7 @@ impl Connection {
             write_blocked: false,
             streams: Streams::new(),
             peer: PeerSettings::new(limits),
-            flow: FlowControl::new(limits.window(side)),
+            flow: FlowControl::new(),
             floods: FloodLimits::default(),
             go_away: GoAway::default(),
             end: None,

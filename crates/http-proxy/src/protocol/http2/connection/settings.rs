@@ -2,6 +2,7 @@
 
 use super::super::frame::{self, Head, PAYLOAD_BYTES_MAX, flag, kind, setting};
 use super::super::reason::Reason;
+use super::flow::CONNECTION_WINDOW_BYTES;
 use super::{Connection, DEFAULT_WINDOW_BYTES, Key, Limits, Side, WINDOW_BYTES_MAX};
 
 /// The largest frame that we write, if the peer allows it.
@@ -45,7 +46,7 @@ impl Connection {
         let window = self.side.first_window();
         let settings = [own, (setting::INITIAL_WINDOW_SIZE, window), (setting::MAX_HEADER_LIST_SIZE, head_bytes_max)];
         frame::write_settings(out, &settings);
-        frame::write_window_update(out, 0, self.limits.window(self.side) - DEFAULT_WINDOW_BYTES as u32);
+        frame::write_window_update(out, 0, (CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES) as u32);
     }
 
     pub(super) fn settings(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {

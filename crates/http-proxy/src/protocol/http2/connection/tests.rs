@@ -1,13 +1,11 @@
 //! Rules of the protocol, frame by frame, without a socket.
 
-use super::super::STREAM_ERRORS_MAX;
 use super::super::frame::{self, HEAD_BYTES, Head, PREFACE, flag, kind, setting};
 use super::super::fuzzing;
 use super::super::hpack::{Decoder, Encoder, Line};
 use super::super::reason::{Error, Reason};
-use super::{
-    Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES, WINDOW_BYTES,
-};
+use super::super::{STREAM_ERRORS_MAX, WINDOW_BYTES};
+use super::{Connection, Key, Limits, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Piece, Side, UNREAD_WINDOW_BYTES};
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode, request};
 use std::collections::HashMap;
