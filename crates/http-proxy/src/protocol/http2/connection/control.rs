@@ -19,12 +19,14 @@ impl Connection {
         let Some(key) = self.streams.key(head.stream) else {
             return if self.is_idle(head.stream) {
                 Err(Reason::PROTOCOL_ERROR)
+            } else if self.go_away.excludes(head.stream) {
+                self.floods.count_excluded_frame()
             } else {
                 self.floods.count_idle_frame()
             };
         };
         if self.side == Side::Server && self.stream(key).handles == 0 {
-            self.floods.count_rapid_reset()?;
+            self.floods.count_rapid_reset();
         }
         if self.side == Side::Server && !self.stream(key).sent_end {
             self.count_cancel();
@@ -42,6 +44,17 @@ impl Connection {
             // The client has ignored the first GOAWAY.
             self.refuse_new_streams();
         }
+    }
+
+    /// Ends a read that had a burst of rapid resets. Calls that expired while we were paused look the same as an attack,
+    /// so the connection fails only if its client has never asked for anything else.
+    #[cold]
+    pub(super) fn end_reset_burst(&mut self) -> Result<(), Reason> {
+        if !self.streams.has_accepted && self.streams.open_count() == 0 {
+            return Err(Reason::ENHANCE_YOUR_CALM);
+        }
+        self.leave();
+        Ok(())
     }
 
     pub(super) fn ping(&mut self, head: Head, payload: &[u8]) -> Result<(), Reason> {

@@ -7,8 +7,11 @@ use super::super::reason::Reason;
 const REPLIES_BYTES_MAX: usize = 64 * 1024;
 /// Frames without progress allowed per read; more are a flood.
 const IDLE_FRAMES_MAX: usize = 1000;
-/// Streams per read that may be reset before they are accepted (rapid reset).
+/// Streams per read that may be reset before they are accepted (rapid reset); more are a burst.
 const RAPID_RESETS_MAX: usize = 100;
+/// Heads and resets allowed beyond our final GOAWAY. A client cannot know of it while we are paused, so this covers the
+/// calls that time out meanwhile.
+const EXCLUDED_FRAMES_MAX: usize = 20_000;
 
 #[derive(Default)]
 pub(super) struct FloodLimits {
@@ -18,6 +21,7 @@ pub(super) struct FloodLimits {
     cancels: usize,
     idle_frames: usize,
     rapid_resets: usize,
+    excluded_frames: usize,
 }
 
 impl FloodLimits {
@@ -32,8 +36,18 @@ impl FloodLimits {
         count(&mut self.idle_frames, IDLE_FRAMES_MAX)
     }
 
-    pub(super) fn count_rapid_reset(&mut self) -> Result<(), Reason> {
-        count(&mut self.rapid_resets, RAPID_RESETS_MAX)
+    pub(super) fn count_rapid_reset(&mut self) {
+        self.rapid_resets += 1;
+    }
+
+    /// True if this read had a burst of rapid resets.
+    pub(super) fn has_reset_burst(&self) -> bool {
+        self.rapid_resets > RAPID_RESETS_MAX
+    }
+
+    /// Counts a frame of a stream beyond our final GOAWAY.
+    pub(super) fn count_excluded_frame(&mut self) -> Result<(), Reason> {
+        count(&mut self.excluded_frames, EXCLUDED_FRAMES_MAX)
     }
 
     pub(super) fn count_stream_error(&mut self) -> Result<(), Reason> {

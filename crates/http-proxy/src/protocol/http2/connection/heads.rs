@@ -119,7 +119,7 @@ impl Connection {
             };
         }
         if self.go_away.excludes(id) {
-            return self.floods.count_idle_frame();
+            return self.floods.count_excluded_frame();
         }
         self.streams.last_theirs = id;
         if self.streams.open_count() >= self.limits.streams_max as usize || !self.streams.charge_one_more() {

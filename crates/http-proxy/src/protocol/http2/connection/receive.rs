@@ -131,7 +131,7 @@ impl Connection {
                 }
             }
         }
-        Ok(())
+        if self.floods.has_reset_burst() { self.end_reset_burst() } else { Ok(()) }
     }
 
     /// Starts a frame and returns the remaining input.

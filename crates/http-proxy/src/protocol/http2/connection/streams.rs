@@ -30,6 +30,8 @@ pub(super) struct Streams {
     pub(super) last_theirs: u32,
     /// The ID of the next stream that we open.
     pub(super) next_ours: u32,
+    /// A request has been accepted.
+    pub(super) has_accepted: bool,
     /// Requests not yet accepted.
     pub(super) unaccepted: VecDeque<(Key, RequestHead)>,
     /// Streams waiting for the connection window or the outbox.
@@ -49,6 +51,7 @@ impl Streams {
             given_up: VecDeque::new(),
             last_theirs: 0,
             next_ours: 1,
+            has_accepted: false,
             unaccepted: VecDeque::new(),
             blocked: VecDeque::new(),
             openers: VecDeque::new(),
@@ -97,6 +100,7 @@ impl Streams {
     #[inline]
     pub(super) fn accept(&mut self) -> Option<(Key, RequestHead)> {
         let next = self.unaccepted.pop_front()?;
+        self.has_accepted = true;
         // Free the memory of a burst.
         if self.unaccepted.is_empty() && self.unaccepted.capacity() > ACCEPT_QUEUE_KEPT {
             self.unaccepted = VecDeque::new();
