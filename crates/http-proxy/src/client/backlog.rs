@@ -70,7 +70,7 @@ impl Pool {
             while may_be_blocked() {
                 shared.connector.wheel.sleep(pause).await;
                 _close_next = None;
-                if may_be_blocked() && !shared.http1.close_idle(address) && !shared.http2.close_idle(address) {
+                if may_be_blocked() && !self.close_idle(address) {
                     _close_next = Some(shared.http1.close_next(address));
                 }
                 pause = (pause * 2).min(EVICT_AFTER_MAX);
@@ -86,5 +86,13 @@ impl Pool {
             backlog.served.fetch_max(ticket, Ordering::Relaxed);
         }
         result
+    }
+
+    /// Closes one idle connection. False if there is none.
+    fn close_idle(&self, address: SocketAddr) -> bool {
+        let shared = &self.shared;
+        shared.http1.close_idle(address)
+            || shared.http2.close_idle(address)
+            || shared.exclusive_http2.close_idle(address)
     }
 }

@@ -36,6 +36,8 @@ pub struct Delivery {
     pub waits_for_backlog: bool,
     /// The upstream is an app, which unlike a sidecar may serve only a few connections at a time.
     pub is_to_app: bool,
+    /// In HTTP/2, the request has its connection to itself.
+    pub is_exclusive: bool,
     /// Forwards 1xx responses to the client.
     pub interim: Option<Interim>,
     /// How long the body of a request with `Expect` is withheld.
@@ -78,6 +80,7 @@ impl Delivery {
             connect_retry: Duration::ZERO,
             waits_for_backlog: false,
             is_to_app: false,
+            is_exclusive: false,
             interim: None,
             hold: Hold::No,
             head_bytes_max: None,

@@ -1,27 +1,50 @@
 //! The HTTP/2 connection pool.
 
-use super::SendError;
 use super::connect::{Connector, Patience};
+use super::{Pool, SendError};
 use crate::net::tls::upstream::UpstreamTls;
-use crate::protocol::cause::Cause;
 use crate::protocol::h1::Break;
 use crate::protocol::h1::limits::ANSWER_HEAD_BYTES_MAX;
 use crate::protocol::http2::{Driver, Error, Link};
-use crate::scheduling::wheel::TICK;
+use crate::scheduling::wheel::{TICK, Wheel};
 use parking_lot::Mutex;
-use runtime::net::fds::Taken;
+use runtime::net::fds::{Room, Taken};
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
 
-/// Streams put on one connection before another is made: what servers
-/// commonly allow at least.
-const STREAMS_PER_CONNECTION: u32 = 100;
+/// What one connection carries at most.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    /// Concurrent streams.
+    streams: u32,
+    /// Streams that we reset, in its whole life.
+    cancels: u32,
+    /// Streams in its whole life.
+    requests: u64,
+}
+
+/// Servers commonly allow at least 100 streams. Netty ends a connection that has had over 200 cancels, and the streams
+/// that are open at our last one may all be cancelled too.
+pub(super) const SHARED: Limits = Limits { streams: 100, cancels: 100, requests: u64::MAX };
+/// One request at a time, and none after a cancel, as in HTTP/1. Hypercorn drops a connection's 1,001st request.
+pub(super) const EXCLUSIVE: Limits = Limits { streams: 1, cancels: 1, requests: 500 };
+
+/// With this many connections to a server, streams share them although one body may stall the others.
+const SAFE_CONNECTIONS_MAX: usize = 256;
+/// The same once a request has waited this long for a new connection.
+const SAFE_CONNECTION_WAIT: Duration = Duration::from_secs(1);
+/// A spare connection closes after a whole period without a stream. Twice the period is below the usual idle timeout of
+/// 5 s, so the server does not close the connection under a request.
+const SPARE_PERIOD: Duration = Duration::from_secs(2);
 
 pub(super) struct Http2 {
     pub(super) connector: Connector,
+    limits: Limits,
     servers: Arc<Servers>,
 }
 
@@ -43,7 +66,8 @@ struct Multiplexed {
 
 #[derive(Default)]
 struct State {
-    streams: AtomicUsize,
+    streams: AtomicU32,
+    requests: AtomicU64,
     closed: AtomicBool,
 }
 
@@ -64,14 +88,17 @@ impl Drop for Stream {
 }
 
 impl Server {
-    /// A connection with capacity for one more stream.
-    fn with_capacity(&self) -> Option<(Link, Stream)> {
-        let with_capacity = |connection: &&Multiplexed| {
-            !connection.state.closed.load(Ordering::Relaxed)
-                && connection.state.streams.load(Ordering::Relaxed) < STREAMS_PER_CONNECTION as usize
-                && connection.link.has_capacity()
+    /// A connection with capacity for one more stream. Unless `takes_any`, that stream is safe from the others' bodies.
+    fn with_capacity(&self, limits: Limits, takes_any: bool) -> Option<(Link, Stream)> {
+        let takes_any = takes_any || self.connections.len() >= SAFE_CONNECTIONS_MAX;
+        let with_capacity = |Multiplexed { link, state }: &&Multiplexed| {
+            !state.closed.load(Ordering::Relaxed)
+                && state.streams.load(Ordering::Relaxed) < limits.streams
+                && state.requests.load(Ordering::Relaxed) < limits.requests
+                && if takes_any { link.has_capacity() } else { link.has_safe_capacity() }
         };
-        self.connections.iter().find(with_capacity).map(Multiplexed::stream)
+        // The newest comes first, because it was opened when the others were taken.
+        self.connections.iter().rev().find(with_capacity).map(Multiplexed::stream)
     }
 
     fn forget_closed(&mut self) {
@@ -82,13 +109,14 @@ impl Server {
 impl Multiplexed {
     fn stream(&self) -> (Link, Stream) {
         self.state.streams.fetch_add(1, Ordering::Relaxed);
+        self.state.requests.fetch_add(1, Ordering::Relaxed);
         (self.link.clone(), Stream(self.state.clone()))
     }
 }
 
 impl Http2 {
-    pub(super) fn new(connector: Connector) -> Http2 {
-        Http2 { connector, servers: Arc::default() }
+    pub(super) fn new(connector: Connector, limits: Limits) -> Http2 {
+        Http2 { connector, limits, servers: Arc::default() }
     }
 
     /// Closes one connection that has no streams. False if there is none.
@@ -113,45 +141,68 @@ impl Http2 {
         address: SocketAddr,
         patience: Patience,
         extensions: &http::Extensions,
+        pool: &Pool,
     ) -> Result<(Link, Stream), SendError> {
-        let gate = {
-            let mut servers = self.servers.lock();
-            let server = servers.entry(address).or_default();
-            match server.with_capacity() {
-                Some(found) => return Ok(found),
-                None => server.gate.clone(),
-            }
-        };
+        if let Some(found) = self.with_capacity(address, false) {
+            return Ok(found);
+        }
+        let tls = extensions.get::<Arc<UpstreamTls>>().map(Arc::as_ref);
+        if self.limits.streams > 1 {
+            return Box::pin(self.shared_link(address, patience, tls)).await;
+        }
+        let exclusive = self.exclusive_link(address, patience, tls);
+        Box::pin(pool.unblocking(address, exclusive, Result::is_ok)).await
+    }
+
+    fn with_capacity(&self, address: SocketAddr, takes_any: bool) -> Option<(Link, Stream)> {
+        self.servers.lock().get(&address)?.with_capacity(self.limits, takes_any)
+    }
+
+    async fn exclusive_link(
+        &self,
+        address: SocketAddr,
+        patience: Patience,
+        tls: Option<&UpstreamTls>,
+    ) -> Result<(Link, Stream), SendError> {
+        let (link, stream) = self.connect(address, patience, tls).await?.stream();
+        greeting(&link).await?;
+        Ok((link, stream))
+    }
+
+    async fn shared_link(
+        &self,
+        address: SocketAddr,
+        patience: Patience,
+        tls: Option<&UpstreamTls>,
+    ) -> Result<(Link, Stream), SendError> {
+        let began = Instant::now();
+        let gate = self.servers.lock().entry(address).or_default().gate.clone();
         let mut pending = gate.lock().await;
         loop {
             // Checked every tick: a server that takes one connection at a time
             // never greets a second, but streams of the first become free.
-            let free = self.servers.lock().get(&address).and_then(Server::with_capacity);
-            if let Some(found) = free {
+            let takes_any = began.elapsed() >= SAFE_CONNECTION_WAIT || self.connector.fds.room() != Room::Free;
+            if let Some(found) = self.with_capacity(address, takes_any) {
                 return Ok(found);
             }
             let connection = match pending.take().filter(|known| !known.state.closed.load(Ordering::Relaxed)) {
                 Some(connection) => connection,
-                None => {
-                    let tls = extensions.get::<Arc<UpstreamTls>>().map(Arc::as_ref);
-                    Box::pin(self.connect(address, patience, tls))
-                        .await
-                        .map_err(|cause| SendError::NotSent { cause })?
-                }
+                None => match self.connect(address, patience, tls).await {
+                    Ok(connection) => connection,
+                    Err(error) => return self.with_capacity(address, true).ok_or(error),
+                },
             };
             *pending = Some(connection.clone());
             let greeted = tokio::select! {
                 biased;
-                greeted = poll_fn(|cx| connection.link.poll_settings(cx)) => greeted,
+                greeted = greeting(&connection.link) => greeted,
                 () = self.connector.wheel.sleep(TICK) => continue,
             };
             *pending = None;
-            if let Err(Error::Broken(_)) = greeted {
-                return Err(SendError::broken("the server does not speak HTTP/2", Break::Version));
-            }
+            greeted?;
             // Other requests may have filled it meanwhile. An unused one is taken
             // in any case: opening the stream then waits, or reports the close.
-            if connection.state.streams.load(Ordering::Relaxed) == 0 {
+            if connection.state.requests.load(Ordering::Relaxed) == 0 {
                 return Ok(connection.stream());
             }
         }
@@ -162,18 +213,30 @@ impl Http2 {
         address: SocketAddr,
         patience: Patience,
         tls: Option<&UpstreamTls>,
-    ) -> Result<Multiplexed, Cause> {
-        let (socket, fd) = self.connector.open(address, patience, tls).await?;
-        let driver = Driver::of_server(socket, STREAMS_PER_CONNECTION, ANSWER_HEAD_BYTES_MAX);
-        let link = driver.link().clone();
-        let state = Arc::new(State::default());
-        tokio::spawn(drive(driver, state.clone(), self.servers.clone(), address, fd));
-        let connection = Multiplexed { link, state };
+    ) -> Result<Multiplexed, SendError> {
+        let opened = self.connector.open(address, patience, tls).await;
+        let (socket, fd) = opened.map_err(|cause| SendError::NotSent { cause })?;
+        let driver = Driver::of_server(socket, self.limits.streams, ANSWER_HEAD_BYTES_MAX);
+        let connection = Multiplexed { link: driver.link().clone(), state: Arc::default() };
+        connection.link.retire_after(self.limits.cancels);
         let mut servers = self.servers.lock();
         let server = servers.entry(address).or_default();
         server.forget_closed();
+        let is_spare = self.limits.streams == 1 || server.connections.iter().any(|other| other.link.has_capacity());
         server.connections.push(connection.clone());
+        tokio::spawn(drive(driver, connection.state.clone(), self.servers.clone(), address, fd));
+        if is_spare {
+            tokio::spawn(close_when_unused(connection.clone(), self.connector.wheel.clone()));
+        }
         Ok(connection)
+    }
+}
+
+/// Waits for the server's SETTINGS. A connection that closes first is no error here, because opening a stream reports it.
+async fn greeting(link: &Link) -> Result<(), SendError> {
+    match poll_fn(|cx| link.poll_settings(cx)).await {
+        Err(Error::Broken(_)) => Err(SendError::broken("the server does not speak HTTP/2", Break::Version)),
+        _ => Ok(()),
     }
 }
 
@@ -184,6 +247,17 @@ async fn drive(mut driver: Driver, state: Arc<State>, servers: Arc<Servers>, add
     }
     state.closed.store(true, Ordering::Relaxed);
     forget_closed(&servers, address);
+}
+
+/// Closes a spare connection, which was opened only to keep bodies apart. A burst of uploads would leave one for each.
+async fn close_when_unused(Multiplexed { link, state }: Multiplexed, wheel: Wheel) {
+    while !state.closed.load(Ordering::Relaxed) {
+        let requests = state.requests.load(Ordering::Relaxed);
+        wheel.sleep(SPARE_PERIOD).await;
+        if state.requests.load(Ordering::Relaxed) == requests {
+            link.close_if_idle();
+        }
+    }
 }
 
 /// Removes closed connections, and addresses without any, so that the table does not grow as pods are replaced.

@@ -3,7 +3,7 @@
 use super::connect::{PAUSE, PAUSE_CAP};
 use super::delivery::{Delivery, RETRY_BYTES_MAX, is_buffered};
 use super::http2::Http2;
-use super::{Received, SendError, pass_on};
+use super::{Pool, Received, SendError, pass_on};
 use crate::body::Body;
 use crate::body::replay::ReplayBody;
 use crate::message::grpc_status;
@@ -34,6 +34,7 @@ impl Http2 {
         address: SocketAddr,
         request: Request<Body>,
         delivery: &mut Delivery,
+        pool: &Pool,
     ) -> Result<Response<Received>, SendError> {
         let (mut parts, body) = request.into_parts();
         for_server(&parts.method, &mut parts.headers, &body);
@@ -49,7 +50,7 @@ impl Http2 {
         let mut retirements = 0;
         let mut may_retry_refusal = || first_refusal.get_or_insert_with(Instant::now).elapsed() < REFUSALS_TIMEOUT;
         loop {
-            let (link, stream) = self.link(address, delivery.patience(), &parts.extensions).await?;
+            let (link, stream) = self.link(address, delivery.patience(), &parts.extensions, pool).await?;
             delivery.note_connected();
             // Servers may close the whole connection over such a head.
             if let Some(limit) = link.exceeded_head_limit(&parts) {

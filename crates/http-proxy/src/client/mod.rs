@@ -60,6 +60,8 @@ struct Shared {
     connector: Connector,
     http1: Arc<Http1>,
     http2: Http2,
+    /// For [`Delivery::is_exclusive`].
+    exclusive_http2: Http2,
     unverified_tls: OnceLock<private::PrivatePool>,
 }
 
@@ -69,7 +71,8 @@ impl Pool {
         let connector = Connector { wheel, fds, backlogs: Arc::default() };
         let shared = Shared {
             http1: Http1::new(connector.clone()),
-            http2: Http2::new(connector.clone()),
+            http2: Http2::new(connector.clone(), http2::SHARED),
+            exclusive_http2: Http2::new(connector.clone(), http2::EXCLUSIVE),
             connector,
             unverified_tls: OnceLock::new(),
         };
@@ -103,7 +106,8 @@ impl Pool {
         delivery: &mut Delivery,
     ) -> impl Future<Output = Result<Response<Received>, SendError>> {
         if request.version() == Version::HTTP_2 {
-            return Either::Left(self.shared.http2.send(address, request, delivery));
+            let http2 = if delivery.is_exclusive { &self.shared.exclusive_http2 } else { &self.shared.http2 };
+            return Either::Left(http2.send(address, request, delivery, self));
         }
         Either::Right(self.shared.http1.send(address, request, delivery, self))
     }

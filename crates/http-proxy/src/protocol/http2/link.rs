@@ -52,6 +52,17 @@ impl Link {
         self.0.lock().has_capacity()
     }
 
+    /// [`Link::has_capacity`] for a stream that is to be safe from the others. See [`Connection::covers_another_body`].
+    pub(crate) fn has_safe_capacity(&self) -> bool {
+        let connection = self.0.lock();
+        connection.has_capacity() && connection.covers_another_body()
+    }
+
+    /// See [`Connection::retire_after`].
+    pub(crate) fn retire_after(&self, cancels: u32) {
+        self.0.lock().retire_after(cancels);
+    }
+
     /// Ready once the server's SETTINGS have arrived, or cannot any more.
     pub(crate) fn poll_settings(&self, cx: &Context<'_>) -> Poll<Result<(), Error>> {
         self.0.lock().poll_settings(cx)
@@ -119,6 +130,11 @@ impl Receiving {
     /// See [`Connection::receive_progress`].
     pub(super) fn progress(&self) -> Option<u64> {
         self.link.0.lock().receive_progress(self.key)
+    }
+
+    /// True until the message's end has been received.
+    pub(super) fn is_arriving(&self) -> bool {
+        self.link.0.lock().is_arriving(self.key)
     }
 
     /// True if the message has been read to its end.

@@ -13,6 +13,7 @@ mod heads;
 mod receive;
 mod send;
 mod settings;
+mod sharing;
 mod stream;
 mod streams;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use go_away::GoAway;
 use receive::Input;
 pub(super) use receive::Piece;
 use settings::PeerSettings;
+use sharing::Sharing;
 use std::task::{Context, Waker};
 use stream::Stream;
 use streams::Streams;
@@ -90,6 +92,7 @@ pub(super) struct Connection {
     flow: FlowControl,
     floods: FloodLimits,
     go_away: GoAway,
+    sharing: Sharing,
     end: Option<Error>,
     /// Tasks to wake after unlocking.
     pub(super) wakes: Vec<Waker>,
@@ -112,6 +115,7 @@ impl Connection {
             flow: FlowControl::new(),
             floods: FloodLimits::default(),
             go_away: GoAway::default(),
+            sharing: Sharing::new(),
             end: None,
             wakes: Vec::new(),
             driver: DriverWaker::default(),
@@ -188,16 +192,6 @@ impl Connection {
         }
     }
 
-    /// Closes a client connection that has no streams. True if it did.
-    pub(super) fn close_if_idle(&mut self) -> bool {
-        let idle = self.has_capacity() && self.streams.open_count() == 0;
-        if idle {
-            self.go_away.received = Some((self.streams.next_ours, Reason::NO_ERROR));
-            frame::write_goaway(self.outbox.small(), 0, Reason::NO_ERROR);
-        }
-        idle
-    }
-
     pub(super) fn closed(&mut self) {
         if self.end.is_none() {
             self.finish(match self.go_away.received {
@@ -250,7 +244,11 @@ impl Connection {
         }
         let id = stream.id;
         let handles = stream.handles;
+        let was_sending = !stream.sent_end;
         self.streams.close(id);
+        if self.side == Side::Client {
+            self.note_closed(was_sending);
+        }
         // The first waiter may have been cancelled.
         self.wakes.extend(self.streams.openers.drain(..));
         if handles == 0 {
@@ -300,6 +298,7 @@ impl Connection {
 
     fn say_reset(&mut self, id: u32, reason: Reason) {
         self.streams.note_given_up(id);
+        self.sharing.count_cancel();
         self.reply(|out| frame::write_reset(out, id, reason));
     }
 

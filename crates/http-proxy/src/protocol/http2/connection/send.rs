@@ -5,7 +5,7 @@ use super::super::hpack::{Encoder, LINE_BYTES};
 use super::super::message::ResponseHead;
 use super::super::reason::{Error, Reason, Unprocessed};
 use super::stream::Stream;
-use super::{Connection, Key, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES};
+use super::{Connection, Key, OUTBOX_BYTES_MAX, OUTBOX_STOP_BYTES, Side};
 use crate::admission::memory;
 use crate::message::target;
 use bytes::Bytes;
@@ -43,6 +43,7 @@ impl Connection {
         stream.sent_end = !has_body;
         stream.head_only = Connection::is_head_request(&head.method);
         let key = self.streams.add(stream);
+        self.sharing.senders += u32::from(has_body);
         self.write_block(id, !has_body, |encoder, out| {
             request(encoder, out, head);
             fields(encoder, out, &head.headers);
@@ -109,12 +110,7 @@ impl Connection {
         self.streams.slots[key as usize].id
     }
 
-    /// Another stream can be opened at once.
-    pub(in crate::protocol::http2) fn has_capacity(&self) -> bool {
-        self.peer.received && self.end.is_none() && self.go_away.received.is_none() && self.fits_one_more()
-    }
-
-    fn fits_one_more(&self) -> bool {
+    pub(super) fn fits_one_more(&self) -> bool {
         self.streams.open_count() < self.peer.streams_max && self.outbox.len() <= OUTBOX_STOP_BYTES
     }
 
@@ -133,6 +129,11 @@ impl Connection {
         }
         Connection::wait(&mut stream.reader, cx);
         Poll::Pending
+    }
+
+    /// True until the message's end has been received.
+    pub(in crate::protocol::http2) fn is_arriving(&mut self, key: Key) -> bool {
+        !self.stream(key).got_end
     }
 
     /// True if the message has been read to its end.
@@ -292,6 +293,7 @@ impl Connection {
     fn ended(&mut self, key: Key, end: bool) {
         if end {
             self.stream(key).sent_end = true;
+            self.sharing.senders -= u32::from(self.side == Side::Client);
             self.close_if_done(key);
         }
     }

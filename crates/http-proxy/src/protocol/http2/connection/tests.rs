@@ -694,3 +694,112 @@ fn the_end_of_a_connection_wakes_all_waiters() {
     }
     assert!(peer.ours.is_over());
 }
+
+/// Adds the window updates among the written frames to `windows`, by stream.
+fn take_updates(peer: &mut Peer, windows: &mut HashMap<u32, i64>) {
+    for (head, payload) in peer.written().into_iter().filter(|(head, _)| head.kind == kind::WINDOW_UPDATE) {
+        *windows.get_mut(&head.stream).unwrap() += i64::from(u32::from_be_bytes(payload.try_into().unwrap()));
+    }
+}
+
+#[test]
+fn the_connections_window_covers_its_streams_windows_after_they_have_grown() {
+    let mut draw = fastrand::Rng::with_seed(5);
+    let mut peer = Peer { ours: Connection::new(Side::Server, LIMITS), decoder: Decoder::new() };
+    let mut windows = HashMap::from([(0, 65_535)]);
+    peer.ours.receive(PREFACE);
+    peer.send(kind::SETTINGS, 0, 0, &[]);
+    let mut keys = Vec::new();
+    for number in 0..LIMITS.streams_max {
+        peer.send_head(2 * number + 1, flag::END_HEADERS, POST);
+        windows.insert(2 * number + 1, i64::from(UNREAD_WINDOW_BYTES));
+        keys.push(peer.accept());
+    }
+    for step in 0..1500 {
+        take_updates(&mut peer, &mut windows);
+        assert!(2 * windows[&0] >= windows.values().sum(), "{windows:?}");
+        let number = draw.usize(..keys.len());
+        let stream = 2 * number as u32 + 1;
+        let bytes = windows[&stream].min(16_384);
+        [0, stream].iter().for_each(|at| *windows.get_mut(at).unwrap() -= bytes);
+        peer.send(kind::DATA, 0, stream, &vec![0; bytes as usize]);
+        // All are read until their windows have grown, and then only the first.
+        while (step < 100 || number == 0) && peer.ours.poll_piece(keys[number], &cx()).is_ready() {}
+    }
+    assert!(windows[&1] > 0 && windows[&3] == 0, "{windows:?}");
+}
+
+/// Calls that were opened and cancelled while we did not read.
+fn expired_calls(ids: impl Iterator<Item = u32>) -> Vec<u8> {
+    let mut calls = Vec::new();
+    for id in ids {
+        frame::write(&mut calls, kind::HEADERS, flag::END_HEADERS, id, &block(POST));
+        frame::write(&mut calls, kind::DATA, flag::END_STREAM, id, &[0; 5]);
+        frame::write_reset(&mut calls, id, Reason::CANCEL);
+    }
+    calls
+}
+
+#[test]
+fn a_burst_of_cancels_retires_the_connection_and_its_other_streams_go_on() {
+    for count in [101, 600, 5000] {
+        let mut peer = Peer::client();
+        peer.send_head(1, END, GET);
+        let watch = peer.accept();
+        expired_calls((3..).step_by(2).take(count)).chunks(64 << 10).for_each(|read| peer.ours.receive(read));
+        let said = peer.summary();
+        assert_eq!(said[..2], [(kind::PING, 0, 0), (kind::GOAWAY, 0, 0)], "{count}");
+        assert!(said.iter().all(|(_, _, code)| *code == 0) && peer.ours.accept().is_none(), "{count}");
+        peer.ours.send_response(watch, StatusCode::OK, &HeaderMap::new(), true).unwrap();
+    }
+    // A request in the same read is served, even if it is the connection's first.
+    let mut peer = Peer::client();
+    let mut read = expired_calls((1..).step_by(2).take(200));
+    frame::write(&mut read, kind::HEADERS, END, 401, &block(GET));
+    peer.ours.receive(&read);
+    assert!(peer.ours.accept().is_some() && peer.ours.end().is_none());
+}
+
+#[test]
+fn an_open_stream_does_not_let_a_flood_of_cancels_go_on() {
+    let mut peer = Peer::client();
+    peer.send_head(1, END, GET);
+    peer.accept();
+    expired_calls((3..).step_by(2).take(12_000)).chunks(1000).for_each(|read| peer.ours.receive(read));
+    assert_eq!(peer.summary().last(), goaway(Reason::ENHANCE_YOUR_CALM).last());
+}
+
+#[test]
+fn after_its_cancels_a_client_opens_no_stream_and_closes_after_its_last() {
+    let mut peer = Peer::server();
+    peer.ours.retire_after(3);
+    let watch = open(&mut peer, "GET", false);
+    for _ in 0..3 {
+        assert!(peer.ours.has_capacity());
+        let key = open(&mut peer, "GET", false);
+        peer.ours.drop_handle(key, true);
+    }
+    assert!(!peer.ours.has_capacity() && peer.summary().iter().all(|(kind, ..)| *kind != kind::GOAWAY));
+    peer.send_head(1, END, &[(":status", "200")]);
+    assert_eq!(peer.summary(), goaway(Reason::NO_ERROR));
+    assert!(peer.ours.poll_response(watch, &cx()).is_ready() && peer.ours.is_over());
+}
+
+#[test]
+fn a_client_knows_whether_the_servers_window_covers_another_body() {
+    let mut peer = Peer::server();
+    let first = open(&mut peer, "POST", true);
+    assert!(!peer.ours.covers_another_body(), "the first may take the whole window");
+    peer.ours.send_data(first, Bytes::from_static(b"whole"), true).unwrap();
+    assert!(peer.ours.covers_another_body());
+    let second = open(&mut peer, "POST", true);
+    peer.ours.send_data(second, Bytes::from_static(&[0; 60_000]), true).unwrap();
+    assert!(!peer.ours.covers_another_body(), "the server has not read it");
+    peer.send(kind::WINDOW_UPDATE, 0, 0, &(2 * 65_535_u32).to_be_bytes());
+    let third = open(&mut peer, "POST", true);
+    assert!(peer.ours.covers_another_body());
+    open(&mut peer, "POST", true);
+    assert!(!peer.ours.covers_another_body());
+    peer.ours.drop_handle(third, true);
+    assert!(peer.ours.covers_another_body());
+}
