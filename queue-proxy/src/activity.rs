@@ -16,7 +16,7 @@ pub struct Activity {
 struct State {
     /// The number of requests in progress, by the Unix second of their arrival.
     requests: BTreeMap<u32, u32>,
-    /// The number of upgraded connections and event streams. They are not counted in `requests`.
+    /// The number of upgraded connections, event streams and gRPC responses. They are not counted in `requests`.
     endless: u32,
     /// When the busy lease expires.
     lease_until: Option<Moment>,
@@ -35,6 +35,7 @@ pub(crate) struct Entry {
 /// Whether a request is expected to end.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Lifespan {
+    /// The request ends, unless its response is one of gRPC or Connect.
     Finite,
     /// The request is a GET, which becomes endless if its response is an event stream. An event stream in response
     /// to any other method delivers that request's result, and so it ends.
@@ -55,7 +56,7 @@ impl Activity {
         self.state.lock().requests.values().sum()
     }
 
-    /// Returns the number of upgraded connections and event streams, which may never end.
+    /// Returns the number of upgraded connections, event streams and gRPC responses, which may never end.
     pub fn endless(&self) -> u32 {
         self.state.lock().endless
     }

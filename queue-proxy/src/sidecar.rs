@@ -28,9 +28,13 @@ use runtime::shutdown::Shutdown;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::SetOnce;
+use tokio_util::sync::CancellationToken;
 
 /// The load that background work adds to a report. It is enough to keep the last pod, and too little to add another.
 const BUSY_LOAD: f64 = 0.005;
+/// How long a gRPC response may go on when the owner shuts down. A unary call's head comes just before its message and
+/// its status.
+const RPC_STOP_GRACE: Duration = Duration::from_secs(1);
 
 /// The state that a sidecar's requests, ports and background tasks share.
 pub(crate) struct Sidecar {
@@ -210,16 +214,34 @@ impl InFlightGuard {
     /// the sidecar's owner shuts down and the stream must end.
     #[inline]
     pub(crate) fn track_event_stream(&mut self, is_event_stream: impl FnOnce() -> bool) -> Option<Leave> {
-        let entry = self.entry.as_mut()?;
-        if entry.lifespan == Lifespan::Finite || !is_event_stream() {
+        if self.entry?.lifespan == Lifespan::Finite || !is_event_stream() {
             return None;
         }
+        let owner_stops = self.count_as_endless()?;
+        Some(Box::pin(owner_stops.cancelled_owned()))
+    }
+
+    /// The same for a gRPC or Connect call whose response has begun. Nothing tells a watch from a call that will end.
+    pub(crate) fn track_rpc_stream(&mut self) -> Option<Leave> {
+        let owner_stops = self.count_as_endless()?;
+        // In strict mode the call could not get a status, and would seem to have ended well.
+        if !self.sidecar.settings.grpc_errors {
+            return None;
+        }
+        Some(Box::pin(async move {
+            owner_stops.cancelled().await;
+            tokio::time::sleep(RPC_STOP_GRACE).await;
+        }))
+    }
+
+    /// Returns the token that the sidecar's owner cancels when it shuts down, if there is an owner.
+    fn count_as_endless(&mut self) -> Option<CancellationToken> {
+        let entry = self.entry.as_mut()?;
         let activity = self.sidecar.options.activity.as_ref()?;
         let endless_entry = activity.enter(clock::now(), Lifespan::Endless);
         activity.leave(*entry);
         *entry = endless_entry;
-        let owner_stops = self.sidecar.options.owner_stops.clone()?;
-        Some(Box::pin(owner_stops.cancelled_owned()))
+        self.sidecar.options.owner_stops.clone()
     }
 
     /// Stops counting the request at `at`. Dropping the guard does the same, but has to read the clock.

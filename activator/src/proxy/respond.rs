@@ -10,9 +10,10 @@ use crate::revision::load::InFlightGuard;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, Version};
 use http_proxy::admission::budget::Charge;
 use http_proxy::admission::limiter::Permit;
+use http_proxy::body::Body;
 use http_proxy::body::deadline::Deadlines;
 use http_proxy::body::quiet::OpenStream;
-use http_proxy::body::{Body, Origin};
+use http_proxy::body::rpc::RpcStream;
 use http_proxy::client::Home;
 use http_proxy::message::grpc_status;
 use http_proxy::message::headers;
@@ -92,10 +93,10 @@ pub(super) fn respond(
     } else {
         deadlines.answered();
         deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
-        // Without a sidecar, it is the activator that reports a timeout in a gRPC response's trailers.
-        let ends_call = ctx.session.is_grpc && !has_sidecar && grpc_status::is_call(&parts.headers);
-        let origin = if ends_call { Origin::App { grpc: true } } else { Origin::Pod };
-        Body::carried(body, origin, deadlines, Box::new(resources))
+        // A sidecar cannot end a call with a status if it is stopped itself.
+        let rpc = if shared.behavior.knative_responses { None } else { RpcStream::of(&parts.headers) };
+        let is_from_app = !has_sidecar && ctx.session.is_grpc;
+        Body::response(body, is_from_app, rpc, deadlines, Box::new(resources))
     };
     let mut response = finish(&mut ctx.session, Response::from_parts(parts, body));
     if let Some(sticky) = &ctx.session.sticky {

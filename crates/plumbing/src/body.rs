@@ -1,6 +1,7 @@
 //! The released paths below `body`.
 
-pub use http_proxy::body::{Body, BodyError, Guard, Origin};
+pub use http_proxy::body::{Body, BodyError, Guard};
+pub use http_proxy::released::body::Origin;
 
 pub mod deadline {
     pub use http_proxy::body::deadline::Deadlines;

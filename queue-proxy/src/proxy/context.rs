@@ -61,6 +61,11 @@ impl Slot {
         self.in_flight.as_mut()?.track_event_stream(is_event_stream)
     }
 
+    /// The same for a gRPC or Connect response. See [`InFlightGuard::track_rpc_stream`].
+    pub(super) fn track_rpc_stream(&mut self) -> Option<Leave> {
+        self.in_flight.as_mut()?.track_rpc_stream()
+    }
+
     /// Releases the slot at `at`. Dropping the slot does the same, but has to read the clock.
     pub(super) fn release(self, at: Moment) {
         drop(self.permit);

@@ -8,7 +8,8 @@ use crate::lease;
 use crate::sidecar::Sidecar;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Response, StatusCode, Version};
-use http_proxy::body::{Body, Origin};
+use http_proxy::body::Body;
+use http_proxy::body::rpc::RpcStream;
 use http_proxy::client::{Home, Received};
 use http_proxy::message::flags::HeaderFlags;
 use http_proxy::message::grpc_status;
@@ -51,7 +52,6 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
         lease::take_from_response(sidecar, &mut parts.headers);
     }
     ctx.note_response(parts.status.as_u16(), || grpc_status_in_head(parts.version, &parts.headers), clock::at(now));
-    let stop_signal = ctx.slot.track_event_stream(|| is_event_stream(&parts.headers));
 
     let is_switching = parts.status == StatusCode::SWITCHING_PROTOCOLS;
     if is_switching && let Err(refusal) = check_upgrade(&expected, &parts.headers) {
@@ -81,10 +81,15 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
         // This marker makes the server buffer the start of the response.
         parts.extensions.insert(Withheld);
     }
-    let is_grpc = sidecar.settings.grpc_errors && grpc_status::is_call(&parts.headers);
+    let rpc = if body.is_end_stream() { None } else { RpcStream::of(&parts.headers) };
+    let stop_signal = match rpc {
+        Some(_) => ctx.slot.track_rpc_stream(),
+        None => ctx.slot.track_event_stream(|| is_event_stream(&parts.headers)),
+    };
+    let rpc = if sidecar.settings.grpc_errors { rpc } else { None };
     ctx.deadlines.answered_at(now);
     // From here on, the body enforces the deadlines and holds the slot.
-    let mut body = Body::carried(body, Origin::App { grpc: is_grpc }, ctx.deadlines, Box::new(ctx.slot));
+    let mut body = Body::response(body, is_from_app, rpc, ctx.deadlines, Box::new(ctx.slot));
     if let Some(stop_signal) = stop_signal {
         body.end_when(stop_signal);
     }

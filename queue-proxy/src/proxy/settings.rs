@@ -19,7 +19,7 @@ pub(crate) struct ProxySettings {
     /// Read the busy lease from response headers.
     pub(super) read_lease_header: bool,
     /// Report our own errors to gRPC clients as a gRPC status.
-    pub(super) grpc_errors: bool,
+    pub(crate) grpc_errors: bool,
     /// Send a close frame when we end a WebSocket.
     pub(super) websocket_close_frame: bool,
     /// Check whether an app that closes an HTTP/1 connection speaks only HTTP/2.

@@ -88,8 +88,8 @@ impl Metered {
         self.0.is_some()
     }
 
-    /// Reports a poll's result. `last` means that no frame follows.
-    pub(crate) fn look(&mut self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, last: bool) {
+    /// Reports a poll's result. `end` is set if no frame follows.
+    pub(crate) fn look(&mut self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, end: Option<Ended>) {
         let (Some(meter), Poll::Ready(given)) = (&mut self.0, polled) else { return };
         match given {
             Some(Ok(frame)) => {
@@ -97,8 +97,8 @@ impl Metered {
                 if let Some(fields) = frame.trailers_ref() {
                     meter.trailers(fields);
                 }
-                if last {
-                    self.end(Ended::Whole);
+                if let Some(how) = end {
+                    self.end(how);
                 }
             }
             Some(Err(BodyError::Limit(reason))) => self.end(Ended::Limit(*reason)),

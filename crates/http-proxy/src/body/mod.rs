@@ -1,23 +1,24 @@
 //! One body type for all requests and responses, with timeouts, metering and replay.
 
+mod carried;
 pub mod deadline;
 pub mod held;
 pub mod incoming;
 pub mod meter;
 pub mod quiet;
 pub mod replay;
+pub mod rpc;
 pub mod upload;
 
 use crate::admission::memory;
+use crate::body::carried::Carried;
 use crate::body::deadline::Deadlines;
 use crate::body::incoming::Incoming;
 use crate::body::meter::{Ended, Meter, Metered};
 use crate::body::replay::{ReplayBody, View};
+use crate::body::rpc::RpcStream;
 use crate::body::upload::Watched;
 use crate::client::Received;
-use crate::message::grpc_status;
-use crate::message::headers;
-use crate::message::reason_code::ReasonCode;
 use crate::protocol::h1;
 use crate::protocol::http2;
 use crate::released::reason::Reason;
@@ -26,11 +27,10 @@ use crate::server::downstream::{Busy, Downstream};
 use crate::server::graceful_close::Leave;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use parking_lot::Mutex;
 use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 
 /// A value that is dropped when a body ends, such as a slot.
 pub type Guard = Box<dyn Any + Send>;
@@ -93,13 +93,21 @@ impl Body {
         self
     }
 
+    /// How the body has ended, or `None` while more may follow.
+    #[inline]
+    fn end(&self) -> Option<Ended> {
+        match &self.kind {
+            Kind::Carried(carried) => carried.end(),
+            _ => self.is_end_stream().then_some(Ended::Whole),
+        }
+    }
+
     /// The outcome to report when the body is dropped.
     fn left(&self) -> Ended {
-        let cut = if let Kind::Carried(carried) = &self.kind { carried.state.lock().cut } else { None };
+        let cut = if let Kind::Carried(carried) = &self.kind { carried.cut() } else { None };
         match cut {
             Some(reason) => Ended::Limit(Reason::from_timeout(reason)),
-            None if self.is_end_stream() => Ended::Whole,
-            None => Ended::Left,
+            None => self.end().unwrap_or(Ended::Left),
         }
     }
 
@@ -120,6 +128,13 @@ impl Body {
         std::task::ready!(write.poll_stalled(client, progress, cx));
         self.meter.stalled();
         Poll::Ready(())
+    }
+
+    /// On a response that waits for its client's window: keeps the request body moving, which the app may wait for.
+    pub(crate) fn send_request_body(&self, cx: &mut Context<'_>) {
+        if let Kind::Carried(carried) = &self.kind {
+            carried.send_request_body(cx);
+        }
     }
 
     /// True for the body of a response that we generated.
@@ -164,6 +179,18 @@ impl Body {
         if incoming.is_end_stream() { Body::empty() } else { Body::of(Kind::Incoming(incoming)) }
     }
 
+    /// True for a body that an HTTP/2 client is still sending.
+    #[doc(hidden)]
+    pub fn is_arriving_by_http2(&self) -> bool {
+        let incoming = match &self.kind {
+            Kind::Incoming(incoming) => incoming,
+            Kind::Upload(upload) => &upload.incoming,
+            Kind::Replay(view) => return view.is_arriving_by_http2(),
+            Kind::Empty | Kind::Full(_) | Kind::Carried(_) => return false,
+        };
+        matches!(incoming, Incoming::Http2(body) if body.is_arriving())
+    }
+
     /// A request body that may be sent again.
     pub fn replay(view: View) -> Body {
         Body::of(Kind::Replay(view))
@@ -174,164 +201,27 @@ impl Body {
         kept.map_or_else(Body::empty, |kept| Body::replay(kept.view()))
     }
 
-    /// A streaming response body. Its connection and `guard` are released at the last byte or on a
-    /// timeout.
-    pub fn carried(received: Received, origin: Origin, deadlines: Deadlines, guard: Guard) -> Body {
-        let load = Load { received, origin, deadlines, is_awaited: false, leave: None, _guard: guard };
-        let reported = !matches!(origin, Origin::App { grpc: true });
-        let state = State { load: Some(load), cut: None, reported, reader: None };
-        let carried = Arc::new(Carried { state: Mutex::new(state) });
-        carried.clone().arm();
-        Body::of(Kind::Carried(carried))
+    /// A streaming response body. Its connection and `guard` are released at the last byte or on a timeout.
+    ///
+    /// `is_from_app` is false if a sidecar has already sanitized the trailers. With `rpc`, a body that is cut short
+    /// ends with a status.
+    #[doc(hidden)]
+    pub fn response(
+        received: Received,
+        is_from_app: bool,
+        rpc: Option<RpcStream>,
+        deadlines: Deadlines,
+        guard: Guard,
+    ) -> Body {
+        Body::of(Kind::Carried(Carried::start(received, is_from_app, rpc, deadlines, guard)))
     }
 
     /// Gives a streaming response of unknown length a proper end, at its first pause after `leave` has completed.
     #[doc(hidden)]
     pub fn end_when(&mut self, leave: Leave) {
-        if let Kind::Carried(carried) = &self.kind
-            && let Some(load) = &mut carried.state.lock().load
-            && load.received.size_hint().exact().is_none()
-        {
-            load.leave = Some(leave);
+        if let Kind::Carried(carried) = &self.kind {
+            carried.end_when(leave);
         }
-    }
-}
-
-/// Where a response comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    App {
-        /// A gRPC response, whose trailers can report a timeout.
-        grpc: bool,
-    },
-    /// A sidecar, which has already sanitized it.
-    Pod,
-}
-
-struct Carried {
-    state: Mutex<State>,
-}
-
-struct State {
-    load: Option<Load>,
-    cut: Option<ReasonCode>,
-    /// A timeout has been reported in trailers, or cannot be.
-    reported: bool,
-    reader: Option<Waker>,
-}
-
-struct Load {
-    received: Received,
-    origin: Origin,
-    deadlines: Deadlines,
-    /// The reader has taken all that has arrived.
-    is_awaited: bool,
-    leave: Option<Leave>,
-    _guard: Guard,
-}
-
-impl Load {
-    /// Returns the connection to its pool.
-    fn complete(self) {
-        self.received.put_back();
-    }
-}
-
-impl Carried {
-    /// Has the timer call [`Carried::wake`] instead of the reader. The body of a stalled client is
-    /// not polled, but must still release its slot.
-    fn arm(self: Arc<Self>) {
-        let waker = Waker::from(self.clone());
-        let mut state = self.state.lock();
-        let Some(load) = state.load.as_mut() else { return };
-        let cx = &mut Context::from_waker(&waker);
-        let deadlines = &mut load.deadlines;
-        let expired =
-            if load.is_awaited { deadlines.poll_expired(cx) } else { deadlines.poll_expired_while_blocked(cx) };
-        let Poll::Ready(reason) = expired else { return };
-        state.cut = Some(reason);
-        let load = state.load.take();
-        let reader = state.reader.take();
-        drop(state);
-        // Dropping it wakes other requests, so do that outside the lock.
-        drop(load);
-        if let Some(reader) = reader {
-            reader.wake();
-        }
-    }
-
-    fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        let mut state = self.state.lock();
-        if let Some(reason) = state.cut {
-            if !std::mem::replace(&mut state.reported, true) {
-                return Poll::Ready(Some(Ok(Frame::trailers(grpc_status::trailers_of_cut_call(reason)))));
-            }
-            return Poll::Ready(Some(Err(BodyError::Limit(Reason::from_timeout(reason)))));
-        }
-        let Some(load) = state.load.as_mut() else { return Poll::Ready(None) };
-        let polled = Pin::new(&mut load.received).poll_frame(cx);
-        load.is_awaited = polled.is_pending();
-        match polled {
-            Poll::Pending if load.leave.as_mut().is_some_and(|leave| leave.as_mut().poll(cx).is_ready()) => {
-                let load = state.load.take();
-                drop(state);
-                drop(load);
-                Poll::Ready(None)
-            }
-            Poll::Pending => {
-                state.reader = Some(cx.waker().clone());
-                Poll::Pending
-            }
-            Poll::Ready(Some(Ok(frame))) => {
-                load.deadlines.wrote();
-                let frame = headers::trailers_to_client(frame, load.origin != Origin::Pod);
-                let ended = load.received.is_end_stream();
-                let load = if ended { state.load.take() } else { None };
-                drop(state);
-                load.into_iter().for_each(Load::complete);
-                Poll::Ready(Some(Ok(frame)))
-            }
-            Poll::Ready(end) => {
-                let load = state.load.take();
-                drop(state);
-                match end {
-                    Some(Err(error)) => {
-                        let timeout = load.and_then(|load| load.deadlines.expired_at_sidecar());
-                        Poll::Ready(Some(Err(timeout.map(Reason::from_timeout).map_or(error, BodyError::Limit))))
-                    }
-                    _ => {
-                        load.into_iter().for_each(Load::complete);
-                        Poll::Ready(None)
-                    }
-                }
-            }
-        }
-    }
-
-    /// Ready once a timeout has cut the body off.
-    fn poll_cut(&self, cx: &Context<'_>) -> Poll<()> {
-        let mut state = self.state.lock();
-        if state.cut.is_some() {
-            return Poll::Ready(());
-        }
-        state.reader = Some(cx.waker().clone());
-        Poll::Pending
-    }
-
-    /// The reader is gone.
-    fn abandon(&self) {
-        let load = self.state.lock().load.take();
-        if let Some(load) = load
-            && load.received.is_end_stream()
-        {
-            load.complete();
-        }
-    }
-}
-
-impl Wake for Carried {
-    fn wake(self: Arc<Self>) {
-        self.arm();
     }
 }
 
@@ -349,8 +239,8 @@ impl HttpBody for Body {
             Kind::Carried(carried) => carried.poll_frame(cx),
         };
         if self.meter.is_there() {
-            let last = self.is_end_stream();
-            self.meter.look(&polled, last);
+            let end = self.end();
+            self.meter.look(&polled, end);
         }
         polled
     }
@@ -362,10 +252,7 @@ impl HttpBody for Body {
             Kind::Incoming(incoming) => incoming.is_end_stream(),
             Kind::Upload(upload) => upload.incoming.is_end_stream(),
             Kind::Replay(view) => view.is_end_stream(),
-            Kind::Carried(carried) => {
-                let state = carried.state.lock();
-                state.cut.is_none() && state.load.as_ref().is_none_or(|load| load.received.is_end_stream())
-            }
+            Kind::Carried(carried) => carried.end().is_some(),
         }
     }
 
@@ -376,15 +263,7 @@ impl HttpBody for Body {
             Kind::Incoming(incoming) => incoming.size_hint(),
             Kind::Upload(upload) => upload.incoming.size_hint(),
             Kind::Replay(view) => view.size_hint(),
-            Kind::Carried(carried) => {
-                let state = carried.state.lock();
-                match (&state.load, state.cut) {
-                    (Some(load), _) => load.received.size_hint(),
-                    (None, None) => SizeHint::with_exact(0),
-                    // Unknown, so that a truncated response does not look complete.
-                    (None, Some(_)) => SizeHint::default(),
-                }
-            }
+            Kind::Carried(carried) => carried.size_hint(),
         }
     }
 }

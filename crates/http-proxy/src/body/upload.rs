@@ -4,13 +4,13 @@ use super::deadline::Deadlines;
 use super::incoming::Incoming;
 use super::quiet::{OpenStream, Streams};
 use super::{Body, BodyError, Kind};
+use crate::message::grpc_status::Rpc;
 use crate::protocol::h1;
 use crate::scheduling::stall::StallTimer;
 use crate::scheduling::wheel::Wheel;
 use crate::server::downstream::Downstream;
 use bytes::Bytes;
 use http::HeaderMap;
-use http::header::CONTENT_TYPE;
 use http_body::{Body as _, Frame};
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -130,10 +130,7 @@ impl Upload {
 
 /// True for a gRPC or Connect stream, whose messages may be any time apart.
 fn is_message_stream(incoming: &Incoming, headers: &HeaderMap) -> bool {
-    let is_rpc = |name: &[u8]| name.starts_with(b"application/grpc") || name.starts_with(b"application/connect+");
-    matches!(incoming, Incoming::Http2(_))
-        && incoming.size_hint().exact().is_none()
-        && headers.get(CONTENT_TYPE).is_some_and(|value| is_rpc(value.as_bytes()))
+    matches!(incoming, Incoming::Http2(_)) && incoming.size_hint().exact().is_none() && Rpc::of(headers).is_some()
 }
 
 /// The body that reports to an [`Upload`].

@@ -41,6 +41,13 @@ impl Received {
         }
     }
 
+    /// Keeps the request body moving while the response is not read. Over HTTP/2, a task of its own does that.
+    pub(crate) fn send_request_body(&mut self, cx: &mut Context<'_>) {
+        if let Source::Http1 { body, .. } = &mut self.0 {
+            body.send_request_body(cx);
+        }
+    }
+
     /// The raw connection, if the response has switched protocols.
     pub fn take_upgraded(&mut self) -> Option<h1::Upgraded> {
         match &mut self.0 {

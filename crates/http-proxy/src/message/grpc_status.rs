@@ -1,4 +1,4 @@
-//! Recognises gRPC calls, and reads and writes their `grpc-status`.
+//! Recognises gRPC calls and their relatives, and reads and writes their `grpc-status`.
 
 use crate::message::reason_code::ReasonCode;
 use http::header::CONTENT_TYPE;
@@ -10,14 +10,42 @@ const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 const UNKNOWN: &str = "2";
 /// The `grpc-status` of a stream that was only quiet. Clients reconnect on it, but take DEADLINE_EXCEEDED as final.
 const UNAVAILABLE: &str = "14";
+const DEADLINE_EXCEEDED: &str = "4";
+
+/// A protocol whose bodies are streams of messages. A unary Connect call is plain HTTP, and none of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rpc {
+    Grpc,
+    GrpcWeb,
+    /// gRPC-Web in Base64.
+    GrpcWebText,
+    Connect,
+}
+
+impl Rpc {
+    /// The protocol of a request or a response.
+    #[inline]
+    pub fn of(fields: &HeaderMap) -> Option<Rpc> {
+        Rpc::of_media_type(fields.get(CONTENT_TYPE)?.as_bytes())
+    }
+
+    #[inline]
+    pub(crate) fn of_media_type(media_type: &[u8]) -> Option<Rpc> {
+        let subtype = media_type.strip_prefix(b"application/")?;
+        let Some(rest) = subtype.strip_prefix(b"grpc") else {
+            return subtype.starts_with(b"connect+").then_some(Rpc::Connect);
+        };
+        match rest {
+            [] | [b'+' | b';', ..] => Some(Rpc::Grpc),
+            _ if rest.starts_with(b"-web-text") => Some(Rpc::GrpcWebText),
+            _ => rest.starts_with(b"-web").then_some(Rpc::GrpcWeb),
+        }
+    }
+}
 
 /// True for the head of a gRPC call, and for that of its response.
 pub fn is_call(fields: &HeaderMap) -> bool {
-    let of_grpc = |value: &HeaderValue| {
-        let rest = value.as_bytes().strip_prefix(b"application/grpc");
-        rest.is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
-    };
-    fields.get(CONTENT_TYPE).is_some_and(of_grpc)
+    Rpc::of(fields) == Some(Rpc::Grpc)
 }
 
 /// The `grpc-status` in these fields. Anything but the defined codes 0 to 16 is UNKNOWN (2).
@@ -31,10 +59,22 @@ pub(crate) fn trailers_of_cut_call(reason: ReasonCode) -> HeaderMap {
     let mut fields = HeaderMap::new();
     reason.set_header(&mut fields);
     set(&mut fields, reason);
-    if reason == ReasonCode::IdleTimeout {
-        fields.insert(GRPC_STATUS, HeaderValue::from_static(UNAVAILABLE));
-    }
+    fields.insert(GRPC_STATUS, HeaderValue::from_static(of_cut_call(reason)));
     fields
+}
+
+/// The `grpc-status` of such a call.
+pub(crate) fn of_cut_call(reason: ReasonCode) -> &'static str {
+    if reason == ReasonCode::IdleTimeout { UNAVAILABLE } else { reason.grpc_status().unwrap_or(UNKNOWN) }
+}
+
+/// Connect's name for the `grpc-status` of such a call.
+pub(crate) fn connect_name(status: &str) -> &'static str {
+    match status {
+        UNAVAILABLE => "unavailable",
+        DEADLINE_EXCEEDED => "deadline_exceeded",
+        _ => "unknown",
+    }
 }
 
 pub(crate) fn set(fields: &mut HeaderMap, reason: ReasonCode) {

@@ -557,6 +557,19 @@ reason_codes! {
     /// `Sec-Fetch-Site`. See docs/machine/security.md.
     InternalPort = "internal_port", Refusal, FORBIDDEN, KEEPS_HTTP_STATUS, NO_RETRY,
         "this port is internal, and takes no requests from web pages";
+    /// A gRPC or Connect stream has lost its connection to the app.
+    ///
+    /// The response had begun. Then the app exited or closed the connection, or its pod was stopped while the stream
+    /// was open.
+    ///
+    /// Status: none; the call ends with `UNAVAILABLE`
+    ///
+    /// Retry: if idempotent
+    ///
+    /// Remedy: Let the client open the stream again. If no release or scale-in explains it, look in the log for an exit
+    /// of the app. See docs/tasks/grpc.md.
+    StreamInterrupted = "stream_interrupted", Refusal, BAD_GATEWAY, UNAVAILABLE, NO_RETRY,
+        "the connection to the app ended during the response";
 }
 
 impl ReasonCode {

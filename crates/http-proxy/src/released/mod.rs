@@ -1,5 +1,6 @@
 //! Frozen types and methods that must be in the crate of the types that they extend. `plumbing` has their paths.
 
+pub mod body;
 pub mod connection;
 pub mod fast_path;
 pub mod http1;

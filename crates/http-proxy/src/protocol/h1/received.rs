@@ -53,6 +53,11 @@ where
         Some(Upgraded::new(wire.socket, early))
     }
 
+    /// Sends more of the request body without reading the response. If that body fails, so does the next read.
+    pub(crate) fn send_request_body(&mut self, cx: &mut Context<'_>) {
+        self.connection.take_if(|connection| connection.0.pump(cx).is_err());
+    }
+
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Piece, BodyError>> {
         let Some(connection) = &mut self.connection else { return Poll::Ready(Err(BodyError::Over)) };
         let wire = &mut *connection.0;

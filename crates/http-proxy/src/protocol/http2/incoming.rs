@@ -35,6 +35,11 @@ impl Incoming {
         self.stream.as_ref()?.progress()
     }
 
+    /// True until the body's end has been received, whether or not it has been read.
+    pub(crate) fn is_arriving(&self) -> bool {
+        !self.ended && self.stream.as_ref().is_some_and(Receiving::is_arriving)
+    }
+
     /// An empty body for CONNECT, which is not tunnelled over HTTP/2.
     pub(crate) fn shut(stream: Option<Receiving>) -> Incoming {
         Incoming { stream, length: Some(0), ended: true, interim: None, expects_continue: false }

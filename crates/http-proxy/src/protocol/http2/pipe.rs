@@ -40,6 +40,7 @@ impl Pipe {
     pub(crate) fn poll_all(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stopped>> {
         loop {
             if self.stream.poll_sent(cx)?.is_pending() {
+                self.body.send_request_body(cx);
                 ready!(self.body.poll_blocked(&mut self.write, &mut || self.stream.progress(), cx));
                 self.stream.send_reset(Reason::CANCEL);
                 return Poll::Ready(Err(Stopped::Blocked));

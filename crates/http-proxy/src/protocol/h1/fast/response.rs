@@ -3,9 +3,10 @@
 use super::super::fields::length;
 use super::super::response::{is_bodiless, write_idle_timeout};
 use super::super::{date, encode};
-use super::fields::{Field, GRPC, field};
+use super::fields::{Field, field};
 use super::heads;
 use super::line::{Lines, Unparsed, text};
+use crate::message::grpc_status::Rpc;
 use http::StatusCode;
 use tokio::time::Instant;
 
@@ -108,7 +109,8 @@ fn head(status: StatusCode, status_line: &[u8], mut lines: Lines<'_>) -> Result<
                 kept_for = Some(this.value.into());
                 continue;
             }
-            Field::ContentType if this.value.starts_with(GRPC) => return Err(Unparsed::Unusual),
+            // Only the general path can end such a response with a status.
+            Field::ContentType if Rpc::of_media_type(this.value).is_some() => return Err(Unparsed::Unusual),
             Field::Date => has_date = true,
             Field::Other | Field::ContentType | Field::Host | Field::Agent => {}
             _ => return Err(Unparsed::Unusual),
