@@ -3,17 +3,15 @@
 //! A container's address stops responding when the container ends, so a connection attempt would run until its
 //! timeout. Meanwhile the container engine may give the address to another container.
 
-use super::version;
+use super::version::{self, SendResult};
 use crate::sidecar::Sidecar;
-use http::{Request, Response};
+use http::Request;
 use http_proxy::body::Body;
+use http_proxy::client::Pool;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::client::{Pool, Received, SendError};
 use std::pin::pin;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
-
-type SendResult = Result<Response<Received>, SendError>;
 
 /// Sends the request to the app, unless the app exits before the request has a connection.
 pub(super) fn send(

@@ -7,16 +7,19 @@
 //! - Before the first request that needs HTTP/2, the sidecar probes whether the app speaks it.
 //! - While HTTP/1 is unproven, a request in HTTP/1 is a guess. Its body is buffered, so that the request can be sent
 //!   again in HTTP/2.
+//! - An upload that is still arriving stays in HTTP/2, because the app may respond while it reads. Go's HTTP/1 server
+//!   would drop the rest of the body then. The upload gets a connection to itself. It is a guess too until the app has
+//!   served one, because some apps keep HTTP/2 for gRPC.
 //! - The evidence is forgotten when the app cannot be reached or contradicts it.
 
 use crate::sidecar::Sidecar;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, UPGRADE};
+use http::header::{CONTENT_LENGTH, UPGRADE};
 use http::{Method, Request, Response, StatusCode, Version, request};
 use http_proxy::body::Body;
 use http_proxy::body::replay::ReplayBody;
 use http_proxy::client::delivery::Delivery;
 use http_proxy::client::{AppProtocol, Greeting, Pool, Received, SendError};
-use http_proxy::message::grpc_status;
+use http_proxy::message::grpc_status::{self, Rpc};
 use http_proxy::message::target;
 use http_proxy::protocol::cause::Cause;
 use http_proxy::protocol::h1::Break;
@@ -26,7 +29,7 @@ use policy::admission::retry::{Attempts, Repeat};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The most bytes of a body that are buffered while HTTP/1 is unproven. Linux's default socket buffers take a little
+/// The most bytes of a body that are buffered while its version is a guess. Linux's default socket buffers take a little
 /// over 4 MiB before the app has read anything.
 const UNPROVEN_BYTES_MAX: usize = 6 << 20;
 /// The pause after the first inconclusive probe. It doubles with each further one, up to 64 s.
@@ -37,8 +40,12 @@ const REJECTION_MARGIN: Duration = Duration::from_millis(200);
 
 /// The statuses with which a server for HTTP/2 alone may refuse HTTP/1.
 const REFUSALS: [u16; 6] = [400, 403, 421, 426, 501, 505];
+/// The status with which a gRPC server refuses other requests.
+const NOT_GRPC: StatusCode = StatusCode::UNSUPPORTED_MEDIA_TYPE;
 /// How long an app may take for a request that tests a version.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) type SendResult = Result<Response<Received>, SendError>;
 
 /// What the sidecar has learned about the HTTP versions of its app.
 #[derive(Debug, Default)]
@@ -54,6 +61,8 @@ struct Evidence {
     http1: Option<bool>,
     /// Whether the app speaks HTTP/2, or `None` while that is unproven.
     http2: Option<bool>,
+    /// Whether the app's HTTP/2 is for more than gRPC, or `None` while that is unproven.
+    http2_uploads: Option<bool>,
     /// The number of inconclusive probes, counted only up to [`PROBE_BACKOFF_DOUBLINGS_MAX`].
     inconclusive_probes: u32,
     /// The earliest time for another probe after an inconclusive one.
@@ -72,14 +81,18 @@ pub(crate) async fn send(
     pool: &Pool,
     request: Request<Body>,
     delivery: &mut Delivery,
-) -> Result<Response<Received>, SendError> {
+) -> SendResult {
     let (mut parts, body) = request.into_parts();
     let evidence = &sidecar.app_version.evidence;
     let known = *evidence.lock();
     let is_upgrade = is_upgrade(&parts);
     let came_by_http2 = parts.version == Version::HTTP_2;
-    let wants_http2 =
-        came_by_http2 && (!sidecar.settings.prefer_http1 || sidecar.options.has_h2c_port || needs_http2(&parts, &body));
+    let is_auto = sidecar.options.app_protocol == AppProtocol::Auto;
+    let keeps_version = !sidecar.settings.prefer_http1 || sidecar.options.has_h2c_port;
+    let is_stream =
+        came_by_http2 && (keeps_version || matches!(Rpc::of(&parts.headers), Some(Rpc::Grpc | Rpc::Connect)));
+    let is_upload = came_by_http2 && is_auto && !is_stream && is_upload(&parts, &body, delivery, &known);
+    let wants_http2 = is_stream || is_upload;
     let use_http2 = match should_use_http2(sidecar.options.app_protocol, &known, is_upgrade, wants_http2) {
         Some(use_http2) => use_http2,
         // If the probe is inconclusive, HTTP/1 is the safe guess, because a wrong guess is noticed and retried. A gRPC
@@ -90,10 +103,13 @@ pub(crate) async fn send(
         target::in_version(&mut parts, if use_http2 { Version::HTTP_2 } else { Version::HTTP_11 });
     }
 
-    let may_switch_to_http2 = !use_http2 && !is_upgrade && sidecar.options.app_protocol == AppProtocol::Auto;
+    let may_switch_to_http2 = !use_http2 && !is_upgrade && is_auto;
     let is_guess = may_switch_to_http2 && known.http1.is_none();
+    delivery.is_exclusive = is_upload && use_http2 && !delivery.has_login;
     let result = if is_guess {
         Box::pin(try_http1(sidecar, pool, Request::from_parts(parts, body), came_by_http2, delivery)).await
+    } else if delivery.is_exclusive && known.http2_uploads.is_none() {
+        Box::pin(try_http2(sidecar, pool, Request::from_parts(parts, body), delivery)).await
     } else {
         pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), delivery).await
     };
@@ -124,13 +140,14 @@ pub(crate) async fn send(
     }
 }
 
-/// Returns whether the request is a gRPC call or a Connect stream, or has a body that may wait for the response.
+/// Returns whether an HTTP/2 client's request is an upload that should keep its version, although HTTP/1 may serve.
 #[inline]
-fn needs_http2(parts: &request::Parts, body: &Body) -> bool {
-    let is_open_ended = !body.is_end_stream() && !parts.headers.contains_key(CONTENT_LENGTH);
-    is_open_ended
-        || grpc_status::is_call(&parts.headers)
-        || parts.headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/connect+"))
+fn is_upload(parts: &request::Parts, body: &Body, delivery: &Delivery, known: &Evidence) -> bool {
+    if body.is_end_stream() || known.http1 == Some(false) || known.http2_uploads == Some(false) {
+        return false;
+    }
+    // A login holds for one connection, so all its requests must use the same version.
+    !parts.headers.contains_key(CONTENT_LENGTH) || (!delivery.has_login && body.is_arriving_by_http2())
 }
 
 /// Returns whether to send a request in HTTP/2, or `None` if the app must be probed first.
@@ -169,7 +186,7 @@ fn is_upgrade(parts: &request::Parts) -> bool {
     parts.headers.get(UPGRADE).is_some_and(|protocol| !protocol.as_bytes().eq_ignore_ascii_case(b"h2c"))
 }
 
-fn is_wrong_version(result: &Result<Response<Received>, SendError>) -> bool {
+fn is_wrong_version(result: &SendResult) -> bool {
     matches!(result, Err(SendError::OtherVersion { .. } | SendError::Broken { at: Break::Version, .. }))
 }
 
@@ -209,16 +226,12 @@ async fn try_http1(
     request: Request<Body>,
     came_by_http2: bool,
     delivery: &mut Delivery,
-) -> Result<Response<Received>, SendError> {
-    let (mut parts, body) = request.into_parts();
-    let app = sidecar.app.get();
+) -> SendResult {
     let evidence = &sidecar.app_version.evidence;
-    let body = ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX);
-    let earlier_attempts = delivery.attempts;
+    let guess = Guess::new(request, delivery);
     let began = Instant::now();
-    let mut result =
-        pool.deliver(app, Request::from_parts(parts.clone(), Body::rewound(body.as_ref())), delivery).await;
-    let was_cut_off = matches!(result, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }));
+    let result = guess.send(sidecar, pool, delivery).await;
+    let was_cut_off = was_cut_off(&result);
     let status = result.as_ref().ok().map(Response::status);
     let prefers_http1 = sidecar.settings.prefer_http1;
     let may_be_refusal = prefers_http1 && status.map_or(was_cut_off, |status| REFUSALS.contains(&status.as_u16()));
@@ -226,25 +239,88 @@ async fn try_http1(
         evidence.lock().http1 = Some(true);
     } else if is_wrong_version(&result)
         || (was_cut_off && rejects_http1(sidecar, pool, began.elapsed()).await)
-        || (may_be_refusal && came_by_http2 && refuses_http1(sidecar, pool, &parts, status).await)
+        || (may_be_refusal && came_by_http2 && refuses_http1(sidecar, pool, &guess.parts, status).await)
     {
         // The first attempt may still be reading the body.
         drop(result);
         *evidence.lock() = Evidence::http2_only();
-        if body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
+        return guess.send_again(sidecar, pool, Version::HTTP_2, delivery).await;
+    }
+    result
+}
+
+/// Sends an upload in HTTP/2, and again in HTTP/1 if the app turns out to keep HTTP/2 for gRPC, as etcd does.
+async fn try_http2(sidecar: &Sidecar, pool: &Pool, request: Request<Body>, delivery: &mut Delivery) -> SendResult {
+    let evidence = &sidecar.app_version.evidence;
+    let guess = Guess::new(request, delivery);
+    let result = guess.send(sidecar, pool, delivery).await;
+    let status = result.as_ref().ok().map(Response::status);
+    if status.is_some_and(|status| status != NOT_GRPC) {
+        evidence.lock().http2_uploads = Some(true);
+        return result;
+    }
+    if status.is_none() && !was_cut_off(&result) {
+        return result;
+    }
+    // As in `refuses_http1`, the version is to blame only if a harmless request fares the same.
+    let Some((in_http1, in_http2)) = trials(sidecar, pool, &guess.parts).await else { return result };
+    if in_http2.is_some() && in_http2 != status {
+        evidence.lock().http2_uploads = Some(true);
+    }
+    if in_http2 != status || in_http1.is_none() || in_http1 == status {
+        return result;
+    }
+    drop(result);
+    evidence.lock().http2_uploads = Some(false);
+    guess.send_again(sidecar, pool, Version::HTTP_11, delivery).await
+}
+
+/// A request whose version may be wrong. Its body is buffered until this is dropped.
+struct Guess {
+    parts: request::Parts,
+    body: Option<ReplayBody>,
+    earlier_attempts: Attempts,
+}
+
+impl Guess {
+    fn new(request: Request<Body>, delivery: &Delivery) -> Guess {
+        let (parts, body) = request.into_parts();
+        Guess { parts, body: ReplayBody::for_retry(body, UNPROVEN_BYTES_MAX), earlier_attempts: delivery.attempts }
+    }
+
+    async fn send(&self, sidecar: &Sidecar, pool: &Pool, delivery: &mut Delivery) -> SendResult {
+        let request = Request::from_parts(self.parts.clone(), Body::rewound(self.body.as_ref()));
+        pool.deliver(sidecar.app.get(), request, delivery).await
+    }
+
+    /// Sends the request in the other version, after the app has refused the first.
+    async fn send_again(
+        mut self,
+        sidecar: &Sidecar,
+        pool: &Pool,
+        version: Version,
+        delivery: &mut Delivery,
+    ) -> SendResult {
+        if self.body.as_ref().is_some_and(|body| !body.can_be_sent_again()) {
             // The app has not processed the request, but the body is no longer wholly in the buffer.
             return Err(SendError::unprocessed());
         }
-        target::in_version(&mut parts, Version::HTTP_2);
-        // The attempts in HTTP/1 do not count, because the app cannot have read them.
-        delivery.attempts = earlier_attempts;
-        result = pool.deliver(app, Request::from_parts(parts, Body::rewound(body.as_ref())), delivery).await;
+        target::in_version(&mut self.parts, version);
+        // The attempts in the wrong version do not count, because the app cannot have read them.
+        delivery.attempts = self.earlier_attempts;
+        self.send(sidecar, pool, delivery).await
     }
-    // No retry follows, so the body need not be buffered any longer.
-    if let Some(body) = &body {
-        body.commit();
+}
+
+impl Drop for Guess {
+    fn drop(&mut self) {
+        // No retry follows, so the body need not be buffered any longer.
+        self.body.iter().for_each(ReplayBody::commit);
     }
-    result
+}
+
+fn was_cut_off(result: &SendResult) -> bool {
+    matches!(result, Err(SendError::Broken { at: Break::BeforeAnswer | Break::Answer, .. }))
 }
 
 /// Returns whether the app cut off an HTTP/1 request because it speaks only HTTP/2.
@@ -272,16 +348,25 @@ async fn refuses_http1(sidecar: &Sidecar, pool: &Pool, refused: &request::Parts,
     if status == Some(StatusCode::HTTP_VERSION_NOT_SUPPORTED) {
         return true;
     }
-    let trials = async {
-        let in_http1 = trial(sidecar, pool, refused, Version::HTTP_11).await;
-        let in_http2 = trial(sidecar, pool, refused, Version::HTTP_2).await;
-        (in_http1, in_http2)
-    };
-    let Ok((in_http1, in_http2)) = timeout(TRIAL_TIMEOUT, trials).await else { return false };
+    let Some((in_http1, in_http2)) = trials(sidecar, pool, refused).await else { return false };
     if in_http1.is_some() && in_http1 != status {
         sidecar.app_version.evidence.lock().http1 = Some(true);
     }
     in_http1 == status && in_http2.is_some() && in_http2 != status
+}
+
+/// Returns the results of a [`trial`] in HTTP/1 and in HTTP/2, or `None` if the app takes too long.
+async fn trials(
+    sidecar: &Sidecar,
+    pool: &Pool,
+    original: &request::Parts,
+) -> Option<(Option<StatusCode>, Option<StatusCode>)> {
+    let both = async {
+        let in_http1 = trial(sidecar, pool, original, Version::HTTP_11).await;
+        let in_http2 = trial(sidecar, pool, original, Version::HTTP_2).await;
+        (in_http1, in_http2)
+    };
+    timeout(TRIAL_TIMEOUT, both).await.ok()
 }
 
 /// Sends `OPTIONS /` with the host of `original`, and returns the status.
@@ -290,7 +375,8 @@ async fn trial(sidecar: &Sidecar, pool: &Pool, original: &request::Parts, versio
     parts.method = Method::OPTIONS;
     parts.version = version;
     target::to_host(&mut parts, target::host_of(original)?);
-    let mut delivery = Delivery { is_to_app: true, ..Delivery::new(Repeat::AfterReuse) };
+    // An app may choose its server for a connection by the first request, so gRPC's connections are left alone.
+    let mut delivery = Delivery { is_to_app: true, is_exclusive: true, ..Delivery::new(Repeat::AfterReuse) };
     let response = pool.deliver(sidecar.app.get(), Request::from_parts(parts, body), &mut delivery).await;
     Some(response.ok()?.status())
 }
