@@ -35,10 +35,22 @@ pub struct Case {
     /// The first step waits until the ports accept.
     pub wait_for_ports: bool,
     /// What is done, and what was seen.
+    #[serde(deserialize_with = "steps")]
     pub steps: Vec<Step>,
     /// The row runs without upper limits on time.
     #[serde(skip)]
     pub is_untimed: bool,
+}
+
+/// Concurrent streams reach the app in any order, although a row lists them in the one that was recorded.
+fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Step>, D::Error> {
+    let mut steps = Vec::<Step>::deserialize(deserializer)?;
+    let is_concurrent = |step: &Step| matches!(&step.op, Op::H2(h2) if h2.requests.len() > 1);
+    let later = steps.iter_mut().skip_while(|step| !is_concurrent(step));
+    for step in later.filter(|step| matches!(step.op, Op::Upstream)) {
+        step.order = Some("any".to_owned());
+    }
+    Ok(steps)
 }
 
 /// How the recorded outcome counts.

@@ -31,8 +31,7 @@ struct Exchange {
     task: JoinHandle<()>,
 }
 
-/// Sends each request after the response to the one before. A row lists what the app saw in order, and concurrent
-/// streams would reach the app in any order.
+/// Sends all requests, then reads all responses.
 pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2, limit: Duration) -> anyhow::Result<Value> {
     if stage.h2.contains_key(name) {
         anyhow::ensure!(!has_illegal_fields(step), "illegal fields can be sent only in a connection's first step");
@@ -48,9 +47,12 @@ pub(super) async fn requests(stage: &mut Stage, name: &str, step: &H2, limit: Du
     }
     let conn = stage.h2.get_mut(name).context("the connection was opened just now")?;
     let deadline = Instant::now() + limit;
-    let mut responses = Vec::new();
+    let mut exchanges = Vec::new();
     for request in &step.requests {
-        let exchange = conn.begin(request).await?;
+        exchanges.push(conn.begin(request).await?);
+    }
+    let mut responses = Vec::new();
+    for exchange in exchanges {
         responses.push(exchange.end(deadline).await);
     }
     let mut told = json!({ "responses": responses });
