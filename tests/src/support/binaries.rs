@@ -26,6 +26,7 @@ programs! {
     activator: "activator" "activator",
     autoscaler: "autoscaler" "autoscaler",
     replay: "tests" "replay",
+    streamapp: "tests" "streamapp",
     testactivator: "tests" "testactivator",
     testapp: "tests" "testapp",
 }

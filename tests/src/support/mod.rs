@@ -23,6 +23,7 @@ mod server;
 pub mod shell;
 pub(crate) mod skip;
 pub mod sockets;
+pub mod streamapp;
 pub mod swap;
 pub mod task;
 pub mod testactivator;

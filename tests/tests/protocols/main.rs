@@ -1,5 +1,6 @@
 //! HTTP/1, HTTP/2, WebSocket and gRPC through the sidecar, with and without an activator.
 
+mod bystanders;
 mod closing;
 mod connections;
 mod detection;
@@ -10,5 +11,8 @@ mod logins;
 mod overload;
 mod parity;
 mod retries;
+mod setup;
+mod stream_ends;
 mod streaming;
 mod support;
+mod uploads;

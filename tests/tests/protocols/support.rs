@@ -75,6 +75,11 @@ impl Client {
     }
 }
 
+/// The number in an environment variable, such as a generated test's first seed.
+pub(crate) fn number_from(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |value| value.parse().expect(variable))
+}
+
 /// Bytes in which a lost or repeated piece shows.
 pub(crate) fn payload(length: usize) -> Vec<u8> {
     let mut bytes = Vec::from_iter(0..251).repeat(length / 251 + 1);

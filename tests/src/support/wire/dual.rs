@@ -70,17 +70,17 @@ where
     S: Fn(Call) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    let mut first = [0];
+    if speaks_http2(&stream).await { serve_http2(stream, handle).await } else { serve_http1(stream, handle).await }
+}
+
+/// Waits for a client's first bytes, and returns whether they begin the preface.
+pub async fn speaks_http2(stream: &TcpStream) -> bool {
     // No method that is used here begins like the preface, but for POST and PUT.
     let mut preface = [0; 3];
-    match stream.peek(&mut first).await {
-        Ok(1..) => {}
-        _ => return,
-    }
-    while first == *b"P" && stream.peek(&mut preface).await.is_ok_and(|seen| seen < preface.len()) {
+    while stream.peek(&mut preface).await.is_ok_and(|seen| (1..preface.len()).contains(&seen)) && preface[0] == b'P' {
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
-    if preface == *b"PRI" { serve_http2(stream, handle).await } else { serve_http1(stream, handle).await }
+    preface == *b"PRI"
 }
 
 async fn serve_http1<F, S>(stream: TcpStream, handle: S)

@@ -1,5 +1,6 @@
 //! Clients and apps that give a test control over every byte or frame.
 
+pub mod channel;
 pub mod dual;
 pub mod frames;
 pub mod h1;

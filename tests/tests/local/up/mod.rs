@@ -9,6 +9,7 @@ mod edits;
 mod exposure;
 mod failures;
 mod files;
+mod grpc_streams;
 mod guards;
 mod idleness;
 mod long_connections;

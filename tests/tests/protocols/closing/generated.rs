@@ -5,6 +5,7 @@ use super::app::{App, Fate};
 use super::client::{Client, GENERAL, Outcome, Request};
 use super::ms;
 use super::proxy::{KINDS, Proxy};
+use crate::support::number_from;
 use fastrand::Rng;
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -50,9 +51,8 @@ apps! {
 }
 
 fn run_cases(behavior: Behavior) {
-    let number = |name, default| std::env::var(name).map_or(default, |value: String| value.parse::<u64>().unwrap());
-    let first = number("ZEROSCALE_TEST_SEED", 0);
-    for seed in first..first + number("ZEROSCALE_TEST_STEPS", KINDS.len() as u64) {
+    let first = number_from("ZEROSCALE_TEST_SEED", 0);
+    for seed in first..first + number_from("ZEROSCALE_TEST_STEPS", KINDS.len() as u64) {
         LocalSet::new().block_on(&runtime(), run_case(behavior, seed));
     }
 }
