@@ -44,6 +44,8 @@ pub struct Config {
     pub wakes_per_caller_max: Option<u32>,
     /// Which peers may set internal and forwarding headers.
     pub trust: Trust,
+    /// Replaces `trust` on the ports of a service that passes `X-Forwarded-For` on.
+    pub service_trust: Option<Trust>,
     /// The limits on client connections.
     pub serve: Settings,
     /// Strict mode behaves as Knative's activator does.
@@ -166,6 +168,7 @@ impl Config {
             charge_wait: false,
             wakes_per_caller_max: None,
             trust,
+            service_trust: None,
             serve: Settings::default(),
             compat: Compat::Better,
             cluster: None,

@@ -1,7 +1,7 @@
 //! Drains the activator after its listeners have closed.
 //!
 //! Requests may finish, but those that are still queued after the *drain's wait* (`Config::drain_wait`) are rejected.
-//! Upgraded connections, or *tunnels*, are closed after the tunnel timeout.
+//! Upgraded connections, or *tunnels*, are closed after the tunnel timeout, and so are event streams and gRPC responses.
 
 use crate::{Activator, Scope};
 use http_proxy::server::serve::Port;

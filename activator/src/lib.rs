@@ -38,6 +38,7 @@ pub use stats::{grpc as uplink, websocket as link};
 
 use arc_swap::ArcSwap;
 use http_proxy::message::head::Head;
+use http_proxy::message::headers::NamePeer;
 use http_proxy::message::trust::Trust;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::serve::Port;
@@ -109,7 +110,21 @@ impl Scope {
 
     /// Returns which peers may set internal and forwarding headers on this listener.
     fn trust(&self) -> &Trust {
-        if self.is_ingress() { &self.config.ingress.trust } else { &self.config.trust }
+        match &self.config.service_trust {
+            _ if self.is_ingress() => &self.config.ingress.trust,
+            Some(trust) if self.name_peer() == NamePeer::IfFirst => trust,
+            _ => &self.config.trust,
+        }
+    }
+
+    /// Returns when this listener names its peer in `X-Forwarded-For`.
+    fn name_peer(&self) -> NamePeer {
+        match &self.listener {
+            Listener::Revision(revision) | Listener::Additional(revision, _) if revision.passes_forwarded_for() => {
+                NamePeer::IfFirst
+            }
+            _ => NamePeer::Always,
+        }
     }
 
     /// Returns whether a kubelet's probe from this peer is meant for the activator rather than for an app.

@@ -338,6 +338,16 @@ spec:
                 - failureThreshold
                 - replicas
                 type: object
+              forwardedFor:
+                description: |-
+                  With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,
+                  each of our proxies adds its peer. Default: pass, or append if status.defaults is 1.
+                enum:
+                - pass
+                - append
+                - null
+                nullable: true
+                type: string
               holdSlot:
                 description: |-
                   Hides a client's disconnect from the app, and keeps its slot until the app has responded. It keeps
@@ -1172,6 +1182,11 @@ spec:
                   - type
                   type: object
                 type: array
+              defaults:
+                description: "The edition of the spec's defaults that the object keeps: 1 if a release up to 0.6 has adopted it, and else 2."
+                format: int64
+                nullable: true
+                type: integer
               doze:
                 description: Set while the last pod dozes.
                 nullable: true

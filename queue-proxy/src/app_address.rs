@@ -54,6 +54,11 @@ impl AppAddress {
         true
     }
 
+    /// A full accept queue counts as listening.
+    pub(crate) async fn is_listening(&self) -> bool {
+        !matches!(timeout(CONNECT_TIMEOUT, connect(&Target::from(self.get()))).await, Ok(Err(_)))
+    }
+
     /// Moves from a fallback to a more preferred address when that opens, and returns once the app is found at the
     /// first candidate. Some apps listen only on loopback while they initialize.
     pub(crate) async fn move_to_preferred(&self) {

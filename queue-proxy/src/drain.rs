@@ -7,6 +7,7 @@
 //! The drain's deadline bounds all of those waits. An embedded sidecar's owner keeps that deadline itself.
 
 use crate::sidecar::Sidecar;
+use crate::{dismiss, last_resort};
 use http_proxy::server::tunnel;
 use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
@@ -14,7 +15,6 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 /// How long the responses to the preStop hook have to be written before the admin port closes.
 const HOOK_RESPONSE_GRACE: Duration = Duration::from_millis(10);
@@ -89,25 +89,39 @@ async fn sleep_if_set(duration: Option<Duration>) {
     }
 }
 
-/// Waits until `shutdown` drains and the quiet period has ended. Cancels `drain_started` when `shutdown` begins to
-/// drain.
-pub(crate) async fn wait_for_quiet_period(sidecar: &Sidecar, shutdown: &Shutdown, drain_started: &CancellationToken) {
+/// Waits until `shutdown` drains, the quiet period has ended, and nobody needs the pod any more.
+pub(crate) async fn wait_until_port_may_close(sidecar: &Sidecar, shutdown: &Shutdown) {
     let terminated = async {
         shutdown.draining().await;
-        drain_started.cancel();
+        sidecar.terminated.cancel();
+        let last_resort = last_resort::begin(sidecar);
         sidecar.drain.terminate();
+        last_resort
     };
-    tokio::join!(terminated, sidecar.drain.drive());
-    if sidecar.options.drains_sessions {
-        wait_for_sessions(sidecar).await;
+    let waiting = async {
+        let (last_resort, ()) = tokio::join!(terminated, sidecar.drain.drive());
+        if sidecar.options.drains_sessions {
+            wait_for_sessions(sidecar).await;
+        }
+        if let Some(from) = last_resort {
+            last_resort::serve(sidecar, from).await;
+        }
+    };
+    let dismissing = async {
+        sidecar.terminated.cancelled().await;
+        dismiss::early_in_drain(sidecar).await;
+        pending().await
+    };
+    tokio::select! {
+        () = waiting => {}
+        () = dismissing => {}
     }
 }
 
 /// Waits until nothing is open, or the drain has reached its deadline. A client with an open stream or a long poll
 /// sends its other requests to this pod too.
 async fn wait_for_sessions(sidecar: &Sidecar) {
-    let Some(open) = &sidecar.options.activity else { return };
-    while open.endless() + open.requests() > 0 && !sidecar.drain_finished.initialized() {
+    while sidecar.has_open_requests() && !sidecar.drain_finished.initialized() {
         sleep(STREAMS_POLL_INTERVAL).await;
     }
 }

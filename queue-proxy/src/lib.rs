@@ -14,9 +14,11 @@ pub mod activity;
 mod announce;
 mod app_address;
 mod config;
+mod dismiss;
 mod drain;
 pub mod env;
 mod kubelet;
+mod last_resort;
 mod lease;
 mod options;
 mod ports;
@@ -53,7 +55,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 /// The longest quiet period of an injected sidecar's drain. Each request restarts that period, and the sidecar's
 /// clients keep their connections until they are asked to close them, so without a limit it would never end.
@@ -119,7 +120,7 @@ pub async fn run_with(
             options.drain_deadline.get_or_insert(DEFAULT_REQUEST_TIMEOUT);
         }
     }
-    if options.stream_grace.is_some() || options.drains_sessions {
+    if options.stream_grace.is_some() || options.drains_sessions || options.last_resort.is_some() {
         // Only this record tells streams from other requests.
         options.activity.get_or_insert_default();
     }
@@ -220,7 +221,7 @@ fn spawn_side_ports(sidecar: &Arc<Sidecar>, latest_report: &Arc<Latest>, sockets
     shutdowns
 }
 
-/// Serves the main port, with and without TLS, until a drain's quiet period is over.
+/// Serves the main port, with and without TLS, until a drain closes it.
 async fn serve_main(
     sidecar: &Arc<Sidecar>,
     plaintext: TcpListener,
@@ -233,34 +234,33 @@ async fn serve_main(
         settings.reuse_after_early_answer = false;
     }
     let workers = Workers::only(worker);
-    let drain_started = CancellationToken::new();
 
     let mut plaintext = Port::from(plaintext);
     if sidecar.options.is_injected() {
         // Clients connect directly, so an idle connection may still send one last request after the port has closed.
-        plaintext = plaintext.lingering(LINGER);
+        plaintext = plaintext.lingering(LINGER).with_dismissals(sidecar.dismissals.subscribe());
     }
-    let plaintext = with_drain_rules(plaintext, sidecar, &drain_started);
+    let plaintext = with_drain_rules(plaintext, sidecar);
     let serving_plaintext = ProxyService::new(sidecar.clone()).serve(plaintext, workers.clone(), settings.clone());
     let serving_tls = async {
         let Some((listener, acceptor)) = tls else { return };
-        let port = with_drain_rules(Port::with_tls(listener, acceptor), sidecar, &drain_started);
+        let port = with_drain_rules(Port::with_tls(listener, acceptor), sidecar);
         ProxyService::new(sidecar.clone()).serve(port, workers.clone(), settings.clone()).await;
     };
     let closing_when_quiet = async {
-        drain::wait_for_quiet_period(sidecar, shutdown, &drain_started).await;
+        drain::wait_until_port_may_close(sidecar, shutdown).await;
         sidecar.connections.drain();
     };
     tokio::join!(serving_plaintext, serving_tls, closing_when_quiet);
 }
 
-/// Makes the port respond with `Connection: close` once `drain_started` is cancelled. A strict or embedded sidecar
+/// Makes the port respond with `Connection: close` once a drain has begun. A strict or embedded sidecar
 /// leaves the port as it is.
-fn with_drain_rules(port: Port, sidecar: &Sidecar, drain_started: &CancellationToken) -> Port {
+fn with_drain_rules(port: Port, sidecar: &Sidecar) -> Port {
     // An embedded sidecar's only client is an activator, which has already stopped sending it requests.
     if sidecar.config.compat == Compat::Strict || sidecar.options.embedded {
         return port;
     }
-    let rules = DrainRules { announced: drain_started.clone(), remote_linger: LINGER, finishes_handshakes: true };
+    let rules = DrainRules { announced: sidecar.terminated.clone(), remote_linger: LINGER, finishes_handshakes: true };
     port.with_drain_rules(rules)
 }

@@ -3,8 +3,10 @@
 //! Callers may build a [`crate::Config`] field by field, so a new field there would break them. [`Options`] can grow.
 
 use crate::activity::Activity;
+use crate::last_resort::LastResort;
 use crate::readiness::Target;
 use http_proxy::client::AppProtocol;
+use http_proxy::message::headers::NamePeer;
 use http_proxy::message::secret::Secret;
 use http_proxy::server::client_timeouts::ClientTimeouts;
 use runtime::config::env::Env;
@@ -52,6 +54,10 @@ pub struct Options {
     pub stream_grace: Option<Duration>,
     /// Whether a drain keeps the main port open while any request is (`ZEROSCALE_DRAIN_SESSIONS`).
     pub(crate) drains_sessions: bool,
+    /// From when a draining pod serves while no other is ready (`ZEROSCALE_DRAIN_LAST_RESORT`).
+    pub(crate) last_resort: Option<LastResort>,
+    /// When the peer is named in `X-Forwarded-For` (`ZEROSCALE_FORWARDED_FOR`).
+    pub(crate) name_peer: NamePeer,
     /// A token that an embedded sidecar's owner cancels to cut `stream_grace` short.
     #[doc(hidden)]
     pub hurry: Option<CancellationToken>,
@@ -105,6 +111,8 @@ impl Options {
             drain_deadline: env.duration("ZEROSCALE_DRAIN_DEADLINE"),
             stream_grace: env.duration("ZEROSCALE_DRAIN_STREAM_GRACE"),
             drains_sessions: read_optional_flag(env, "ZEROSCALE_DRAIN_SESSIONS"),
+            last_resort: env.own("ZEROSCALE_DRAIN_LAST_RESORT", str::parse),
+            name_peer: env.own("ZEROSCALE_FORWARDED_FOR", parse_forwarded_for).unwrap_or_default(),
             hurry: None,
             activity: None,
             app_exited: None,
@@ -119,6 +127,14 @@ impl Options {
 /// Reads a boolean for which an empty value means unset. [`Env::flag`] alone would report an empty value as invalid.
 fn read_optional_flag(env: &mut Env, variable: &str) -> bool {
     !env.text(variable).is_empty() && env.flag(variable)
+}
+
+fn parse_forwarded_for(text: &str) -> Result<NamePeer, String> {
+    match text {
+        "append" => Ok(NamePeer::Always),
+        "pass" => Ok(NamePeer::IfFirst),
+        _ => Err("must be append or pass".to_owned()),
+    }
 }
 
 fn parse_ip_list(text: &str) -> Result<Vec<IpAddr>, String> {

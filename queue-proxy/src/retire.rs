@@ -28,9 +28,13 @@ pub(crate) struct Retirement {
 
 impl Retirement {
     pub(crate) fn note_balance(&self, balance: Balance) {
-        if balance.capacity > 0 {
-            *self.balance.lock() = Some((balance, clock::now()));
-        }
+        *self.balance.lock() = Some((balance, clock::now()));
+    }
+
+    /// The autoscaler's last reply, while it is in force.
+    pub(crate) fn balance(&self, now: Moment) -> Option<Balance> {
+        let (balance, received) = (*self.balance.lock())?;
+        (now.since(received) < BALANCE_LASTS).then_some(balance)
     }
 
     /// Renews the allowance from the second that ends `now`. Returns the pod's capacity, if that is known.
@@ -38,8 +42,8 @@ impl Retirement {
         let mut earlier_loads = self.earlier_loads.lock();
         let [previous_load, load_at_mean] = *earlier_loads;
         *earlier_loads = [load, previous_load];
-        let fresh = self.balance.lock().filter(|(_, received)| now.since(*received) < BALANCE_LASTS);
-        let Some((Balance { capacity, mean_load, through_activator }, _)) = fresh else {
+        let balance = self.balance(now).filter(|balance| balance.capacity > 0);
+        let Some(Balance { capacity, mean_load, through_activator, .. }) = balance else {
             self.is_due.store(false, Ordering::Relaxed);
             return None;
         };

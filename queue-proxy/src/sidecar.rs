@@ -15,6 +15,7 @@ use http_proxy::message::trust::{Ranges, Trust};
 use http_proxy::server::abandoned::Abandoned;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::graceful_close::Leave;
+use http_proxy::server::serve::dismissal::Dismissal;
 use http_proxy::server::worker::Worker;
 use model::compat::Compat;
 use model::moment::Moment;
@@ -25,9 +26,10 @@ use policy::admission::pick::Rule;
 use policy::load::timeline::{Kind, Report, Timeline};
 use runtime::clock;
 use runtime::shutdown::Shutdown;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 /// The load that background work adds to a report. It is enough to keep the last pod, and too little to add another.
@@ -51,7 +53,13 @@ pub(crate) struct Sidecar {
     pub(crate) abandoned: Abandoned,
     /// The drain's phase and quiet period. It also keeps the busy lease's expiry, because a lease holds a drain back.
     pub(crate) drain: Drain,
+    /// Cancelled at SIGTERM. Unlike the hook's call, that cannot be undone.
+    pub(crate) terminated: CancellationToken,
+    /// Whether probes pass in spite of the drain. See [`crate::last_resort`].
+    pub(crate) is_last_resort: AtomicBool,
     pub(crate) retirement: Retirement,
+    /// Closes the main port's direct connections. See [`crate::dismiss`].
+    pub(crate) dismissals: watch::Sender<Dismissal>,
     pub(crate) app: AppAddress,
     prober: Prober,
     pub(crate) app_version: AppVersion,
@@ -89,7 +97,10 @@ impl Sidecar {
             limiter,
             abandoned: Abandoned::default(),
             drain,
+            terminated: CancellationToken::new(),
+            is_last_resort: AtomicBool::new(false),
             retirement: Retirement::default(),
+            dismissals: watch::Sender::new(Dismissal::AfterLinger),
             prober,
             app_version: AppVersion::default(),
             observer,
@@ -118,6 +129,11 @@ impl Sidecar {
         self.timeline.lock().enter(at, kind);
         let entry = self.options.activity.as_ref().map(|activity| activity.enter(at, lifespan()));
         InFlightGuard { sidecar: self.clone(), entry, kind, has_left_timeline: false }
+    }
+
+    /// Whether any request or stream is open. Only a sidecar that records its activity knows.
+    pub(crate) fn has_open_requests(&self) -> bool {
+        self.options.activity.as_ref().is_some_and(|open| open.endless() + open.requests() > 0)
     }
 
     /// Sets the busy lease to end after `duration`. A duration of zero ends the lease now.

@@ -132,6 +132,8 @@ pub fn read_settings(env: &mut Env, resolv_conf: &str) -> ProgramSettings {
     }
 
     let mut config = Config::new(pod_name, read_trust(env, compat), AuthServers::Nowhere);
+    let callers = env.own("ZEROSCALE_TRUSTED_CALLERS", str::parse);
+    config.service_trust = callers.map(|proxies| Trust { proxies, ..config.trust.clone() });
     config.compat = compat;
     config.drain_wait = Some(DRAIN_WAIT);
     let probing = read_probing(env);

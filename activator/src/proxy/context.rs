@@ -42,6 +42,8 @@ pub(super) struct Session {
     pub(super) arrived_at: Moment,
     /// Whether the request is a gRPC call, for which generated responses become a gRPC status.
     pub(super) is_grpc: bool,
+    /// An event stream in response to another method delivers that request's result, and so it ends.
+    pub(super) is_get: bool,
     /// Whether the request came with forwarding headers, or in the form that nginx forwards by default.
     pub(super) forwarded: bool,
     pub(super) is_http10: bool,
@@ -78,6 +80,7 @@ impl Session {
             arrived,
             arrived_at: clock::at(arrived),
             is_grpc: false,
+            is_get: false,
             forwarded: false,
             is_http10: false,
             seems_local: false,

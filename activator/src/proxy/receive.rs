@@ -7,7 +7,7 @@ use super::{memory, reject, respond};
 use crate::Activator;
 use http::header::{CONNECTION, CONTENT_TYPE, EXPECT};
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Version};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_proxy::admission::memory::of_fields as memory_of_fields;
 use http_proxy::body::Body;
 use http_proxy::body::incoming::Incoming;
@@ -39,6 +39,7 @@ pub(super) fn fast(activator: Activator, downstream: Arc<Downstream>, request: &
     session.telemetry =
         shared.observed(|observer| observer.begin_fast(request, &session.downstream, session.arrived_at));
     session.forwarded = request.was_forwarded();
+    session.is_get = request.method() == Method::GET;
     session.head_bytes = memory::charged_head_bytes(request.head_bytes() + request.body_bytes());
     session
 }
@@ -65,7 +66,8 @@ pub(super) fn general(
     let forwarded = has_forwarding_headers || (is_http10 && looks_forwarded_by_nginx(&parts));
     let session = Session::new(activator, downstream, telemetry, Instant::now());
     let head_bytes = memory::charged_head_bytes(memory_of_fields(&parts.headers) + parts.target().len());
-    let mut session = Box::new(Session { is_grpc, forwarded, is_http10, head_bytes, ..session });
+    let is_get = parts.method == Method::GET;
+    let mut session = Box::new(Session { is_grpc, is_get, forwarded, is_http10, head_bytes, ..session });
     if let Some(target) = scrape::discovered_target(&parts, flags)
         && session.activator.shared.listener.service_port() == Some(target.port())
     {
@@ -124,7 +126,8 @@ fn rewrite_headers(session: &mut Session, parts: &mut Parts) {
     // `before_routing` removes `Expect`, so the header is put back if it is to be forwarded.
     let expect =
         if session.activator.shared.behavior.forward_expect { parts.headers.get(EXPECT).cloned() } else { None };
-    headers::before_routing(&mut parts.headers, session.downstream.ip(), host);
+    let naming = session.activator.shared.name_peer();
+    headers::before_routing_with(&mut parts.headers, session.downstream.ip(), host, naming);
     if let Some(expect) = expect {
         parts.headers.insert(EXPECT, expect);
     }

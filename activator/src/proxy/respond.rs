@@ -19,8 +19,10 @@ use http_proxy::message::grpc_status;
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::protocol::h1::{OnUpgrade, Relay, Source, Withheld};
+use http_proxy::server::graceful_close::Leave;
 use http_proxy::server::tunnel::{TunnelOptions, open_tunnel};
 use http_proxy::server::{refusal, tunnel};
+use model::revision::NO_LIMIT;
 use runtime::clock;
 use std::sync::atomic::Ordering;
 
@@ -96,13 +98,34 @@ pub(super) fn respond(
         // A sidecar cannot end a call with a status if it is stopped itself.
         let rpc = if shared.behavior.knative_responses { None } else { RpcStream::of(&parts.headers) };
         let is_from_app = !has_sidecar && ctx.session.is_grpc;
-        Body::response(body, is_from_app, rpc, deadlines, Box::new(resources))
+        let is_endless = rpc.is_some() || (ctx.session.is_get && headers::is_event_stream(&parts.headers));
+        let mut body = Body::response(body, is_from_app, rpc, deadlines, Box::new(resources));
+        if is_endless && let Some(signal) = end_of_streams(ctx) {
+            body.end_when(signal);
+        }
+        body
     };
     let mut response = finish(&mut ctx.session, Response::from_parts(parts, body));
     if let Some(sticky) = &ctx.session.sticky {
         sticky.filter_response(response.headers_mut());
     }
     add_meters(ctx, response, stream)
+}
+
+/// Returns the signal at which a drain ends an endless response, together with the tunnels. A request timeout says how
+/// long the service's responses may take, and so replaces the signal.
+fn end_of_streams(ctx: &RequestContext) -> Option<Leave> {
+    let shared = &ctx.session.activator.shared;
+    // Inside `zeroscale`, the sidecars end the streams.
+    if shared.config.cluster.is_none() || !shared.behavior.announce_drain {
+        return None;
+    }
+    let (timeouts, _progress_timeout) = ctx.revision.timeouts();
+    if timeouts.total < NO_LIMIT {
+        return None;
+    }
+    let tunnels = shared.tunnels.clone();
+    Some(Box::pin(async move { tunnels.draining().await }))
 }
 
 /// Records a response head as the app's response, or as a failure if the sidecar has generated it.
@@ -159,6 +182,7 @@ pub(super) fn relay(
     let grpc_status = None;
     outcome::record_response(ctx, &permit, status, grpc_status, received_at);
     deadlines.set_follows_sidecar(upstream::follows_sidecar(ctx));
+    let signal = if response.is_event_stream() && ctx.session.is_get { end_of_streams(ctx) } else { None };
     let session = &mut ctx.session;
     if let Some(guarded) = &session.guarded {
         guarded.filter_response(&mut response);
@@ -182,10 +206,14 @@ pub(super) fn relay(
     }
     // A pair of a meter and an optional boxed meter is itself a meter.
     let meter = (meter, session.log.take());
-    match ctx.waiting_client.take() {
+    let mut relay: Box<Relay> = match ctx.waiting_client.take() {
         None => Box::new(Relay::new(response, home, deadlines, meter)),
         Some(client) => Box::new(Relay::new(response, home, deadlines, (client, Some(Box::new(meter))))),
+    };
+    if let Some(signal) = signal {
+        relay.end_when(signal);
     }
+    relay
 }
 
 /// Counts and builds a response that the activator sends instead of the app's, such as a redirect or a static response.

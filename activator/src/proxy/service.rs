@@ -93,7 +93,7 @@ impl HttpService for Proxy {
         let allows_fast_path = shared.behavior.fast_path
             && shared.observed(Observer::supports_fast_path)
             && !matches!(shared.listener, Listener::Additional(..));
-        if allows_fast_path { Some(Rules::to_pods(downstream.ip(), shared.trust())) } else { None }
+        allows_fast_path.then(|| Rules::to_pods(downstream.ip(), shared.trust()).naming_peer(shared.name_peer()))
     }
 
     fn fast(

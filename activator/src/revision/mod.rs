@@ -66,6 +66,7 @@ pub(crate) struct Revision {
     /// Whether requests to the pods use mesh [`passthrough`].
     uses_passthrough: bool,
     is_paused: AtomicBool,
+    passes_forwarded_for: AtomicBool,
     /// Whether the spec sets `quiet_after`.
     watches_streams: AtomicBool,
     /// The protocol of a [`plain`] upstream; `None` for a revision that Zeroscale scales.
@@ -171,6 +172,7 @@ impl Revision {
             limiter,
             uses_passthrough: readiness.as_ref().is_some_and(|readiness| readiness.settings.passthrough),
             is_paused: AtomicBool::new(false),
+            passes_forwarded_for: AtomicBool::new(view.passes_forwarded_for),
             watches_streams: AtomicBool::new(false),
             streams: OnceLock::new(),
             is_quiet: AtomicBool::new(false),
@@ -203,6 +205,7 @@ impl Revision {
     pub(crate) fn apply(&self, view: &Arc<ServiceView>) {
         self.update_state(view);
         self.watches_streams.store(view.spec.quiet_after.is_some(), Ordering::Relaxed);
+        self.passes_forwarded_for.store(view.passes_forwarded_for, Ordering::Relaxed);
         let was_paused = self.is_paused.swap(view.paused, Ordering::Relaxed);
         if view.paused && !was_paused {
             // Any reason will do: a refused request finds the revision paused, and tells its client that instead.
@@ -385,6 +388,10 @@ impl Revision {
 
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn passes_forwarded_for(&self) -> bool {
+        self.passes_forwarded_for.load(Ordering::Relaxed)
     }
 
     /// Returns whether requests to the pods use mesh [`passthrough`].

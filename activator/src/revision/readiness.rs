@@ -13,6 +13,7 @@ use crate::revision::probe_budget::{Member, ProbeBudget, ProbePermit};
 use crate::revision::share::{self, KnownPods, Share};
 use crate::revision::sticky::Tag;
 use http::HeaderMap;
+use http_proxy::message::headers;
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::RevisionId;
@@ -79,7 +80,7 @@ struct State {
     listed: Listed,
     /// The pods in that view, by address.
     known: KnownPods,
-    /// The pods in that view that drain. They are not among the `known`.
+    /// The pods in that view that drain. Only a last resort is also among the `known`, and only while no pod is ready.
     leaving: Vec<Arc<Pod>>,
     /// The healthy backends from which the current share was computed.
     backends: Backends,
@@ -146,6 +147,7 @@ impl Readiness {
     pub(crate) fn pod_with(&self, tag: Tag) -> Option<Arc<Pod>> {
         let state = self.state.lock();
         let pod = match state.known.iter().find(|(_, pod)| pod.tag() == tag) {
+            Some((address, pod)) if state.is_leaving(address) => pod,
             Some((address, pod)) if pod.has_been_active() && !state.listed.ready.contains(address) => return None,
             Some((_, pod)) => pod,
             None => state.leaving.iter().find(|pod| pod.tag() == tag)?,
@@ -203,13 +205,14 @@ impl Readiness {
     /// Records the result of a readiness probe.
     pub(crate) fn record_probe(&self, probe: &Probe, result: &ProbeResult, on_share: impl ShareCallback) {
         self.update(on_share, |state, now| {
-            if probe.subject == Subject::Pod && result.outcome == Answer::Passed {
+            let outcome = if state.is_unwilling(&probe.to, result) { Answer::Unready } else { result.outcome };
+            if probe.subject == Subject::Pod && outcome == Answer::Passed {
                 state.identify_sidecar(&probe.to, result);
                 state.failed_probes.remove(&probe.to);
             } else if state.listed.ready.contains(&probe.to) {
-                state.count_failed_probe(&self.id, &probe.to, result.outcome);
+                state.count_failed_probe(&self.id, &probe.to, outcome);
             }
-            state.watch.answered(probe.id, result.outcome, now);
+            state.watch.answered(probe.id, outcome, now);
         });
     }
 
@@ -336,6 +339,17 @@ impl State {
         self.known = known;
     }
 
+    fn is_leaving(&self, address: &Destination) -> bool {
+        let Some(known) = self.known.get(address) else { return false };
+        self.leaving.iter().any(|pod| pod.name == known.name && pod.address == known.address)
+    }
+
+    /// Whether a draining pod's sidecar has not said that it serves as a last resort. It may just not know of its drain.
+    fn is_unwilling(&self, address: &Destination, result: &ProbeResult) -> bool {
+        let has_sidecar = self.known.get(address).is_some_and(|pod| pod.condition.has_sidecar());
+        has_sidecar && self.is_leaving(address) && !result.headers.contains_key(headers::REASON)
+    }
+
     /// Counts a failed probe of a pod that the platform lists as ready. Repeated failures cause one warning, because
     /// requests would otherwise wait with no visible cause.
     fn count_failed_probe(&mut self, revision: &RevisionId, address: &Destination, outcome: Answer) {
@@ -363,8 +377,10 @@ impl State {
 fn list_pods(view: &ServiceView, previous: &KnownPods) -> (Listed, KnownPods) {
     let mut listed = Listed::default();
     let mut known = KnownPods::new();
+    let has_ready_pod = view.ready_pods().next().is_some();
     for pod in &view.pods {
-        if pod.is_leaving() || pod.address.port() == 0 {
+        let is_needed = !pod.is_leaving() || (pod.is_last_resort && !has_ready_pod);
+        if !is_needed || pod.address.port() == 0 {
             continue;
         }
         let address = Destination::from(pod.address.to_string());

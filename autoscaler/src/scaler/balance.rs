@@ -1,4 +1,4 @@
-//! Tells a sidecar how full its revision's other pods are, so that it knows whether its clients should reconnect.
+//! Tells a sidecar of its revision's other pods, so that it knows whether its clients have anywhere better to go.
 
 use super::Autoscaler;
 use super::decider::ready;
@@ -13,14 +13,14 @@ use std::time::Duration;
 const SWITCH_TIME: Duration = Duration::from_secs(1);
 
 impl Autoscaler {
-    /// Returns `None` if the revision's connections are to stay where they are.
-    pub(crate) fn balance(&self, revision: &RevisionId, now: Moment) -> Option<Balance> {
+    /// Returns the reply to `pod`, or `None` if the revision's connections are to stay where they are.
+    pub(crate) fn balance(&self, revision: &RevisionId, pod: &str, now: Moment) -> Option<Balance> {
         let mut deciders = self.deciders.lock();
         let decider = deciders.get_mut(revision).filter(|decider| decider.compat == Compat::Better)?;
         let view = &decider.view;
         let capacity = match (view.spec.container_concurrency, view.spec.scale.metric) {
             (0, Metric::Concurrency) => view.spec.scale.total.ceil() as u32,
-            (0, _) => return None,
+            (0, _) => 0,
             (limit, _) => limit,
         };
         // The current second still lacks the reports of some pods.
@@ -29,6 +29,8 @@ impl Autoscaler {
             capacity,
             mean_load: load / f64::from(ready(view).max(1)),
             through_activator: view.path == Path::Activator && now.since(view.path_since) >= SWITCH_TIME,
+            has_other_pods: view.ready_pods().any(|other| *other.name != *pod),
+            is_wanted: decider.requested != Some(0),
         })
     }
 }

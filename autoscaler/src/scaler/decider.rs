@@ -25,6 +25,7 @@ use model::world::Path;
 use policy::load::collect::{Collection, Silence};
 use policy::load::reporters::Reporters;
 use policy::load::scrape::Outcome;
+use policy::load::silence::SilentPods;
 use policy::scaling::backlog::Backlog;
 use policy::scaling::capacity::{self, Capacity, Responses};
 use policy::scaling::decider::Status;
@@ -144,6 +145,8 @@ pub(crate) struct Decider {
     /// [`Decider::wanted`], it can be 0 while the last pod is retained.
     pub(crate) requested: Option<i32>,
     pub(crate) path: Path,
+    /// The ready pods whose stats are missing. Only the platform acts on them, so no decision depends on this.
+    pub(super) silent: SilentPods,
     pub(crate) history: History,
     pub(crate) early: EarlyReports,
     /// The number of stats that were dropped as invalid.
@@ -197,6 +200,7 @@ impl Decider {
             needs: NeedState::default(),
             requested: None,
             path: Path::Activator,
+            silent: SilentPods::default(),
             history: History::default(),
             early: EarlyReports::default(),
             dropped_stats: 0,

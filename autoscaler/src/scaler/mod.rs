@@ -30,6 +30,8 @@ mod reports;
 mod revisions;
 pub mod schedule;
 mod signals;
+#[cfg(test)]
+mod silence_tests;
 pub mod state;
 #[doc(hidden)]
 pub mod task;

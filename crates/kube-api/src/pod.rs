@@ -49,6 +49,12 @@ pub struct Container {
     pub startup_probe: Option<Probe>,
 }
 
+impl Container {
+    pub fn has_pre_stop_hook(&self) -> bool {
+        self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.pre_stop.is_some())
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {

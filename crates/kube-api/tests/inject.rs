@@ -80,7 +80,7 @@ fn the_app_keeps_its_whole_grace_period_after_the_drains_deadline() {
                 let deadline = seconds(pod, "ZEROSCALE_DRAIN_DEADLINE").unwrap();
                 assert_eq!(pod["terminationGracePeriodSeconds"], deadline + 5 + own, "{case}");
                 let for_streams = seconds(pod, "ZEROSCALE_DRAIN_STREAM_GRACE").unwrap_or(deadline);
-                assert_eq!(for_streams, if is_awaited { 15 } else { deadline }, "{case}");
+                assert_eq!(for_streams, if is_awaited || total.is_none() { 15 } else { deadline }, "{case}");
                 if total == Some("10m") {
                     assert!(deadline >= own.min(600), "{case}");
                 }
@@ -100,6 +100,54 @@ fn a_second_injection_tells_the_owners_grace_period_from_an_extended_one() {
             template["metadata"]["annotations"]["zeroscale.dev/grace-period"].take();
         }
         assert_eq!(injected(objects)[0]["spec"]["template"]["spec"]["terminationGracePeriodSeconds"], expected);
+    }
+}
+
+#[test]
+fn a_sticky_pod_waits_for_its_streams() {
+    let objects = injected(variant(&json!({}), &json!({"affinity": {"sticky": true}})));
+    let pod = &objects[0]["spec"]["template"]["spec"];
+    assert_eq!(variable(pod, "ZEROSCALE_DRAIN_SESSIONS"), "true");
+    assert_eq!(seconds(pod, "ZEROSCALE_DRAIN_STREAM_GRACE"), None);
+}
+
+#[test]
+fn only_the_hook_of_the_apps_own_container_makes_a_pod_a_last_resort_at_once() {
+    let hook = json!({"preStop": {"sleep": {"seconds": 45}}});
+    for (hooked, max_scale, expected) in [
+        (None, 5, json!("after-signal")),
+        (Some(0), 5, json!("after-signal")),
+        (Some(1), 5, json!("at-once")),
+        (None, 1, Value::Null),
+        (Some(1), 1, json!("at-once")),
+    ] {
+        let mut objects = variant(&json!({}), &json!({"scaling": {"maxScale": max_scale}}));
+        let containers = objects[0]["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap();
+        containers.insert(0, json!({"name": "helper"}));
+        if let Some(index) = hooked {
+            containers[index]["lifecycle"] = hook.clone();
+        }
+        let objects = injected(objects);
+        assert_eq!(variable(&objects[0]["spec"]["template"]["spec"], "ZEROSCALE_DRAIN_LAST_RESORT"), expected);
+        assert_eq!(injected(objects.clone()), objects);
+    }
+}
+
+#[test]
+fn only_a_service_that_was_adopted_earlier_appends_by_default() {
+    let stored = manifests::parse(include_bytes!("stored-0.2.0.yaml")).unwrap().remove(0)["status"].take();
+    let mut current = stored.clone();
+    current["defaults"] = 2.into();
+    for (status, chosen, expected) in [
+        (&Value::Null, None, json!("pass")),
+        (&current, None, json!("pass")),
+        (&stored, None, Value::Null),
+        (&stored, Some("pass"), json!("pass")),
+        (&current, Some("append"), Value::Null),
+    ] {
+        let mut objects = variant(&json!({}), &json!({"forwardedFor": chosen}));
+        objects.iter_mut().find(|object| object["kind"] == "ScaledService").unwrap()["status"] = status.clone();
+        assert_eq!(variable(&injected(objects)[0]["spec"]["template"]["spec"], "ZEROSCALE_FORWARDED_FOR"), expected);
     }
 }
 

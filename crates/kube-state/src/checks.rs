@@ -81,7 +81,7 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     let (claims, of_state): (Vec<_>, Vec<_>) =
         stateful::warnings(inputs).into_iter().partition(|(reason, _)| *reason == Reason::DeletesClaims);
     let of_data = claims.into_iter().chain(one_copy::warning(inputs));
-    of_data.chain(of_policies(inputs)).chain(warnings).chain(of_state).collect()
+    of_data.chain(of_policies(inputs)).chain(warnings).chain(of_state).chain(earlier_defaults(inputs.scaled)).collect()
 }
 
 /// What is done differently because of other objects.
@@ -93,6 +93,14 @@ pub fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
     let endpoints = reader.map(|reader| format!("the Endpoints object leads to the activators, for {reader}"));
     let unnamed = cause(Setting::SlicesNameNoPods).map(|cause| format!("the EndpointSlices name no pods, for {cause}"));
     [pinned, endpoints, unnamed].into_iter().flatten().collect()
+}
+
+/// Asks the owner of a service that was adopted earlier to choose, where the default has changed since.
+fn earlier_defaults(scaled: &Scaled) -> Option<Warning> {
+    let is_open = scaled.status.is_adopted_earlier() && scaled.route().is_some() && scaled.spec.forwarded_for.is_none();
+    let problem = "X-Forwarded-For gains an entry at each of our proxies, so the app may take one for its client; \
+                   set spec.forwardedFor to pass, or to append if the app counts on that";
+    is_open.then(|| (Reason::ForwardedForAppended, problem.to_owned()))
 }
 
 fn of_workload(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {

@@ -7,6 +7,7 @@ use crate::signals::usage::moment;
 use k8s_openapi::jiff::Timestamp;
 use kube_api::resource;
 use kube_api::resource::condition::{ConditionStatus, Reason};
+use kube_api::resource::spec::ForwardedFor;
 use kube_api::resource::status::{RequestPath, Route};
 use model::doze::Doze;
 use model::duration;
@@ -123,6 +124,7 @@ impl Inputs<'_> {
             network: Network { activators, ..Network::default() },
             port: Some(OwnPort { uid: self.scaled.uid.clone(), number: route.map_or(0, |route| route.activator_port) }),
             additional_ports: self.additional_ports(),
+            passes_forwarded_for: self.scaled.settings.forwarded_for == ForwardedFor::Pass,
             paused: self.paused,
             needs: self.needs.clone(),
             // A deletion restores the replicas, and waits for a ready pod.
@@ -188,7 +190,17 @@ impl Inputs<'_> {
         let doze = dozing.map(|Dozing { record, .. }| {
             Arc::new(Doze { since: moment(record.since.0), memory: record.memory, problems: record.problems.clone() })
         });
-        Pod { has_sidecar: Some(sidecar.is_some()), secret, doze, ..Pod::new(name, address, state, since) }
+        // A sidecar says in its probes whether it still serves. An app without one gets SIGTERM at once, unless its own
+        // hook delays that.
+        let may_still_run = sidecar.is_some() || (pod.sidecar.is_none() && pod.has_pre_stop_hook);
+        let is_last_resort = self.probes && pod.terminating && pod.ready && may_still_run;
+        Pod {
+            has_sidecar: Some(sidecar.is_some()),
+            secret,
+            doze,
+            is_last_resort,
+            ..Pod::new(name, address, state, since)
+        }
     }
 }
 

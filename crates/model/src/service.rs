@@ -181,6 +181,8 @@ pub struct ServiceView {
     pub port: Option<OwnPort>,
     /// The activator ports that lead to further ports of the pods.
     pub additional_ports: Vec<AdditionalPort>,
+    /// Whether those ports and the own port leave a trusted caller's `X-Forwarded-For` as it is.
+    pub passes_forwarded_for: bool,
     /// Whether the revision is held at zero for maintenance. Requests must then not wait for a pod.
     pub paused: bool,
     /// The profile that the platform has stored from earlier orders. A new autoscaler uses it as its first guess.
@@ -207,6 +209,7 @@ impl ServiceView {
             network: Network::default(),
             port: None,
             additional_ports: Vec::new(),
+            passes_forwarded_for: false,
             paused: false,
             profile: Profile::default(),
             needs: Arc::default(),
@@ -270,6 +273,8 @@ pub struct Pod {
     pub secret: Option<Arc<str>>,
     /// The state of the pod's doze, while it dozes. A dozing pod stays ready.
     pub doze: Option<Arc<Doze>>,
+    /// Whether the pod terminates, but may still serve while no pod is ready.
+    pub is_last_resort: bool,
 }
 
 /// The stage of a pod's life.
@@ -299,7 +304,17 @@ impl PodState {
 
 impl Pod {
     pub fn new(name: PodName, address: SocketAddr, state: PodState, since: Moment) -> Pod {
-        Pod { name, address, state, since, start_took: None, has_sidecar: None, secret: None, doze: None }
+        Pod {
+            name,
+            address,
+            state,
+            since,
+            start_took: None,
+            has_sidecar: None,
+            secret: None,
+            doze: None,
+            is_last_resort: false,
+        }
     }
 
     pub fn takes_requests(&self) -> bool {
@@ -345,4 +360,14 @@ pub struct Order {
     pub is_used: bool,
     /// What the autoscaler has learned, for a platform that stores it.
     pub profile: Profile,
+    /// A reason not to take the direct path after all.
+    pub silent_pod: Option<SilentPod>,
+}
+
+/// A ready pod whose sidecar sends no stats. Its node may be lost, and its load would go unseen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SilentPod {
+    pub name: PodName,
+    /// Whether the silence has lasted long enough to tell the service's owner.
+    pub has_lasted: bool,
 }

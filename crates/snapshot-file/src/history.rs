@@ -59,6 +59,7 @@ fn view(parsed: resolve::View, before: Option<&Arc<ServiceView>>, now: Moment) -
         network: parsed.network,
         port: None,
         additional_ports: Vec::new(),
+        passes_forwarded_for: false,
         paused: false,
         needs: Arc::default(),
         is_kept_awake: false,

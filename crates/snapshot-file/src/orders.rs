@@ -322,6 +322,7 @@ mod tests {
                 doze: false,
                 is_used: false,
                 profile: Default::default(),
+                silent_pod: None,
             });
             let written = writer.write().unwrap().await.unwrap();
             if order_first {

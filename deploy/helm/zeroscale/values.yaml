@@ -150,8 +150,8 @@ ingress:
     annotations: {}
   # Logs one JSON line for each request.
   accessLog: true
-  # The addresses whose forwarding headers the activators trust, on all their ports. Include any other ingress that
-  # calls scaled Services. It replaces trustedRanges there, since outside clients can arrive from a node's address.
+  # The addresses whose forwarding headers the ingress trusts. trustedRanges does not apply, since outside clients can
+  # arrive from a node's address. It also replaces trustedRanges for a service with `forwardedFor: append`.
   trustedProxies: []
   # The addresses of load balancers that send the PROXY protocol.
   proxyProtocolFrom: []

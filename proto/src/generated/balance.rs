@@ -12,4 +12,10 @@ pub struct Balance {
     /// Whether new connections reach an activator.
     #[prost(bool, tag = "3")]
     pub through_activator: bool,
+    /// Whether a pod other than the sender is ready.
+    #[prost(bool, tag = "4")]
+    pub has_other_pods: bool,
+    /// Whether the revision is to keep a pod, as opposed to going to zero.
+    #[prost(bool, tag = "5")]
+    pub is_wanted: bool,
 }

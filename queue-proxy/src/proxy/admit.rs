@@ -16,7 +16,7 @@ pub(super) fn lifespan(method: &Method, accept: Option<&[u8]>) -> Lifespan {
     if accept.is_some_and(is_event_stream) { Lifespan::Endless } else { Lifespan::DependsOnResponse }
 }
 
-pub(super) fn is_event_stream(media_type: &[u8]) -> bool {
+fn is_event_stream(media_type: &[u8]) -> bool {
     media_type.starts_with(b"text/event-stream")
 }
 

@@ -11,6 +11,7 @@ use http_proxy::message::reason_code::ReasonCode;
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::probe;
 use http_proxy::server::refusal::Refusal;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The body of a passed probe. Probers expect this name of Knative's sidecar.
@@ -25,7 +26,8 @@ pub(super) async fn respond(
     kind: &Probe,
     probe_headers: &HeaderMap,
 ) -> Response<Body> {
-    if sidecar.drain.is_draining() {
+    downstream.note_activator();
+    if sidecar.drain.is_draining() && !sidecar.is_last_resort.load(Ordering::Relaxed) {
         // A failed probe makes the prober stop sending traffic to this pod.
         return Refusal::new(ReasonCode::Draining).response();
     }
@@ -77,6 +79,10 @@ async fn readiness(sidecar: &Sidecar, downstream: &Downstream) -> Response<Body>
         *response.body_mut() = Body::full(Bytes::from_static(READY_BODY));
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         response.headers_mut().insert(CONTENT_TYPE, plain);
+        if sidecar.is_last_resort.load(Ordering::Relaxed) {
+            // An activator may learn of a pod's termination before its sidecar does, so a plain pass would not do.
+            ReasonCode::Draining.set_header(response.headers_mut());
+        }
     } else {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }

@@ -106,7 +106,7 @@ pub(super) fn receive<'a>(
         _ => None,
     };
     if offer.is_some() {
-        leave_client_timeouts_to_activator(downstream);
+        note_activator(downstream);
     }
 
     downstream.note_credentials(&parts.headers);
@@ -189,10 +189,11 @@ pub(super) fn deadlines(
     deadlines
 }
 
-/// Turns the client timeouts off on an activator's connection. Behind the activator's buffers a slow client looks like
-/// a stalled one, so only the activator can tell them apart.
+/// Marks an activator's connection, and turns its client timeouts off. Behind the activator's buffers a slow client
+/// looks like a stalled one, so only the activator can tell them apart.
 #[inline]
-fn leave_client_timeouts_to_activator(downstream: &Downstream) {
+fn note_activator(downstream: &Downstream) {
+    downstream.note_activator();
     downstream.disable_client_timeouts();
 }
 
@@ -213,7 +214,7 @@ pub(super) fn receive_fast<'a>(
     }
     let offer = request.take_offer();
     if offer.is_some() {
-        leave_client_timeouts_to_activator(downstream);
+        note_activator(downstream);
     }
     let slot = Slot::default();
     RequestContext { sidecar, downstream, waiting_client: None, slot, deadlines, telemetry, offer, now, moment }
@@ -227,7 +228,7 @@ fn rewrite_for_app(ctx: &RequestContext<'_>, parts: &mut request::Parts, flags: 
     headers::to_app_without_peer(&mut parts.headers, flags, config.compat, ctx.sidecar.settings.repeated_host);
     // An embedded sidecar's peer is the activator in the same process, which is no hop for `X-Forwarded-For`.
     if !ctx.sidecar.options.embedded {
-        headers::add_peer(&mut parts.headers, flags, ctx.downstream.ip());
+        headers::add_peer(&mut parts.headers, flags, ctx.downstream.ip(), ctx.sidecar.options.name_peer);
     }
     if ctx.downstream.tls {
         name_scheme(ctx.sidecar, parts);

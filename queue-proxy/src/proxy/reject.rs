@@ -1,13 +1,14 @@
 //! Turns a failure in any phase into a response.
 
 use super::context::RequestContext;
+use crate::dismiss;
 use crate::sidecar::Sidecar;
 use http::{HeaderValue, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::client::SendError;
 use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
-use http_proxy::server::refusal::Refusal;
+use http_proxy::server::refusal::{self, Refusal};
 use observe::End;
 
 /// Why a request gets no response from the app.
@@ -31,6 +32,8 @@ impl From<ReasonCode> for Rejection {
 pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
     ctx.note_client_stayed();
     let sidecar = ctx.sidecar;
+    let is_not_sent = matches!(rejection, Rejection::Upstream(SendError::NotSent { .. }));
+    let are_clients_dismissed = is_not_sent && dismiss::after_refusal(sidecar);
     let refusal = match (rejection, &ctx.offer) {
         (Rejection::NoFreeSlot, Some(nonce)) => {
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::QueueFull, "full"), End::Whole);
@@ -38,6 +41,12 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
         (Rejection::Upstream(SendError::NotSent { cause }), Some(nonce)) => {
             tracing::debug!(pod = %sidecar.config.pod, error = cause.to_string(), "the app cannot be reached; handing the request back");
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::ConnectFailed, "not-sent"), End::Whole);
+        }
+        (Rejection::Upstream(error), None) if are_clients_dismissed => {
+            tracing::warn!(pod = %sidecar.config.pod, error = error.to_string(), "the app cannot be reached; closing its clients' connections");
+            // The GOAWAY must not trail the refusal, or the client would retry on this connection.
+            ctx.downstream.retire();
+            return ctx.telemetry.answers(refusal::send_elsewhere(ctx.downstream), End::Whole);
         }
         (Rejection::NoFreeSlot, None) => Refusal::new(ReasonCode::QueueFull),
         (Rejection::Upstream(error), _) => upstream_failure(sidecar, error),

@@ -1,12 +1,11 @@
 //! Phase 5: pass the app's response on. The slot is held until its last byte, or
 //! until both ends of an upgraded connection have closed.
 
-use super::admit;
 use super::context::RequestContext;
 use super::reject::{Rejection, reject};
 use crate::lease;
 use crate::sidecar::Sidecar;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_LENGTH, HeaderValue};
 use http::{HeaderMap, Response, StatusCode, Version};
 use http_proxy::body::Body;
 use http_proxy::body::rpc::RpcStream;
@@ -84,7 +83,7 @@ pub(super) fn respond(mut ctx: RequestContext<'_>, expected: Expected, response:
     let rpc = if body.is_end_stream() { None } else { RpcStream::of(&parts.headers) };
     let stop_signal = match rpc {
         Some(_) => ctx.slot.track_rpc_stream(),
-        None => ctx.slot.track_event_stream(|| is_event_stream(&parts.headers)),
+        None => ctx.slot.track_event_stream(|| headers::is_event_stream(&parts.headers)),
     };
     let rpc = if sidecar.settings.grpc_errors { rpc } else { None };
     ctx.deadlines.answered_at(now);
@@ -126,11 +125,6 @@ pub(super) fn relay(mut ctx: RequestContext<'_>, response: Source, home: Home) -
 #[inline]
 fn grpc_status_in_head(version: Version, response_headers: &HeaderMap) -> Option<u8> {
     if version == Version::HTTP_2 { grpc_status::code(response_headers) } else { None }
-}
-
-#[inline]
-fn is_event_stream(response_headers: &HeaderMap) -> bool {
-    response_headers.get(CONTENT_TYPE).is_some_and(|media_type| admit::is_event_stream(media_type.as_bytes()))
 }
 
 fn tunnel_options(sidecar: &Sidecar, response_headers: &HeaderMap) -> TunnelOptions {

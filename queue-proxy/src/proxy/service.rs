@@ -67,7 +67,9 @@ impl HttpService for ProxyService {
         if !settings.fast_path {
             return None;
         }
-        let mut rules = Rules::of(downstream.ip(), &config.trust).with_repeated_host(settings.repeated_host);
+        let mut rules = Rules::of(downstream.ip(), &config.trust)
+            .with_repeated_host(settings.repeated_host)
+            .naming_peer(options.name_peer);
         if options.embedded {
             // The activator in the same process is left out of `X-Forwarded-For`.
             rules = rules.without_peer();

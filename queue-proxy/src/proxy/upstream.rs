@@ -5,6 +5,7 @@ use super::app_exit;
 use super::context::RequestContext;
 use super::receive::{self, InboundRequest};
 use super::reject::Rejection;
+use crate::dismiss;
 use http::header::EXPECT;
 use http::{Request, Response, request};
 use http_proxy::body::Body;
@@ -22,6 +23,9 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::either::Either;
+
+/// How long a refused connection is retried if the client has somewhere else to go.
+const BRIEF_CONNECT_RETRY: Duration = Duration::from_millis(20);
 
 type Outcome = Result<Response<Received>, Rejection>;
 
@@ -90,11 +94,16 @@ fn new_delivery(
     // An offer is handed back instead of waiting for the app, because another pod may be free. After a drain's
     // deadline, the app stops for good.
     let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
+    let connect_retry = match waits_for_app {
+        false => Duration::ZERO,
+        true if dismiss::has_alternative(sidecar) => sidecar.config.connect_retry.min(BRIEF_CONNECT_RETRY),
+        true => sidecar.config.connect_retry,
+    };
     Delivery {
         reuses_unproven: sidecar.settings.reuse_unproven_connections,
         has_login: ctx.downstream.has_login(),
         is_strict: sidecar.config.compat == Compat::Strict,
-        connect_retry: if waits_for_app { sidecar.config.connect_retry } else { Duration::ZERO },
+        connect_retry,
         waits_for_backlog: waits_for_app && sidecar.settings.wait_for_backlog,
         is_to_app: true,
         interim,

@@ -2,6 +2,7 @@
 //! `STATUS` sets its status, by which load generators can tell two apps apart. `BIND` sets its address.
 //! `START_MILLIS` delays its start, and `CALLS` is a URL that it calls for each request.
 //! With `IGNORES_DISCONNECTS` it finishes abandoned requests. After `/break` it responds 500.
+//! With `HTTP2` it speaks that too. After `/crash` it exits, and does so at each restart of its container.
 //! With `LEDGER` it counts its requests in that file, and writes the file once more `STOP_MILLIS` after TERM.
 //! Otherwise it exits at once on TERM, so only Zeroscale's drain saves its requests.
 
@@ -9,10 +10,10 @@ use crate::ledger::Ledger;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,10 +21,13 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
+const CRASH_MARK: &str = "/tmp/crashed";
+
 static IS_BROKEN: AtomicBool = AtomicBool::new(false);
 static RECEIVED: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) async fn serve() -> anyhow::Result<()> {
+    anyhow::ensure!(!std::fs::exists(CRASH_MARK)?, "it has crashed before");
     let mut term = signal(SignalKind::terminate())?;
     let ledger = std::env::var_os("LEDGER").map(|file| Ledger::open(file.into())).transpose()?.map(Arc::new);
     tokio::select! {
@@ -63,6 +67,7 @@ async fn listen(port: u16, ledger: Option<Arc<Ledger>>) -> anyhow::Result<()> {
                 "concurrency": in_flight.strong_count() - 1,
                 "host": header("host"),
                 "forwardedFor": header("x-forwarded-for"),
+                "forwardedProto": header("x-forwarded-proto"),
                 "via": header("k-proxy-request"),
             });
             async move {
@@ -72,6 +77,10 @@ async fn listen(port: u16, ledger: Option<Arc<Ledger>>) -> anyhow::Result<()> {
                 };
                 if IS_BROKEN.fetch_or(request.uri().path() == "/break", Ordering::Relaxed) {
                     return Ok(Response::builder().status(500).body(Full::default())?);
+                }
+                if request.uri().path() == "/crash" {
+                    std::fs::write(CRASH_MARK, "")?;
+                    std::process::exit(1);
                 }
                 let millis = request.uri().path()[1..].parse().unwrap_or(0);
                 request.into_body().collect().await?;
@@ -84,8 +93,11 @@ async fn listen(port: u16, ledger: Option<Arc<Ledger>>) -> anyhow::Result<()> {
             }
         });
         let ignores_disconnects = std::env::var_os("IGNORES_DISCONNECTS").is_some();
-        tokio::spawn(
-            http1::Builder::new().half_close(ignores_disconnects).serve_connection(TokioIo::new(stream), service),
-        );
+        tokio::spawn(async move {
+            if std::env::var_os("HTTP2").is_some() && crate::is_http2(&stream).await {
+                return http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
+            }
+            http1::Builder::new().half_close(ignores_disconnects).serve_connection(TokioIo::new(stream), service).await
+        });
     }
 }

@@ -12,6 +12,11 @@ const LOAD_INTERVAL: Duration = Duration::from_millis(5);
 /// Half an hour, in case the test that started the load has died.
 const LOAD_REQUESTS_MAX: usize = 360_000;
 
+const KEPT_CLIENTS: usize = 20;
+const KEPT_INTERVAL: Duration = Duration::from_millis(50);
+const KEPT_TIMEOUT: Duration = Duration::from_secs(5);
+const KEPT_REQUESTS_MAX: usize = 36_000;
+
 async fn post(pool: Pool) -> Result<Value> {
     let (response, is_new) = pool.post().await;
     let connection = if is_new { "on a new connection" } else { "on a reused connection" };
@@ -53,6 +58,24 @@ pub(crate) async fn load(url: Uri) -> Value {
         requests.spawn(post(if index % 4 == 0 { &fresh } else { &pooled }.clone()));
     }
     tally(&requests.join_all().await)
+}
+
+/// Open loop, with a report for each HTTP version. Each request is given up after [`KEPT_TIMEOUT`].
+pub(crate) async fn kept(url: Uri) -> Value {
+    let clients = Vec::from_iter((0..KEPT_CLIENTS).map(|_| [Pool::new(url.clone(), 100), Pool::http2(url.clone())]));
+    let (mut requests, mut ticks) = ([JoinSet::new(), JoinSet::new()], tokio::time::interval(KEPT_INTERVAL));
+    for pools in clients.iter().cycle().take(KEPT_REQUESTS_MAX) {
+        if std::fs::remove_file("/tmp/stop").is_ok() {
+            break;
+        }
+        ticks.tick().await;
+        for (requests, pool) in requests.iter_mut().zip(pools) {
+            let call = tokio::time::timeout(KEPT_TIMEOUT, post(pool.clone()));
+            requests.spawn(async { call.await? });
+        }
+    }
+    let [http1, http2] = requests;
+    json!({"http1": tally(&http1.join_all().await), "http2": tally(&http2.join_all().await)})
 }
 
 pub(crate) fn websockets(url: &str, count: usize, seconds: u64) -> Value {

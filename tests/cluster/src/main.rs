@@ -8,6 +8,7 @@
 //! | `burst URL N` | N requests at once |
 //! | `impatient URL RATE SECONDS` | RATE requests a second, each given up after 2 s |
 //! | `load URL` | 200 POSTs a second until `/tmp/stop` exists |
+//! | `kept URL` | in each HTTP version, 20 POSTs a second from clients that keep their connections, until `/tmp/stop` exists |
 //! | `websocket URL N SECONDS` | N connections that expect an echo |
 
 mod app;
@@ -28,11 +29,17 @@ async fn main() -> anyhow::Result<()> {
         ["burst", url, count] => client::burst(url.parse()?, count.parse()?).await,
         ["impatient", url, rate, seconds] => client::impatient(url.parse()?, rate.parse()?, seconds.parse()?).await,
         ["load", url] => client::load(url.parse()?).await,
+        ["kept", url] => client::kept(url.parse()?).await,
         ["websocket", url, count, seconds] => client::websockets(url, count.parse()?, seconds.parse()?),
         _ => anyhow::bail!("unknown command: {arguments:?}"),
     };
     println!("{report}");
     Ok(())
+}
+
+async fn is_http2(stream: &tokio::net::TcpStream) -> bool {
+    let mut start = [0; 3];
+    stream.peek(&mut start).await.is_ok() && start == *b"PRI"
 }
 
 fn unix_seconds() -> f64 {

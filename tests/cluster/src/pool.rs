@@ -1,12 +1,13 @@
-//! Keeps HTTP/1 connections as Go's client does, and says of a failed request which kind of connection it had.
+//! Keeps connections as Go's client does, and says of a failed request which kind of connection it had.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{self, SendRequest};
+use hyper::client::conn::{http1, http2};
 use hyper::header::HOST;
 use hyper::{Request, Response, Uri};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +19,25 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// That of Go's default transport.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
-type Connection = SendRequest<Full<Bytes>>;
+enum Connection {
+    Http1(http1::SendRequest<Full<Bytes>>),
+    Http2(http2::SendRequest<Full<Bytes>>),
+}
+
+impl Connection {
+    fn is_closed(&self) -> bool {
+        match self {
+            Connection::Http1(sender) => sender.is_closed(),
+            Connection::Http2(sender) => sender.is_closed(),
+        }
+    }
+}
+
+/// Whether an HTTP/2 server has said that it has not processed the request.
+fn is_unprocessed(error: &hyper::Error) -> bool {
+    let Some(error) = error.source().and_then(|source| source.downcast_ref::<h2::Error>()) else { return false };
+    error.is_remote() && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+}
 
 /// The connections to one server. Clones share them.
 #[derive(Clone)]
@@ -26,6 +45,7 @@ pub(crate) struct Pool {
     url: Uri,
     /// Looked up once, so that a slow DNS server fails no request. A Service keeps its address.
     addresses: Arc<OnceCell<Vec<SocketAddr>>>,
+    is_http2: bool,
     idle_max: usize,
     /// With the time since when each is idle; the most recent is last.
     idle: Arc<Mutex<Vec<(Connection, Instant)>>>,
@@ -33,10 +53,15 @@ pub(crate) struct Pool {
 
 impl Pool {
     pub(crate) fn new(url: Uri, idle_max: usize) -> Pool {
-        Pool { url, addresses: Arc::default(), idle_max, idle: Arc::default() }
+        Pool { url, addresses: Arc::default(), is_http2: false, idle_max, idle: Arc::default() }
     }
 
-    /// Sends a POST, and again only if none of it was written. Also returns whether its connection was a new one.
+    /// All its requests share one connection.
+    pub(crate) fn http2(url: Uri) -> Pool {
+        Pool { is_http2: true, ..Pool::new(url, 1) }
+    }
+
+    /// Sends a POST, and again only if the server cannot have processed it. Also returns whether its connection was a new one.
     pub(crate) async fn post(&self) -> (Result<Response<Bytes>>, bool) {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
@@ -58,7 +83,27 @@ impl Pool {
         timeout_at(deadline, self.send(connection)).await.context("no response")?
     }
 
-    async fn send(&self, mut connection: Connection) -> Result<Option<Response<Bytes>>> {
+    async fn send(&self, connection: Connection) -> Result<Option<Response<Bytes>>> {
+        match connection {
+            Connection::Http1(sender) => self.send_http1(sender).await,
+            Connection::Http2(sender) => self.send_http2(sender).await,
+        }
+    }
+
+    async fn send_http2(&self, mut sender: http2::SendRequest<Full<Bytes>>) -> Result<Option<Response<Bytes>>> {
+        self.put_back(Connection::Http2(sender.clone()));
+        let (head, body) = match sender.try_send_request(Request::post(&self.url).body("hello".into())?).await {
+            Ok(response) => response.into_parts(),
+            Err(failed) if failed.message().is_some() || is_unprocessed(failed.error()) => {
+                self.take();
+                return Ok(None);
+            }
+            Err(failed) => return Err(failed.into_error()).context("after sending"),
+        };
+        Ok(Some(Response::from_parts(head, body.collect().await.context("after sending")?.to_bytes())))
+    }
+
+    async fn send_http1(&self, mut connection: http1::SendRequest<Full<Bytes>>) -> Result<Option<Response<Bytes>>> {
         if connection.ready().await.is_err() {
             return Ok(None);
         }
@@ -71,16 +116,21 @@ impl Pool {
             Err(failed) => return Err(failed.into_error()).context("after sending"),
         };
         let body = body.collect().await.context("after sending")?.to_bytes();
-        self.put_back(connection);
+        self.put_back(Connection::Http1(connection));
         Ok(Some(Response::from_parts(head, body)))
     }
 
     async fn connect(&self) -> Result<Connection> {
         let addresses = self.addresses.get_or_try_init(|| self.look_up()).await?;
         let stream = TcpStream::connect(addresses.as_slice()).await?;
-        let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
+        if self.is_http2 {
+            let (sender, driver) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
+            tokio::spawn(driver);
+            return Ok(Connection::Http2(sender));
+        }
+        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
         tokio::spawn(driver);
-        Ok(connection)
+        Ok(Connection::Http1(sender))
     }
 
     async fn look_up(&self) -> Result<Vec<SocketAddr>> {

@@ -42,10 +42,9 @@ fn note(text: &str) -> anyhow::Result<()> {
 }
 
 async fn serve_connection(stream: TcpStream) -> anyhow::Result<()> {
-    let mut start = [0; 3];
-    stream.peek(&mut start).await?;
+    let is_http2 = crate::is_http2(&stream).await;
     let stream = TokioIo::new(stream);
-    if start == *b"PRI" {
+    if is_http2 {
         http2::Builder::new(TokioExecutor::new()).serve_connection(stream, service_fn(respond)).await?;
     } else {
         http1::Builder::new().serve_connection(stream, service_fn(respond)).with_upgrades().await?;

@@ -64,7 +64,9 @@ impl Setup {
         setup._running.push(Box::new(sidecar));
         if way == Way::Pair {
             let pod = format!("{{name: p, address: '{}'}}", setup.address);
-            setup.add_activator(&format!("revisions: [{{name: default/r, hosts: [{WEB}], pods: [{pod}]}}]"), &[]);
+            // An `ingress` section lifts the default request timeout, as on Kubernetes.
+            let revision = format!("{{name: default/r, hosts: [{WEB}], pods: [{pod}]}}");
+            setup.add_activator(&format!("revisions: [{revision}]\ningress: {{}}"), &[]);
         }
         setup
     }
@@ -73,8 +75,9 @@ impl Setup {
         let files = PlatformFiles::default();
         write_atomically(&files.snapshots, &format!("{snapshot}\n...\n"));
         // With one worker, all clients share its upstream connections.
-        let activator =
-            ActivatorProcess::start(&files, &[&NO_TIMEOUTS, variables, &[("ZEROSCALE_WORKERS", "1")]].concat());
+        let common =
+            [("ZEROSCALE_WORKERS", "1"), ("ZEROSCALE_DRAIN_SETTLE", "0s"), ("ZEROSCALE_DRAIN_TUNNEL_TIMEOUT", "1s")];
+        let activator = ActivatorProcess::start(&files, &[&NO_TIMEOUTS, variables, &common].concat());
         self.address = activator.http;
         self.pids.push(activator.pid());
         self._running.push(Box::new((activator, files)));

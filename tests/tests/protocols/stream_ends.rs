@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use std::time::Duration;
 use tests::support::local::instance::kill;
 use tests::support::streamapp::MESSAGE;
-use tests::support::wire::channel::{self, Channel};
+use tests::support::wire::channel::{self, Channel, WEB};
 use tests::support::*;
 
 const GRPC: &str = "application/grpc";
@@ -72,6 +72,35 @@ async fn a_stream_ends_with_unavailable_when_its_app_or_its_sidecar_dies() {
             let error = channel::rest(body).await.expect_err("a response that was cut does not look complete");
             assert!(error.is::<hyper::Error>(), "{way:?}: {error}");
         }
+    }
+}
+
+#[tokio::test]
+async fn an_activators_drain_ends_its_endless_streams_and_lets_the_response_to_a_plain_post_finish() {
+    for way in [Way::Pair, Way::Ingress] {
+        let setup = Setup::start(way, "auto").await;
+        let mut streams = Vec::new();
+        for (version, media_type) in CALLS {
+            streams.push((open(&Channel::new(setup.address, version), "/quiet", media_type).await, media_type));
+        }
+        let answer = open(&Channel::new(setup.address, Version::HTTP_11), "/quiet", "text/event-stream").await;
+        let mut event_streams = Vec::new();
+        // `TE` keeps a request off the fast path.
+        for more in ["", "te: trailers\r\n"] {
+            let head = format!("GET /quiet HTTP/1.1\r\nhost: {WEB}\r\ncontent-type: text/event-stream\r\n{more}\r\n");
+            let mut stream = send(setup.address, &head).await;
+            assert!(read_head(&mut stream).await.starts_with("HTTP/1.1 200"));
+            event_streams.push(stream);
+        }
+        kill(*setup.pids.last().unwrap(), Signal::TERM).unwrap();
+        for (body, media_type) in streams {
+            assert_eq!(unavailable_because(body, media_type).await, "draining", "{way:?}");
+        }
+        for mut stream in event_streams {
+            assert!(read_until(&mut stream, "\r\n0\r\n\r\n").await.ends_with("\r\n0\r\n\r\n"), "{way:?}");
+        }
+        setup.ask_app("/release").await;
+        assert_eq!(channel::rest(answer).await.unwrap().0, MESSAGE, "{way:?}");
     }
 }
 

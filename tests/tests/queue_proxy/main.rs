@@ -1,5 +1,6 @@
 //! The sidecar over real sockets, as a library and as a program.
 
+mod among_pods;
 mod app_restart;
 mod apps;
 mod cluster;

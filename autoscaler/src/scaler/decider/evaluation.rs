@@ -91,7 +91,8 @@ impl Decider {
         let is_awake = wanted.is_some_and(|pods| pods > 0) && !dozes;
         self.note_wake_and_use(is_awake, signals.as_deref(), reason, now);
 
-        let order = wanted.map(|wanted| self.order(wanted, reason, dozes, now));
+        let silent_pod = self.watch_for_silence(now);
+        let order = wanted.map(|wanted| Order { silent_pod, ..self.order(wanted, reason, dozes, now) });
         if let Some(keda_streams) = &self.evaluations {
             keda_streams.send_replace(());
         }
@@ -228,6 +229,7 @@ impl Decider {
             doze: dozes,
             is_used: self.was_used_within(self.view.spec.windows.stable, now),
             profile: self.backlog.profile(),
+            silent_pod: None,
         }
     }
 

@@ -148,6 +148,7 @@ impl Decider {
             silence: _,
             schedules: _,
             // Decisions do not read these.
+            silent: _,
             would_doze: _,
             last_used: _,
             wakes: _,

@@ -135,8 +135,8 @@ impl UnaryService<Decoded> for Push {
 
     fn call(&mut self, request: tonic::Request<Decoded>) -> Self::Future {
         let message = request.into_inner();
-        let revision = match &message.stats {
-            Stats::List(stats) => stats.first().map(|(revision, _)| revision.clone()),
+        let sender = match &message.stats {
+            Stats::List(stats) => stats.first().map(|(revision, stat)| (revision.clone(), stat.pod_name.clone())),
             Stats::Rows(_) => None,
         };
         if let Err(status) = self.caller.accept(message, None) {
@@ -144,7 +144,7 @@ impl UnaryService<Decoded> for Push {
         }
         let shared = &self.caller.peer.shared;
         shared.messages.pushed.increment(1);
-        let balance = revision.and_then(|revision| shared.intake.balance(&revision));
+        let balance = sender.and_then(|(revision, pod)| shared.intake.balance(&revision, &pod));
         ready(Ok(Response::new(balance.unwrap_or_default())))
     }
 }

@@ -29,10 +29,10 @@ impl Intake {
     }
 
     /// Returns the reply to a stat that a sidecar of the revision has pushed.
-    pub(super) fn balance(&self, revision: &RevisionId) -> Option<Balance> {
+    pub(super) fn balance(&self, revision: &RevisionId, pod: &str) -> Option<Balance> {
         match self {
             Intake::Link(_) => None,
-            Intake::Decisions(autoscaler, _) => autoscaler.balance(revision, clock::now()),
+            Intake::Decisions(autoscaler, _) => autoscaler.balance(revision, pod, clock::now()),
         }
     }
 

@@ -107,6 +107,25 @@ pub fn receive(fields: &mut HeaderMap, peer: IpAddr, trust: &Trust) -> HeaderFla
     marks
 }
 
+/// When a hop names its peer in `X-Forwarded-For`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NamePeer {
+    #[default]
+    Always,
+    /// Only if no trusted proxy has named a client, so that the app cannot tell that the hop is there.
+    IfFirst,
+}
+
+impl NamePeer {
+    #[inline]
+    fn apply(self, fields: &mut HeaderMap, peer: IpAddr) {
+        if self == NamePeer::Always || !fields.contains_key(X_FORWARDED_FOR) {
+            forwarded_for(fields, peer);
+        }
+    }
+}
+
 /// Appends the peer to `X-Forwarded-For`, as one line.
 pub fn forwarded_for(fields: &mut HeaderMap, peer: IpAddr) {
     const LINE_BYTES_USUAL: usize = 64;
@@ -215,6 +234,13 @@ pub fn upgrade_protocol(fields: &HeaderMap) -> Option<HeaderValue> {
     if requested { fields.get(header::UPGRADE).cloned() } else { None }
 }
 
+/// Whether a response is a stream of server-sent events.
+#[doc(hidden)]
+#[inline]
+pub fn is_event_stream(fields: &HeaderMap) -> bool {
+    fields.get(header::CONTENT_TYPE).is_some_and(|media_type| media_type.as_bytes().starts_with(b"text/event-stream"))
+}
+
 /// The idle timeout that a server advertises (`Keep-Alive: timeout=5`, in seconds).
 pub fn keep_alive_timeout(fields: &HeaderMap) -> Option<Duration> {
     timeout_in(fields.get(&KEEP_ALIVE)?.as_bytes())
@@ -240,14 +266,14 @@ fn has_token(value: &HeaderValue, token: &str) -> bool {
 /// must be a superset of the head's flags.
 pub fn to_app(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, compat: Compat) {
     to_app_without_peer(fields, marks, compat, RepeatedHost::Kept);
-    add_peer(fields, marks, peer);
+    add_peer(fields, marks, peer, NamePeer::Always);
 }
 
 /// The part of [`to_app`] that adds the peer to `X-Forwarded-For`.
 #[doc(hidden)]
-pub fn add_peer(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr) {
+pub fn add_peer(fields: &mut HeaderMap, marks: HeaderFlags, peer: IpAddr, naming: NamePeer) {
     if marks.have(HeaderFlags::ORIGIN) {
-        forwarded_for(fields, peer);
+        naming.apply(fields, peer);
     } else if let Some(line) = peer_line(peer) {
         fields.append(X_FORWARDED_FOR, line);
     }
@@ -288,6 +314,11 @@ pub fn remove_revision(fields: &mut HeaderMap) {
 
 /// [`to_pod`] without [`remove_revision`], because routing still reads those headers.
 pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderValue>) {
+    before_routing_with(fields, peer, host, NamePeer::Always);
+}
+
+#[doc(hidden)]
+pub fn before_routing_with(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderValue>, naming: NamePeer) {
     let marks = HeaderFlags::of(fields);
     if marks.have(HeaderFlags::OURS) {
         fields.remove(NETWORK_HASH);
@@ -306,7 +337,7 @@ pub fn before_routing(fields: &mut HeaderMap, peer: IpAddr, host: Option<HeaderV
     if marks.have(HeaderFlags::EXPECT) {
         fields.remove(header::EXPECT);
     }
-    forwarded_for(fields, peer);
+    naming.apply(fields, peer);
     fields.insert(PROXY_REQUEST, HeaderValue::from_static("activator"));
 }
 

@@ -2,6 +2,7 @@
 //! [`super::headers::receive`] removes them from everyone else's requests.
 
 use super::view::RequestHead;
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
@@ -141,7 +142,11 @@ impl Trust {
         if !self.is_listed_proxy(peer) {
             return peer;
         }
-        last_untrusted(head.header("x-forwarded-for").unwrap_or_default(), &self.proxies).unwrap_or(peer)
+        let mut lines = head.header_values("x-forwarded-for");
+        let first = lines.next().unwrap_or_default();
+        // A service's port leaves the lines as they came, and a proxy may have added its entry as a line of its own.
+        let list = lines.fold(Cow::Borrowed(first), |list, line| [&list, line].join(&b',').into());
+        last_untrusted(&list, &self.proxies).unwrap_or(peer)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The tasks to wake on a one-time event. It stores only a waker for each, because many idle
+//! The tasks to wake on a one-time event, and on any other. It stores only a waker for each, because many idle
 //! connections wait on it.
 
 use parking_lot::Mutex;
@@ -27,14 +27,14 @@ enum Slot {
 impl WakerSet {
     /// Fires the event and wakes all tasks. Later registrations see it immediately.
     pub(crate) fn fire(&self) {
-        let all = {
-            let mut slots = self.slots.lock();
-            self.fired.store(true, Ordering::Release);
-            std::mem::take(&mut *slots).all
-        };
-        for slot in all {
+        self.fired.store(true, Ordering::Release);
+        self.wake_all();
+    }
+
+    pub(crate) fn wake_all(&self) {
+        for slot in &self.slots.lock().all {
             if let Slot::Taken(waker) = slot {
-                waker.wake();
+                waker.wake_by_ref();
             }
         }
     }
@@ -43,12 +43,9 @@ impl WakerSet {
         self.fired.load(Ordering::Acquire)
     }
 
-    /// Registers a waker. `None` if the event has already fired.
+    /// Registers a waker. `None` if the table is full.
     fn join(&self, waker: &Waker) -> Option<u32> {
         let mut slots = self.slots.lock();
-        if self.has_fired() {
-            return None;
-        }
         let taken = Slot::Taken(waker.clone());
         let Some(at) = slots.free else {
             let at = u32::try_from(slots.all.len()).ok()?;
@@ -64,7 +61,6 @@ impl WakerSet {
     fn leave(&self, at: u32) {
         let mut slots = self.slots.lock();
         let next = slots.free;
-        // The table is empty after the event has fired.
         if let Some(slot) = slots.all.get_mut(at as usize) {
             *slot = Slot::Free(next);
             slots.free = Some(at);

@@ -32,6 +32,7 @@ pub struct Downstream {
     timeouts: [AtomicU32; 2],
     pub(super) stage: CurrentStage,
     is_http2: AtomicBool,
+    is_of_activator: AtomicBool,
     /// Set once the client has sent credentials that log in a connection.
     login: OnceLock<Box<PrivatePool>>,
 }
@@ -57,6 +58,7 @@ impl Downstream {
             timeouts: Default::default(),
             stage: CurrentStage::new(Stage::Open),
             is_http2: AtomicBool::new(false),
+            is_of_activator: AtomicBool::new(false),
             login: OnceLock::new(),
         }
     }
@@ -71,6 +73,18 @@ impl Downstream {
     #[inline]
     pub fn disable_client_timeouts(&self) {
         self.set_timeouts([0; 2]);
+    }
+
+    /// Exempts the connection from dismissals. An activator chooses a pod for each request, and a close could race with
+    /// its next one.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_activator(&self) {
+        self.is_of_activator.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_of_activator(&self) -> bool {
+        self.is_of_activator.load(Ordering::Relaxed)
     }
 
     /// True if a PROXY protocol header has said that the client used TLS to reach the load balancer.

@@ -6,7 +6,9 @@ use crate::message::grpc_status;
 use crate::message::headers::{HANDBACK, REASON};
 use crate::message::reason_code::ReasonCode;
 use crate::protocol::cause::{Cause, UNPROCESSED};
+use crate::protocol::h1::HangUp;
 use crate::protocol::http2::RefuseStream;
+use crate::server::downstream::Downstream;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use http::{Response, StatusCode};
@@ -145,6 +147,21 @@ impl From<Refused> for Refusal {
             Refused::Draining => ReasonCode::Draining,
         })
     }
+}
+
+/// The response to a request that the app never saw, and that its client should send on a new connection.
+///
+/// An HTTP/2 client gets REFUSED_STREAM. A kept HTTP/1 connection closes without a response, as if its server had gone
+/// a moment earlier, because that is when clients and proxies retry. Any other client gets 503.
+#[doc(hidden)]
+pub fn send_elsewhere(downstream: &Downstream) -> Response<Body> {
+    let text = Cow::Borrowed("the app has gone; another pod may serve a new connection");
+    let is_http1 = downstream.http2_requests().is_none();
+    let mut response = Refusal { text, close: is_http1, ..Refusal::unprocessed() }.response();
+    if is_http1 && downstream.requests_begun() > 1 {
+        response.extensions_mut().insert(HangUp);
+    }
+    response
 }
 
 /// Converts an error response of ours to gRPC's trailers-only form: status 200, with the outcome in `grpc-status`.

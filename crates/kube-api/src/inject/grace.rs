@@ -5,6 +5,7 @@
 
 use super::{Injection, is_injected};
 use crate::names;
+use crate::resource::Settings;
 use model::duration;
 use serde_json::Value;
 use std::time::Duration;
@@ -27,28 +28,47 @@ pub(super) struct Grace {
     for_streams: Option<Duration>,
     /// Whether the pod accepts the requests of its sticky sessions until then. They must not delay an awaited pod.
     serves_sessions: bool,
+    /// From when the pod serves while no other is ready.
+    last_resort: Option<&'static str>,
+}
+
+/// Returns the grace period that a pod gets with the sidecar. `original_seconds` is its own.
+pub fn extended_grace_seconds(original_seconds: u64, settings: &Settings, is_awaited: bool) -> u64 {
+    Grace::new(original_seconds, settings, is_awaited).extended_seconds
 }
 
 impl Grace {
-    pub(super) fn new(pod: &Value, injection: &Injection<'_>) -> Grace {
-        let revision = &injection.settings.revision;
-        let original_seconds = original_seconds(pod, injection);
+    pub(super) fn of_pod(pod: &Value, has_own_hook: bool, injection: &Injection<'_>) -> Grace {
+        // The app of an awaited pod often saves its state after SIGTERM, and a later write would be lost.
+        let last_resort = match has_own_hook {
+            true => Some("at-once"),
+            false if injection.is_awaited => None,
+            false => Some("after-signal"),
+        };
+        Grace { last_resort, ..Grace::new(original_seconds(pod, injection), injection.settings, injection.is_awaited) }
+    }
+
+    fn new(original_seconds: u64, settings: &Settings, is_awaited: bool) -> Grace {
+        let revision = &settings.revision;
         let chosen = (original_seconds != DEFAULT_SECONDS).then_some(Duration::from_secs(original_seconds));
         let for_requests = match revision.request_timeout() {
             Some(timeout) => SHORT_DRAIN + timeout,
-            None if injection.is_awaited => SHORT_DRAIN,
+            None if is_awaited => SHORT_DRAIN,
             None => revision.drain_timeout(),
         };
         // An app that ignores SIGTERM stays for the whole grace period, so the owner's choice bounds the drain too.
         let deadline = for_requests.min(chosen.unwrap_or(Duration::MAX)).max(SHORT_DRAIN);
         let extended = (deadline + MARGIN).saturating_add(chosen.unwrap_or(revision.stop_timeout));
+        let serves_sessions = !is_awaited && settings.rules.as_ref().is_some_and(|rules| rules.is_sticky());
+        // A request timeout is the owner's word on how long a response may take.
+        let awaits_streams = serves_sessions || (!is_awaited && revision.request_timeout().is_some());
         Grace {
             original_seconds,
             extended_seconds: extended.as_secs().min(i64::MAX.cast_unsigned()),
             deadline,
-            for_streams: (injection.is_awaited && deadline > SHORT_DRAIN).then_some(SHORT_DRAIN),
-            serves_sessions: !injection.is_awaited
-                && injection.settings.rules.as_ref().is_some_and(|rules| rules.is_sticky()),
+            for_streams: (!awaits_streams && deadline > SHORT_DRAIN).then_some(SHORT_DRAIN),
+            serves_sessions,
+            last_resort: None,
         }
     }
 
@@ -57,6 +77,7 @@ impl Grace {
         let mut variables = vec![("ZEROSCALE_DRAIN_DEADLINE", duration::text(self.deadline))];
         variables.extend(self.for_streams.map(|grace| ("ZEROSCALE_DRAIN_STREAM_GRACE", duration::text(grace))));
         variables.extend(self.serves_sessions.then(|| ("ZEROSCALE_DRAIN_SESSIONS", "true".to_owned())));
+        variables.extend(self.last_resort.map(|from| ("ZEROSCALE_DRAIN_LAST_RESORT", from.to_owned())));
         variables
     }
 
@@ -69,9 +90,18 @@ impl Grace {
     }
 }
 
+/// Returns the grace period of a pod or template that has no sidecar.
+pub(crate) fn without_sidecar(pod: &Value) -> Option<u64> {
+    (!is_injected(pod)).then(|| given_seconds(pod))
+}
+
+fn given_seconds(pod: &Value) -> u64 {
+    pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(DEFAULT_SECONDS)
+}
+
 /// Returns the owner's grace period, also for a pod whose period an earlier injection has extended.
 fn original_seconds(pod: &Value, injection: &Injection<'_>) -> u64 {
-    let given = pod["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(DEFAULT_SECONDS);
+    let given = given_seconds(pod);
     if !is_injected(pod) {
         return given;
     }

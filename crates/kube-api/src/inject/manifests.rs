@@ -1,8 +1,8 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
 use super::{Injection, Injector, Secrets, resources};
-use crate::resource::spec::{AppAddress, PortRef, Spec};
-use crate::resource::status::ScaledPort;
+use crate::resource::spec::{PortRef, Spec};
+use crate::resource::status::{ScaledPort, Status};
 use crate::resource::{self, Invalid, Settings};
 use crate::workload::{self, storage::Storage};
 use input::dialect::Dialect;
@@ -63,9 +63,9 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
 
 fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
     let spec: Spec = spec_of(scaled)?;
-    // As for a live object: a status without this field is from a release that knew only loopback.
-    let is_loopback = scaled["status"]["binding"].is_object() && scaled["status"]["appAddress"] != "pod";
-    let settings = Settings::new(&spec, if is_loopback { AppAddress::Loopback } else { AppAddress::Pod });
+    let status: Option<Status> =
+        serde_path_to_error::deserialize(&scaled["status"]).map_err(|error| format!("status.{error}"))?;
+    let settings = Settings::new(&spec, &status.unwrap_or_default());
     if let Some(invalid) = Invalid::joined(&settings.invalid) {
         return Err(invalid.to_string());
     }

@@ -2,17 +2,18 @@
 //!
 //! Pods are edited as JSON, so that fields newer than our API types survive.
 
-mod grace;
+pub(crate) mod grace;
 pub mod manifests;
 pub mod ports;
 pub mod probes;
 pub mod resources;
 mod secrets;
 
+pub use grace::extended_grace_seconds;
 pub use secrets::Secrets;
 
-use crate::pod::PodSpec;
-use crate::resource::spec::{AppAddress, PortRef};
+use crate::pod::{Container, PodSpec};
+use crate::resource::spec::{AppAddress, ForwardedFor, PortRef};
 use crate::resource::status::ScaledPort;
 use crate::resource::{self, Settings};
 use crate::{names, vendors};
@@ -113,6 +114,9 @@ fn service_env(service: &str, settings: &Settings, port: &ScaledPort) -> Vec<(&'
     if settings.hold_slot {
         variables.push(("ZEROSCALE_HOLD_SLOT", true.to_string()));
     }
+    if settings.forwarded_for == ForwardedFor::Pass {
+        variables.push(("ZEROSCALE_FORWARDED_FOR", "pass".to_owned()));
+    }
     variables
 }
 
@@ -151,7 +155,7 @@ impl Injector {
         }
         let chosen = pod["metadata"]["annotations"].get(DEFAULT_CONTAINER);
         let default_container = chosen.unwrap_or(&containers[0]["name"]).clone();
-        let grace = Grace::new(pod, injection);
+        let grace = Grace::of_pod(pod, has_own_hook(&spec, app_port), injection);
         // Containers start in order: the sidecar must be up when the app listens.
         containers
             .insert(0, self.container(self.env(app_probes, app_port, ports, &grace, injection), ports, injection));
@@ -274,6 +278,15 @@ fn typed(spec: &Value, containers: &[Value]) -> Result<PodSpec, String> {
     picked["containers"] = containers.iter().map(container).collect();
     picked["initContainers"] = spec["initContainers"].as_array().into_iter().flatten().map(container).collect();
     serde_path_to_error::deserialize(picked).map_err(|error| format!("spec.{error}"))
+}
+
+/// Whether the app's container has a preStop hook. If no container declares the app's port, the first is taken for it.
+fn has_own_hook(spec: &PodSpec, app_port: i64) -> bool {
+    let declares_port = |container: &&Container| {
+        container.ports.iter().flatten().any(|port| i64::from(port.container_port) == app_port)
+    };
+    let app = probes::containers(spec).find(declares_port).or(spec.containers.first());
+    app.is_some_and(Container::has_pre_stop_hook)
 }
 
 /// The app's port, unless the pod cannot take a sidecar.

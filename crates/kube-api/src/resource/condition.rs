@@ -160,6 +160,11 @@ pub enum Reason {
     Serving,
     /// True: the last pod dozes, for `scaling.doze.for`. See docs/tasks/doze.md.
     Dozing,
+    /// True: pods are ready, but one has sent no stats for 20 s. The service stays off the direct path meanwhile.
+    ///
+    /// Remedy: Check the pod's node, and read the log of its sidecar. An egress policy must let the pod reach DNS and
+    /// the autoscalers.
+    StatsMissing,
     /// The workload is at zero until something wakes it.
     ///
     /// Remedy: If it stays while a request is held, check that an autoscaler is the leader. With `scaledBy: keda`,
@@ -320,6 +325,12 @@ pub enum Reason {
     ControllingOwner,
     /// The workload loses what it stores whenever it sleeps.
     EphemeralData,
+    /// A release up to 0.6 has adopted the service, so our proxies still add their peers to `X-Forwarded-For`. The app
+    /// may take an activator for its client.
+    ///
+    /// Remedy: Set `forwardedFor: pass` and restart the workload. If the app counts our hops, set `append`. See
+    /// docs/kubernetes/sidecar.md#the-clients-address.
+    ForwardedForAppended,
 
     // Paused
     /// True: the replicas are held or left alone. It is also a reason of `Active`, at zero.
@@ -375,7 +386,7 @@ impl Condition {
         match (&self.r#type, &self.status) {
             (Ready | Paused, ConditionStatus::True) => Some(EventType::Normal),
             (Ready | Compatible | Paused, ConditionStatus::False) => Some(EventType::Warning),
-            _ if self.reason.failure().is_some() => Some(EventType::Warning),
+            _ if self.reason.failure().is_some() || self.reason == Reason::StatsMissing => Some(EventType::Warning),
             _ => None,
         }
     }

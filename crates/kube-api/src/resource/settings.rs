@@ -1,7 +1,8 @@
 //! From a spec to the values that the components work with.
 
 use super::condition::Reason;
-use super::spec::{AppAddress, Metric, Spec};
+use super::spec::{AppAddress, ForwardedFor, Metric, Spec};
+use super::status::Status;
 use super::{Invalid, Signals};
 use crate::inject::resources;
 use model::compat::Compat;
@@ -22,6 +23,7 @@ pub struct Settings {
     /// `None` for a service that scales on requests alone.
     pub signals: Result<Option<Arc<Signals>>, Invalid>,
     pub(crate) app_address: AppAddress,
+    pub forwarded_for: ForwardedFor,
     pub hold_slot: bool,
     /// `None` for the installation's, or if they are invalid.
     pub sidecar_resources: Option<Value>,
@@ -30,8 +32,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// `app_address` is the default of that field.
-    pub fn new(spec: &Spec, app_address: AppAddress) -> Settings {
+    /// `status` decides the defaults that differ by the release that adopted the object.
+    pub fn new(spec: &Spec, status: &Status) -> Settings {
         let workload = spec.scale_target_ref.name.as_str();
         let (mut revision, problems) =
             given(spec).resolve(spec.service_name().unwrap_or(workload), Platform::Kubernetes);
@@ -96,8 +98,19 @@ impl Settings {
         let rules = (rules != ServiceRules::default()).then(|| Arc::new(rules));
         let signals = Signals::new(spec).map(|signals| signals.map(Arc::new));
         invalid.extend(signals.as_ref().err().cloned());
-        let app_address = spec.app_address.unwrap_or(app_address);
-        Settings { revision, rules, signals, app_address, hold_slot: spec.hold_slot, sidecar_resources, invalid }
+        let app_address = spec.app_address.unwrap_or(status.default_app_address());
+        let default_forwarded_for = if status.is_adopted_earlier() { ForwardedFor::Append } else { ForwardedFor::Pass };
+        let forwarded_for = spec.forwarded_for.unwrap_or(default_forwarded_for);
+        Settings {
+            revision,
+            rules,
+            signals,
+            app_address,
+            forwarded_for,
+            hold_slot: spec.hold_slot,
+            sidecar_resources,
+            invalid,
+        }
     }
 }
 
@@ -117,7 +130,7 @@ impl Spec {
     /// # Errors
     /// Names the first invalid field.
     pub fn resolve(&self) -> Result<ServiceSpec, String> {
-        let settings = Settings::new(self, AppAddress::Pod);
+        let settings = Settings::new(self, &Status::default());
         match settings.invalid.first() {
             Some(invalid) => Err(invalid.to_string()),
             None => Ok(settings.revision),

@@ -117,6 +117,10 @@ pub struct Spec {
     /// Default: status.appAddress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) app_address: Option<AppAddress>,
+    /// With pass, the app gets a trusted caller's X-Forwarded-For unchanged, or else the caller's address. With append,
+    /// each of our proxies adds its peer. Default: pass, or append if status.defaults is 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarded_for: Option<ForwardedFor>,
     /// The sidecar's requests and limits. Default: the chart's, fitted to the namespace's LimitRanges and quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
@@ -233,6 +237,14 @@ impl AdditionalPort {
 pub enum AppAddress {
     Pod,
     Loopback,
+}
+
+/// What becomes of a caller's X-Forwarded-For.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ForwardedFor {
+    Pass,
+    Append,
 }
 
 /// Where the Service's Endpoints object leads.

@@ -8,6 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+const FIRST_DEFAULTS: i64 = 1;
+const CURRENT_DEFAULTS: i64 = 2;
+
 /// The observed state.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -39,6 +42,9 @@ pub struct Status {
     /// The default of spec.appAddress: pod, or loopback if a release without that field has managed the object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app_address: Option<AppAddress>,
+    /// The edition of the spec's defaults that the object keeps: 1 if a release up to 0.6 has adopted it, and else 2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub defaults: Option<i64>,
     /// The Service's selector, if it picks only some of the workload's pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "labels")]
@@ -99,10 +105,23 @@ impl Status {
 
     /// The status for the object with this UID. One from a backup has the original's activator ports.
     pub fn for_object(self, uid: Option<String>) -> Status {
+        let defaults =
+            self.defaults.or(Some(if self.is_adopted_earlier() { FIRST_DEFAULTS } else { CURRENT_DEFAULTS }));
         if self.uid.is_none() || self.uid == uid {
-            return Status { uid, ..self };
+            return Status { uid, defaults, ..self };
         }
-        Status { uid, app_address: self.app_address, members: self.members, ..Status::default() }
+        Status { uid, defaults, app_address: self.app_address, members: self.members, ..Status::default() }
+    }
+
+    pub fn default_app_address(&self) -> AppAddress {
+        // Releases that knew only loopback have left a binding without the field.
+        self.app_address.unwrap_or(if self.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod })
+    }
+
+    /// Whether a release up to 0.6 has adopted the object. Where a default has changed since, it keeps the old one.
+    pub fn is_adopted_earlier(&self) -> bool {
+        // Those releases have left a binding without the field.
+        self.defaults.map_or(self.binding.is_some(), |defaults| defaults == FIRST_DEFAULTS)
     }
 }
 

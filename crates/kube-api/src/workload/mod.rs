@@ -8,6 +8,7 @@ use crate::annotations::short_annotations;
 use crate::cache::{Entry, Key};
 use crate::client::appliers;
 use crate::hash::hash;
+use crate::inject::grace;
 use crate::name::Name;
 use crate::names::{LAST_APPLIED_ANNOTATION, OVERRULED_ANNOTATION};
 use crate::resource::Labels;
@@ -60,6 +61,8 @@ pub struct WorkloadInfo {
     pub replica_failure: Option<String>,
     /// How long a rollout may make no progress.
     pub progress_deadline: Duration,
+    /// The template's grace period, unless the template has the sidecar already.
+    pub grace_seconds: Option<u64>,
     pub storage: Storage,
     pub overruled: Option<Overruled>,
 }
@@ -145,6 +148,7 @@ impl Entry for WorkloadInfo {
                 false => Rollout::Pending,
             },
             replica_failure: failure.and_then(|failure| failure["message"].as_str()).map(str::to_owned),
+            grace_seconds: grace::without_sidecar(&spec["template"]),
             progress_deadline: spec["progressDeadlineSeconds"].as_u64().map_or(PROGRESS_DEADLINE, Duration::from_secs),
             storage: Storage::of(spec),
             overruled: object.annotations().get(OVERRULED_ANNOTATION).and_then(|json| serde_json::from_str(json).ok()),

@@ -119,7 +119,7 @@ pub(super) fn summary(status: &Status) -> &'static str {
         return "Failing";
     }
     match active {
-        Reason::Serving => "Awake",
+        Reason::Serving | Reason::StatsMissing => "Awake",
         Reason::Dozing => "Dozing",
         // Pods go on serving after a refusal, so the refusal is the summary only without them.
         _ if outages::refusal(status).is_some() => "Refused",
@@ -131,9 +131,9 @@ pub(super) fn summary(status: &Status) -> &'static str {
 
 /// Returns the `Active` condition. The first explanation that applies wins, and problems come before `Serving`.
 fn active(observed: Observed<'_>, next: &Status) -> State {
-    let Observed { inputs, symptoms, .. } = observed;
+    let Observed { inputs, .. } = observed;
     let wants_pods = wants_pods(observed);
-    let serving = serving(inputs, symptoms);
+    let serving = serving(observed);
     if wants_pods
         && serving.is_none()
         && let Some(text) = nodes::problem(inputs)
@@ -239,7 +239,7 @@ fn start_with_needs(inputs: &Inputs<'_>) -> Option<State> {
 }
 
 /// Returns the `Active` condition of a service with a ready pod, even an unreachable one. `None` if no pod is ready.
-fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
+fn serving(Observed { inputs, latest, symptoms, .. }: Observed<'_>) -> Option<State> {
     let pods = inputs.routed_pods();
     let (unreachable, reached): (Vec<_>, Vec<_>) =
         pods.iter().filter(|pod| pod.is_serving()).partition(|pod| inputs.pods.unreachable.contains(&pod.name));
@@ -254,6 +254,11 @@ fn serving(inputs: &Inputs<'_>, symptoms: &Symptoms) -> Option<State> {
     }
     if let Some(problem) = reach_problem.or_else(|| nodes::problem(inputs)).or(symptoms.replica_failure.clone()) {
         return Some((True, Reason::Serving, format!("Some pods are ready, but {problem}")));
+    }
+    let silent_pod = latest.progress.order.as_ref().and_then(|order| order.silent_pod.as_ref());
+    if let Some(pod) = silent_pod.filter(|pod| pod.has_lasted) {
+        let text = format!("Pod {} is ready but sends no stats, so requests pass the activators", pod.name);
+        return Some((True, Reason::StatsMissing, text));
     }
     if let Some(Dozing { record, .. }) = pods.iter().find_map(|pod| pod.dozing()) {
         let memory = doze::describe(record.mebibytes(), &record.problems);

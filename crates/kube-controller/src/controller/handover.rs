@@ -312,8 +312,19 @@ fn start_release_timer(plan: &mut Plan) {
 }
 
 fn without_binding(status: Status) -> Status {
-    let Status { observed_generation, uid, conditions, ready_replicas, app_address, unbound, needs, .. } = status;
-    Status { observed_generation, uid, needs, conditions, ready_replicas, app_address, unbound, ..Status::default() }
+    let Status { observed_generation, uid, conditions, ready_replicas, app_address, defaults, unbound, needs, .. } =
+        status;
+    Status {
+        observed_generation,
+        uid,
+        needs,
+        conditions,
+        ready_replicas,
+        app_address,
+        defaults,
+        unbound,
+        ..Status::default()
+    }
 }
 
 fn remove_endpoints(BoundService { info, slices, endpoints, .. }: &BoundService, plan: &mut Plan) {

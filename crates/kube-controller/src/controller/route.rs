@@ -147,7 +147,7 @@ fn wants_direct_path(inputs: &Inputs<'_>, latest: &Latest) -> bool {
         return false;
     }
     match &latest.progress.order {
-        Some(order) => order.path == Path::Direct,
+        Some(order) => order.path == Path::Direct && order.silent_pod.is_none(),
         None => scaled.status.path == Some(RequestPath::Direct),
     }
 }

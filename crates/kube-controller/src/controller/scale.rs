@@ -21,12 +21,15 @@ pub(super) async fn take_orders(context: Arc<Context>, mut orders: mpsc::Receive
     while let Some(order) = orders.recv().await {
         let Some(scaled) = context.cluster.scaled.get(&order.revision) else { continue };
         let Order { wanted, path, doze, .. } = order;
+        let silent_pod = order.silent_pod.clone();
         let previous = context.progress(&scaled.name, |progress| progress.order.replace(order));
         let was_dozing = previous.as_ref().is_some_and(|previous| previous.doze);
         if was_dozing != doze {
             context.cluster.notify(&scaled.name);
         }
-        let is_unchanged = previous.as_ref().is_some_and(|previous| (previous.wanted, previous.path) == (wanted, path));
+        let is_unchanged = previous.as_ref().is_some_and(|previous| {
+            (previous.wanted, previous.path, &previous.silent_pod) == (wanted, path, &silent_pod)
+        });
         if is_unchanged {
             continue;
         }

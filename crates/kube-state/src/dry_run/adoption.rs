@@ -8,6 +8,7 @@ use crate::resolution::{Resolution, Resolved};
 use crate::{bind, checks, one_copy, read};
 use kube_api::cache::{Entry, Key};
 use kube_api::client::errors::message;
+use kube_api::inject::extended_grace_seconds;
 use kube_api::name::{Name, name_of};
 use kube_api::names::{self, INJECT_LABEL, SELECTOR_ANNOTATION};
 use kube_api::resource::condition::Reason;
@@ -182,7 +183,17 @@ fn changes(before: &Scaled, inputs: &Inputs<'_>, resolved: &Resolved) -> Vec<Str
     }
     if wants_sidecar(scaled) {
         changes.push("new pods get the sidecar queue-proxy, and no running pod is restarted for that".to_owned());
+        changes.extend(longer_grace(inputs));
     }
     changes.extend(checks::adaptations(inputs));
     changes
+}
+
+fn longer_grace(inputs: &Inputs<'_>) -> Option<String> {
+    let workload = inputs.workload.info.as_deref()?;
+    let before = workload.grace_seconds?;
+    let is_awaited = one_copy::is_awaited(inputs.scaled, Some(workload));
+    let after = extended_grace_seconds(before, &inputs.scaled.settings, is_awaited);
+    let effect = "and a container that ignores SIGTERM stays for all of it";
+    Some(format!("their termination grace period grows from {before}s to {after}s, {effect}"))
 }

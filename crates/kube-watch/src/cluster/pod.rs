@@ -8,7 +8,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ObjectMeta;
 use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
-use kube_api::pod::Pod;
+use kube_api::pod::{Container, Pod};
 use kube_api::resource::Labels;
 use kube_api::resource::spec::PortRef;
 use kube_api::selector::selects;
@@ -53,6 +53,8 @@ pub struct PodInfo {
     /// Whether it has the condition [`names::UNLISTED`].
     pub unlisted: bool,
     pub terminating: bool,
+    /// A container has a preStop hook, ours or its own.
+    pub(crate) has_pre_stop_hook: bool,
     /// It is terminating with a grace period of under a minute.
     pub is_hurried: bool,
     /// It has succeeded or failed, and its address may be another pod's by now.
@@ -134,6 +136,7 @@ impl Entry for PodInfo {
             in_service: is_true(names::IN_SERVICE),
             unlisted: is_true(names::UNLISTED) == Some(true),
             terminating: meta.deletion_timestamp.is_some(),
+            has_pre_stop_hook: spec.containers.iter().any(Container::has_pre_stop_hook),
             is_hurried: meta.deletion_grace_period_seconds.is_some_and(|seconds| seconds < 60),
             finished: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
             has_failed: status.phase.as_deref() == Some("Failed"),

@@ -10,7 +10,7 @@ use kube_api::cache::{Entry, Key};
 use kube_api::name::Name;
 use kube_api::names::{AWAKE_UNTIL_ANNOTATION, GUARDS_ANNOTATION, PROFILE_ANNOTATION};
 use kube_api::resource::condition::{Condition, Failure, Reason};
-use kube_api::resource::spec::{AppAddress, ScaledService, ServiceRef, Spec, TargetRef};
+use kube_api::resource::spec::{ScaledService, ServiceRef, Spec, TargetRef};
 use kube_api::resource::status::{Route, Status};
 use kube_api::resource::{Invalid, Labels, Pause, Settings};
 use model::profile::Profile;
@@ -55,9 +55,8 @@ impl Entry for Scaled {
         let pause = object.spec.pause(object.annotations());
         let awake_until = awake_until(object.annotations());
         let mut status = object.status.unwrap_or_default().for_object(object.metadata.uid.clone());
-        // Releases that knew only loopback have left a binding without this field.
-        let default_address = if status.binding.is_some() { AppAddress::Loopback } else { AppAddress::Pod };
-        let mut settings = Settings::new(&object.spec, *status.app_address.get_or_insert(default_address));
+        status.app_address = Some(status.default_app_address());
+        let mut settings = Settings::new(&object.spec, &status);
         settings.invalid.extend(pause.clone().err());
         settings.invalid.extend(awake_until.clone().err());
         if status.client_affinity {

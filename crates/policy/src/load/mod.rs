@@ -3,5 +3,6 @@
 pub mod collect;
 pub mod reporters;
 pub mod scrape;
+pub mod silence;
 pub mod timeline;
 pub mod window;

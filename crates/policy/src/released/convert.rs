@@ -65,6 +65,7 @@ impl From<Order> for current::Order {
             doze: false,
             is_used: false,
             profile: Default::default(),
+            silent_pod: None,
         }
     }
 }
@@ -104,6 +105,7 @@ fn import_view(view: &RevisionView, frontend: Option<&Frontend>, old: Option<&Se
         network,
         port: frontend.map(|frontend| OwnPort { uid: frontend.uid.clone(), number: frontend.port }),
         additional_ports: Vec::new(),
+        passes_forwarded_for: false,
         paused: false,
         needs: Arc::default(),
         is_kept_awake: false,

@@ -31,6 +31,7 @@ mod services {
     mod trust;
     mod twin;
     mod twin_with_claim;
+    mod twin_with_clients;
     mod twin_with_state;
     mod twin_with_streams;
     mod wake_rules;

@@ -84,6 +84,10 @@ where
     respond::<H, _, _, _>(link, conditions, drain, traits, response, &mut presence).await
 }
 
+/// A response extension: the connection closes instead.
+#[derive(Clone, Copy)]
+pub(crate) struct HangUp;
+
 /// Sends a response that the handler gave.
 pub(super) async fn respond<H: RequestHandler<B>, B, G, D>(
     link: &Arc<Link>,
@@ -99,6 +103,9 @@ where
     G: Fn(DisconnectHint) -> Guess,
     D: Future<Output = ()> + Unpin,
 {
+    if response.extensions().get::<HangUp>().is_some() {
+        return After::Closed;
+    }
     let draining = poll_fn(|cx| Poll::Ready(drain.poll(cx))).await;
     let is_last_by_request = !traits.keep_alive && !draining;
     traits.keep_alive &= !draining;

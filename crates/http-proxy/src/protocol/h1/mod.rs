@@ -62,6 +62,8 @@ pub use server::{ConnectionOptions, End, RequestHandler, Resumed, Settings, resu
 pub use upgrade::{NotUpgraded, OnUpgrade, Upgraded};
 pub use withheld::Withheld;
 
+pub(crate) use exchange::HangUp;
+
 #[doc(hidden)]
 pub use presence::DisconnectHint as Doubt;
 

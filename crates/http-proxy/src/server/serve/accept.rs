@@ -1,6 +1,7 @@
 //! A port's accept loop, and the close of its listener.
 
 use super::connection::{Served, dispatch};
+use super::dismissal::Dismissals;
 use super::{HttpService, Port, Settings};
 use crate::net::socket;
 use crate::net::syn_filter::{self, SynFilter};
@@ -40,7 +41,7 @@ pub(super) async fn run<S: HttpService>(
     shutdown: Shutdown,
     service: S,
 ) {
-    let Port { listener, tls, linger, drain_rules, idle_timeout, load_balancers } = port;
+    let Port { listener, tls, linger, drain_rules, dismissals, idle_timeout, load_balancers } = port;
     keepalive::on_listener(&listener);
     socket::limit_unsent(&listener);
     let http1 = h1::Settings {
@@ -67,6 +68,7 @@ pub(super) async fn run<S: HttpService>(
         shutdown,
         service,
         drain_start: WakerSet::default(),
+        dismissals: Dismissals::default(),
     });
     let _fd = workers.fds().take(1);
     syn_filter::remove(listener.get_ref());
@@ -79,9 +81,19 @@ pub(super) async fn run<S: HttpService>(
             }
             pending().await
         };
+        let dismissing = async {
+            if let Some(mut dismissals) = dismissals {
+                while dismissals.changed().await.is_ok() {
+                    served.dismissals.add(*dismissals.borrow_and_update());
+                    served.drain_start.wake_all();
+                }
+            }
+            pending().await
+        };
         tokio::select! {
             () = served.shutdown.draining() => served.drain_start.fire(),
             () = announcing => {}
+            () = dismissing => {}
         }
     });
     let has_remote_clients = accept_until(pin!(drained), &listener, &workers, &served).await;

@@ -1,5 +1,6 @@
 //! The task of one connection, which runs its phases and follows its port's drain.
 
+use super::dismissal::Dismissals;
 use super::idle::{IdleTimer, UNUSED_MAX};
 use super::requests::{Part, Requests};
 use super::stage::Stage;
@@ -43,8 +44,10 @@ pub(super) struct Served<S> {
     pub(super) http1: h1::Settings,
     pub(super) shutdown: Shutdown,
     pub(super) service: S,
-    /// Woken when the drain is announced, or else when it starts. Smaller per connection than awaiting `shutdown`.
+    /// Fired when the drain is announced, or else when it starts, and woken at each dismissal. Smaller per connection
+    /// than awaiting `shutdown`.
     pub(super) drain_start: WakerSet,
+    pub(super) dismissals: Dismissals,
 }
 
 impl<S: HttpService> Served<S> {
@@ -137,7 +140,8 @@ fn connection<S: HttpService>(
         }
         let requests = Requests { port: &port, downstream: &downstream, is_surplus };
         let idle = port.idle_timeout.map(|timeout| Box::new(IdleTimer::new(timeout)));
-        let mut ending = Ending { registration: Registration::new(&port.drain_start), idle, stages: None };
+        let registration = Registration::new(&port.drain_start);
+        let mut ending = Ending { registration, dismissals: port.dismissals.count(), idle, stages: None };
         let mut part: Part<'_> = Box::pin(requests.http1(stream));
         std::future::poll_fn(|cx| {
             if ending.poll_stages(&requests, cx).is_ready() {
@@ -156,9 +160,11 @@ fn connection<S: HttpService>(
     }
 }
 
-/// Advances a connection's stage, on shutdown and at the idle timeout.
+/// Advances a connection's stage, on shutdown, at a dismissal and at the idle timeout.
 struct Ending<'c> {
     registration: Registration<'c>,
+    /// How many of the port's dismissals this connection has seen or come after.
+    dismissals: u32,
     idle: Option<Box<IdleTimer>>,
     /// Set once the port's drain is announced. Completes when the shutdown stops connections.
     stages: Option<Pin<Box<dyn Future<Output = ()> + Send + 'c>>>,
@@ -167,11 +173,17 @@ struct Ending<'c> {
 impl<'c> Ending<'c> {
     /// Ready when the connection must be dropped.
     fn poll_stages<S: HttpService>(&mut self, requests: &Requests<'c, S>, cx: &mut Context<'_>) -> Poll<()> {
+        let Requests { port, downstream, .. } = *requests;
+        let awaits_drain = self.registration.waits(cx.waker());
+        let dismissals = port.dismissals.count();
+        if self.dismissals != dismissals && !downstream.is_of_activator() {
+            self.dismissals = dismissals;
+            downstream.stage.advance(port.dismissals.stage());
+        }
         // Polling the shutdown takes a lock, so wait until the drain is announced.
-        if self.stages.is_none() && self.registration.waits(cx.waker()) {
+        if awaits_drain {
             return Poll::Pending;
         }
-        let Requests { port, downstream, .. } = *requests;
         let stages = async move {
             downstream.stage.advance(Stage::Announced);
             port.shutdown.draining().await;

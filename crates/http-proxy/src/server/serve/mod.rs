@@ -2,6 +2,8 @@
 
 mod accept;
 mod connection;
+#[doc(hidden)]
+pub mod dismissal;
 mod idle;
 pub mod port;
 mod requests;

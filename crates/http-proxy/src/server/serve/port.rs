@@ -1,9 +1,11 @@
 //! A listener, and how it treats idle connections and a drain.
 
+use super::dismissal::Dismissal;
 use crate::message::trust::Ranges;
 use crate::net::tls::Acceptor;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// How long an idle connection may send a last request once its port has closed, or after its idle timeout.
@@ -25,6 +27,7 @@ pub struct Port {
     pub(super) tls: Option<Acceptor>,
     pub(super) linger: Duration,
     pub(super) drain_rules: Option<DrainRules>,
+    pub(super) dismissals: Option<watch::Receiver<Dismissal>>,
     pub(super) idle_timeout: Option<Duration>,
     pub(super) load_balancers: Ranges,
 }
@@ -48,6 +51,12 @@ impl Port {
         Port { linger: self.linger.max(LINGER), drain_rules: Some(rules), ..self }
     }
 
+    /// Closes the open connections at each value that is sent, except those of activators.
+    #[doc(hidden)]
+    pub fn with_dismissals(self, dismissals: watch::Receiver<Dismissal>) -> Port {
+        Port { dismissals: Some(dismissals), ..self }
+    }
+
     /// Drains a connection that has had no request in progress for this long, which HTTP/1 responses advertise. One
     /// that has never had a request gets at most 60 s.
     pub fn with_idle_timeout(self, timeout: Duration) -> Port {
@@ -68,6 +77,7 @@ impl From<TcpListener> for Port {
             tls: None,
             linger: Duration::ZERO,
             drain_rules: None,
+            dismissals: None,
             idle_timeout: None,
             load_balancers: Ranges::nobody(),
         }

@@ -9,6 +9,8 @@ pub(crate) enum Stage {
     Announced,
     /// This connection alone closes after its linger, because it is idle, resources are scarce, or the pod is full.
     Retired,
+    /// This connection closes without a linger, because no request on it could be served.
+    Dismissed,
     /// The port has closed, and all its connections do after their linger.
     PortClosed,
 }
@@ -24,6 +26,10 @@ impl CurrentStage {
     #[inline]
     pub(crate) fn has_reached(&self, stage: Stage) -> bool {
         self.0.load(Ordering::Relaxed) >= stage as u8
+    }
+
+    pub(crate) fn is(&self, stage: Stage) -> bool {
+        self.0.load(Ordering::Relaxed) == stage as u8
     }
 
     /// Has no effect on a later stage.

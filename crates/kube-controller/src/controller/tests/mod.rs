@@ -143,6 +143,7 @@ fn order() -> Order {
         doze: false,
         is_used: false,
         profile: Default::default(),
+        silent_pod: None,
     }
 }
 

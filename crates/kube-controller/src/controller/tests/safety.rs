@@ -356,6 +356,34 @@ fn only_a_binding_of_an_earlier_release_defaults_to_loopback() {
 }
 
 #[test]
+fn a_service_that_was_adopted_earlier_is_asked_to_choose_its_forwarded_for() {
+    let current = Model::at(1, Direct);
+    assert_eq!((&current.object["status"]["defaults"], current.condition("Compatible").0), (&json!(2), "NoWarnings"));
+    let earlier = current.with(|model| model.object["status"]["defaults"] = Value::Null).run(1);
+    assert_eq!(earlier.object["status"]["defaults"], 1);
+    assert_eq!(earlier.condition("Compatible").0, "ForwardedForAppended");
+    for choice in ["pass", "append"] {
+        let chosen = earlier.clone().with(|model| model.object["spec"]["forwardedFor"] = choice.into()).run(1);
+        assert_eq!((&chosen.object["status"]["defaults"], chosen.condition("Compatible").0), (&json!(1), "NoWarnings"));
+    }
+}
+
+#[test]
+fn a_silent_pod_ends_the_direct_path_and_gets_a_condition_if_that_lasts() {
+    let mut model = Model::at(2, Direct);
+    for (has_lasted, path, reason) in
+        [(Some(false), "activator", "Serving"), (Some(true), "activator", "StatsMissing"), (None, "direct", "Serving")]
+    {
+        let silent_pod = has_lasted.map(|has_lasted| model::service::SilentPod { name: "web-0".into(), has_lasted });
+        model.progress.order.as_mut().unwrap().silent_pod = silent_pod;
+        model = model.run(1);
+        let status = &model.object["status"];
+        assert_eq!((&status["path"], &status["state"]), (&json!(path), &json!("Awake")));
+        assert_eq!(model.condition("Active").0, reason);
+    }
+}
+
+#[test]
 fn a_recent_event_of_the_workload_says_why_its_pods_are_missing() {
     let mut model = Model::at(0, Activator);
     let object = &from_value(model.object.clone()).unwrap();

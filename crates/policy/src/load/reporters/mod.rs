@@ -162,6 +162,12 @@ impl Reporters {
         self.index_of(pod).is_some_and(|index| self.list[index].last_push.is_recent(now))
     }
 
+    /// Returns when `pod` has last pushed its stats, if it ever has.
+    pub fn last_push(&self, pod: &str) -> Option<Moment> {
+        let LastPush { at } = self.list[self.index_of(pod)?].last_push;
+        (at > LastPush::NEVER.at).then_some(at)
+    }
+
     /// Returns whether the sender is a tracked pod, rather than an activator.
     #[doc(hidden)]
     pub fn is_pod(&self, sender: &Heard) -> bool {

@@ -22,7 +22,7 @@ struct Stop {
 
 fn generated_app(random: &mut Rng, event: Event) -> (App, String) {
     let recreates = event == Event::Release || random.bool();
-    // With the default grace period, a pod that no other waits for would drain for five minutes.
+    // With the default grace period, a pod that no other waits for would wait five minutes for a request.
     let grace = if recreates && random.bool() { 30 } else { random.u32(5..25) };
     let acknowledged = if random.bool() { vec!["shared-claim"] } else { vec![] };
     let strategy = if recreates { "Recreate" } else { "RollingUpdate" };

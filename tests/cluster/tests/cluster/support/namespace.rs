@@ -263,10 +263,13 @@ impl Namespace {
 
     /// Like [`Namespace::under_load_at`], but `event` begins before any request has been served.
     pub(crate) fn during_load(&self, host: &str, event: impl FnOnce()) -> Value {
+        self.during(&format!("load http://{host}/10"), event)
+    }
+
+    /// Runs that command of the fixture during `event`, and returns its report.
+    pub(crate) fn during(&self, command: &str, event: impl FnOnce()) -> Value {
         // Detached, because `kubectl exec` does not survive the API server.
-        self.exec(&format!(
-            "busybox sh -c 'busybox setsid fixture load http://{host}/10 >/tmp/report 2>&1 </dev/null &'"
-        ));
+        self.exec(&format!("busybox sh -c 'busybox setsid fixture {command} >/tmp/report 2>&1 </dev/null &'"));
         event();
         self.exec("busybox touch /tmp/stop");
         until("the load's report", || self.try_exec("busybox test -s /tmp/report", b"").is_ok());

@@ -31,6 +31,14 @@ fn pod_names(ns: &Namespace) -> Vec<String> {
     ns.until_pods("web", 2).iter().map(|pod| name(pod).to_owned()).collect()
 }
 
+/// The entries of `X-Forwarded-For` that the app gets when a proxy calls, with an activator's address left unnamed.
+fn forwarded_for(ns: &Namespace) -> Vec<String> {
+    let seen = ns.curl("web -H x-forwarded-for:203.0.113.7");
+    let caller = ns.get("pods/client")["status"]["podIP"].take();
+    let name = |entry: &str| if entry == "203.0.113.7" || caller == entry { entry } else { "an activator" }.to_owned();
+    text(&seen["forwardedFor"]).split(", ").map(name).collect()
+}
+
 /// A service behind the activators, whose app ends no stream.
 fn streaming() -> Namespace {
     let ns = Namespace::new("streaming");
@@ -46,13 +54,16 @@ fn helm_with_streams_open(command: &str, streaming: &Namespace, sleeping: &Names
         streaming.connect(client);
         until("the stream to begin", || streaming.has_response(client));
     }
+    let began = std::time::Instant::now();
     sh(&format!("helm {command} -n {SYSTEM} --wait"));
     assert_eq!(sleeping.pods("web"), [] as [Value; 0]);
     // This request outlasts the 15 s for which a draining activator accepts new ones.
     assert_eq!(sleeping.curl("web/20000")["via"], "activator");
-    // A drain closes the WebSocket after a minute.
-    assert!(streaming.is_connected(Client::Events), "helm {command} cut an event stream");
-    assert!(streaming.is_connected(Client::Grpc), "helm {command} cut a gRPC stream");
+    // A drain ends the streams after a minute.
+    if began.elapsed().as_secs() < 60 {
+        assert!(streaming.is_connected(Client::Events), "helm {command} cut an event stream");
+        assert!(streaming.is_connected(Client::Grpc), "helm {command} cut a gRPC stream");
+    }
     streaming.disconnect_all();
     until_settled();
 }
@@ -67,6 +78,7 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     sleeping.deploy(&App::new("other"));
     let streaming = streaming();
     let pods = [&proxied, &direct].map(pod_names);
+    let headers = [&proxied, &direct].map(forwarded_for);
 
     let upgrade =
         || helm_with_streams_open("upgrade zeroscale deploy/helm/zeroscale --reset-values", &streaming, &sleeping);
@@ -76,6 +88,8 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
     assert_none_lost("upgrade from the release, activator path", &proxied_report);
     assert_none_lost("upgrade from the release, direct path", &direct_report);
     assert_eq!([&proxied, &direct].map(pod_names), pods, "the upgrade replaced an app's pods");
+    assert_eq!([&proxied, &direct].map(forwarded_for), headers, "with the release's sidecars");
+    proxied.until_reason("web", "Compatible", "ForwardedForAppended");
 
     sleeping.until_pods("web", 0);
     assert_eq!(sleeping.curl("web")["via"], "activator");
@@ -94,6 +108,9 @@ fn an_upgrade_from_release_and_its_rollback_lose_nothing_and_keep_what_was_store
         assert_none_lost(&format!("replacing the release's sidecars, {path} path"), &report);
         assert!(ns.pods("web").iter().all(|pod| has_sidecar(pod) && !runs_release(pod)));
     }
+
+    direct.switch_to("direct");
+    assert_eq!([&proxied, &direct].map(forwarded_for), headers, "with this version's sidecars");
 
     // The release now gets this version's sidecars, and the statuses that this version has written.
     let roll_back = || helm_with_streams_open("rollback zeroscale", &streaming, &sleeping);

@@ -3,6 +3,7 @@
 use super::line::Line;
 use crate::message::flags::is;
 use crate::message::forwarded::{self, Hops, RepeatedHost};
+use crate::message::headers::NamePeer;
 use model::compat::Compat;
 
 /// Lines of `X-Forwarded-For` in a fast request; one with more takes the general path.
@@ -20,11 +21,11 @@ pub(super) struct Origin<'i> {
 impl<'i> Origin<'i> {
     /// Records a header and returns whether to forward it unchanged. `None` for an empty or
     /// non-ASCII value, which needs the general path.
-    pub(super) fn record(&mut self, Line { name, value }: Line<'i>) -> Option<bool> {
+    pub(super) fn record(&mut self, Line { name, value }: Line<'i>, naming: NamePeer) -> Option<bool> {
         let value = std::str::from_utf8(value).ok().filter(|value| !value.is_empty() && value.is_ascii())?;
         if is(b"x-forwarded-for", name) {
             *self.for_lines.iter_mut().find(|line| line.is_none())? = Some(value);
-            return Some(false);
+            return Some(naming == NamePeer::IfFirst);
         }
         if is(b"x-forwarded-host", name) {
             self.host.get_or_insert(value);
@@ -37,8 +38,9 @@ impl<'i> Origin<'i> {
     }
 
     /// Writes `X-Forwarded-For`, as [`crate::message::headers::forwarded_for`] makes it.
-    pub(super) fn write_for(&self, peer: Option<&[u8]>, out: &mut Vec<u8>) {
-        if self.for_lines[0].is_none() && peer.is_none() {
+    pub(super) fn write_for(&self, peer: Option<&[u8]>, naming: NamePeer, out: &mut Vec<u8>) {
+        let is_complete = if self.for_lines[0].is_some() { naming == NamePeer::IfFirst } else { peer.is_none() };
+        if is_complete {
             return;
         }
         out.extend_from_slice(b"X-Forwarded-For: ");

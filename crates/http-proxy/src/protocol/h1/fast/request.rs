@@ -16,6 +16,7 @@ use crate::body::deadline::Deadlines;
 use crate::body::replay::PREFIX_BYTES_MAX;
 use crate::message::forwarded::RepeatedHost;
 use crate::message::headers;
+use crate::message::headers::NamePeer;
 use crate::message::host::{self, table};
 use crate::message::login;
 use crate::message::secret::Secret;
@@ -43,6 +44,7 @@ const PROBERS: [&[u8]; 2] = [b"kube-probe/", b"Knative-"];
 pub struct Rules {
     /// The peer's address for `X-Forwarded-For`; `None` if the peer is not listed there.
     pub(crate) peer: Option<HeaderValue>,
+    naming: NamePeer,
     /// Whether the peer is trusted with internal and with forwarding headers.
     trusted_peer: bool,
     trusted_proxy: bool,
@@ -76,6 +78,12 @@ impl Rules {
     }
 
     #[doc(hidden)]
+    pub fn naming_peer(mut self, naming: NamePeer) -> Rules {
+        self.naming = naming;
+        self
+    }
+
+    #[doc(hidden)]
     pub fn with_repeated_host(mut self, repeated_host: RepeatedHost) -> Rules {
         self.repeated_host = repeated_host;
         self
@@ -105,6 +113,7 @@ impl Rules {
         Rules {
             to,
             peer: headers::peer_line(peer),
+            naming: NamePeer::Always,
             trusted_peer: trust.peers.contains(peer),
             trusted_proxy: trust.proxies.contains(peer),
             secret: None,
@@ -438,7 +447,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
         let [name, colon, value, end] = field.map(usize::from);
         encode::copy(&input[name..colon], &input[value..end], &mut out);
     }
-    head.origin.write_for(rules.peer.as_ref().map(HeaderValue::as_bytes), &mut out);
+    head.origin.write_for(rules.peer.as_ref().map(HeaderValue::as_bytes), rules.naming, &mut out);
     if !to_pod {
         head.origin.write_forwarded(head.original_host.unwrap_or(named), rules.repeated_host, &mut out);
     }
@@ -520,7 +529,7 @@ impl<'i> Head<'i> {
             Field::Other | Field::Date => true,
             Field::Origin => {
                 self.forwarded = true;
-                rules.trusted_proxy && self.origin.record(Line { name, value })?
+                rules.trusted_proxy && self.origin.record(Line { name, value }, rules.naming)?
             }
             // Internal headers from untrusted peers are dropped.
             Field::ProxyRequest | Field::OriginalHost | Field::Offer | Field::Revision | Field::Namespace
