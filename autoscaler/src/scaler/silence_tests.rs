@@ -49,12 +49,14 @@ fn orders(
             autoscaler.tick();
             autoscaler.evaluate_due(usize::MAX, at(millis), |order| orders.push((millis, order)));
         }
-        for (_, pod) in view.pods.iter().enumerate().filter(|(index, _)| pushes(*index, millis)) {
+        for (index, pod) in view.pods.iter().enumerate().filter(|(index, _)| pushes(*index, millis)) {
+            // Every other pod is idle.
+            let load = if index.is_multiple_of(2) { 5.0 } else { 0.0 };
             let stat = Stat {
                 pod_name: pod.name.clone(),
-                average_concurrency: 5.0,
+                average_concurrency: load,
                 average_proxied_concurrency: 0.0,
-                request_count: 50.0,
+                request_count: load,
                 proxied_request_count: 0.0,
             };
             autoscaler
@@ -91,14 +93,16 @@ fn an_hour_with_late_stats_and_pauses_of_the_autoscaler_stays_on_the_direct_path
 
 #[test]
 fn a_pod_that_stops_pushing_is_named_within_seconds_and_until_it_pushes_again() {
-    let is_dark = |pod, millis| pod == 3 && (60_000..120_000).contains(&millis);
-    for (millis, order) in orders(140, |pod, millis| each_second(millis) && !is_dark(pod, millis), |_| false) {
-        let named = order.silent_pod.as_ref().map(|pod| (&*pod.name, pod.has_lasted));
-        match millis / 1000 {
-            ..=63 | 122.. => assert_eq!(named, None, "{millis}"),
-            66..=79 => assert_eq!(named, Some(("shop-3", false)), "{millis}"),
-            82..=120 => assert_eq!(named, Some(("shop-3", true)), "{millis}"),
-            _ => {}
+    for (dark, name) in [(2, "shop-2"), (3, "shop-3")] {
+        let is_dark = |pod, millis| pod == dark && (60_000..180_000).contains(&millis);
+        for (millis, order) in orders(200, |pod, millis| each_second(millis) && !is_dark(pod, millis), |_| false) {
+            let named = order.silent_pod.as_ref().map(|pod| (&*pod.name, pod.has_lasted));
+            match millis / 1000 {
+                ..=63 | 182.. => assert_eq!(named, None, "{millis}"),
+                66..=79 => assert_eq!(named, Some((name, false)), "{millis}"),
+                82..=180 => assert_eq!(named, Some((name, true)), "{millis}"),
+                _ => {}
+            }
         }
     }
 }

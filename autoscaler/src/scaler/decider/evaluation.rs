@@ -58,6 +58,7 @@ impl Decider {
     pub(super) fn evaluate(&mut self, now: Moment) -> Evaluated {
         let state_before = if self.view.needs.is_empty() { None } else { Some(self.state_as_dependant()) };
         if self.compat == Compat::Better {
+            self.watch_for_silence(now);
             self.fill_in_late_stats(now);
         }
         self.early.expire(now);
@@ -91,8 +92,7 @@ impl Decider {
         let is_awake = wanted.is_some_and(|pods| pods > 0) && !dozes;
         self.note_wake_and_use(is_awake, signals.as_deref(), reason, now);
 
-        let silent_pod = self.watch_for_silence(now);
-        let order = wanted.map(|wanted| Order { silent_pod, ..self.order(wanted, reason, dozes, now) });
+        let order = wanted.map(|wanted| self.order(wanted, reason, dozes, now));
         if let Some(keda_streams) = &self.evaluations {
             keda_streams.send_replace(());
         }
@@ -229,7 +229,7 @@ impl Decider {
             doze: dozes,
             is_used: self.was_used_within(self.view.spec.windows.stable, now),
             profile: self.backlog.profile(),
-            silent_pod: None,
+            silent_pod: if self.path == Path::Direct { self.silent.longest(now) } else { None },
         }
     }
 

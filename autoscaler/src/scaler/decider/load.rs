@@ -4,9 +4,8 @@ use super::{Decider, Target, only_activators_report, ready};
 use model::compat::Compat;
 use model::moment::Moment;
 use model::revision::Metric;
-use model::service::SilentPod;
 use model::stat::Stat;
-use model::world::{Path, PodName};
+use model::world::PodName;
 use policy::load::collect::Dropped;
 use policy::load::reporters::Heard;
 use policy::load::scrape::Outcome;
@@ -121,11 +120,12 @@ impl Decider {
         }
     }
 
-    /// Returns a pod that speaks against the direct path. Only a revision with its own port expects every pod to push.
-    pub(super) fn watch_for_silence(&mut self, now: Moment) -> Option<SilentPod> {
-        let is_watched = self.view.port.is_some() && self.path == Path::Direct;
+    /// Notes which pods have pushed. Call it before [`Decider::fill_in_late_stats`], which forgets the idle ones.
+    pub(super) fn watch_for_silence(&mut self, now: Moment) {
+        // Only the platform that gives a revision its own port has every sidecar push.
+        let is_watched = self.view.port.is_some() && !only_activators_report(&self.view);
         let pods = if is_watched { &self.view.pods[..] } else { &[] };
-        self.silent.update(pods, |pod| self.reporters.last_push(&pod.name), now)
+        self.silent.update(pods, |pod| self.reporters.last_push(&pod.name), now);
     }
 
     fn has_recent_scrape(&self, now: Moment) -> bool {

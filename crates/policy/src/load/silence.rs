@@ -18,37 +18,46 @@ const UNHEARD_AFTER: Duration = Duration::from_secs(45);
 /// After this time the silence is worth a condition.
 const LASTING_AFTER: Duration = Duration::from_secs(20);
 
-/// Since when the stats of a revision's pods have been missing.
+/// What has been heard of a revision's ready pods.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SilentPods {
-    missing_since: BTreeMap<PodName, Moment>,
+    pods: BTreeMap<PodName, Heard>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Heard {
+    last_push: Option<Moment>,
+    /// The first evaluation that has found the next stat overdue.
+    missing_since: Option<Moment>,
+}
+
+impl Heard {
+    fn after(self, last_push: Option<Moment>, now: Moment) -> Heard {
+        let heard = if last_push > self.last_push { Heard { last_push, missing_since: None } } else { self };
+        let is_overdue = heard.last_push.is_none_or(|at| now.since(at) >= PUSHES);
+        Heard { missing_since: heard.missing_since.or(is_overdue.then_some(now)), ..heard }
+    }
+
+    fn silent_for(self, now: Moment) -> Option<Duration> {
+        let patience = if self.last_push.is_some() { SILENT_AFTER } else { UNHEARD_AFTER };
+        Some(now.since(self.missing_since?)).filter(|missing_for| *missing_for >= patience)
+    }
 }
 
 impl SilentPods {
-    /// Call it at each evaluation. Returns the silent pod whose stats have been missing longest.
-    pub fn update(
-        &mut self,
-        pods: &[Pod],
-        last_push: impl Fn(&Pod) -> Option<Moment>,
-        now: Moment,
-    ) -> Option<SilentPod> {
-        let before = std::mem::take(&mut self.missing_since);
-        let mut longest: Option<(&PodName, Duration)> = None;
+    /// Call it at each evaluation. `last_push` need only know the pushes since the previous call.
+    pub fn update(&mut self, pods: &[Pod], last_push: impl Fn(&Pod) -> Option<Moment>, now: Moment) {
+        let before = std::mem::take(&mut self.pods);
         for pod in pods.iter().filter(|pod| pod.takes_requests() && pod.has_sidecar == Some(true)) {
-            let last_push = last_push(pod);
-            let patience = match last_push {
-                Some(at) if now.since(at) < PUSHES => continue,
-                Some(_) => SILENT_AFTER,
-                None => UNHEARD_AFTER,
-            };
-            // A stat between two evaluations has ended the earlier gap.
-            let since = before.get(&pod.name).copied().filter(|since| Some(*since) > last_push).unwrap_or(now);
-            self.missing_since.insert(pod.name.clone(), since);
-            let missing_for = now.since(since);
-            if missing_for >= patience && longest.is_none_or(|(_, other)| missing_for > other) {
-                longest = Some((&pod.name, missing_for));
-            }
+            let heard = before.get(&pod.name).copied().unwrap_or_default();
+            self.pods.insert(pod.name.clone(), heard.after(last_push(pod), now));
         }
-        longest.map(|(name, missing_for)| SilentPod { name: name.clone(), has_lasted: missing_for >= LASTING_AFTER })
+    }
+
+    /// Returns the pod that has been silent longest.
+    pub fn longest(&self, now: Moment) -> Option<SilentPod> {
+        let (silent_for, name) =
+            self.pods.iter().filter_map(|(name, heard)| Some((heard.silent_for(now)?, name))).max()?;
+        Some(SilentPod { name: name.clone(), has_lasted: silent_for >= LASTING_AFTER })
     }
 }

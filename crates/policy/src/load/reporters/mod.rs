@@ -162,7 +162,7 @@ impl Reporters {
         self.index_of(pod).is_some_and(|index| self.list[index].last_push.is_recent(now))
     }
 
-    /// Returns when `pod` has last pushed its stats, if it ever has.
+    /// Returns when `pod` has last pushed its stats, while it is tracked.
     pub fn last_push(&self, pod: &str) -> Option<Moment> {
         let LastPush { at } = self.list[self.index_of(pod)?].last_push;
         (at > LastPush::NEVER.at).then_some(at)

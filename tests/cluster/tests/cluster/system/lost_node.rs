@@ -146,6 +146,34 @@ fn the_node_of_an_only_pod_is_lost_on_several_nodes() {
 
 #[test]
 #[ignore = "slow: runs with --slow, or by name"]
+fn a_lost_pod_ends_the_direct_path_before_kubernetes_reports_its_node_on_several_nodes() {
+    place_replicas();
+    let ns = Namespace::new("silent");
+    let selector = json!({"matchLabels": {"app": "web"}});
+    let spread = json!([{
+        "maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector,
+    }]);
+    let app = App::new("web").workload(json!({"template": {"spec": {"topologySpreadConstraints": spread}}}));
+    ns.deploy(&app.scaled(json!({"scaling": {"minScale": 3, "targetBurstCapacity": 0}})));
+    let pods = ns.until_pods("web", 3);
+    let lost = name(pods.iter().find(|pod| node_of(pod) == "n3").unwrap());
+    until("the direct path", || ns.status("web")["path"] == "direct");
+    until("stats of the pod", || {
+        ns.kubectl(&format!("logs {lost} -c queue-proxy")).matches("stats are pushed").count() >= 2
+    });
+
+    let cut = Cut::new("link n3");
+    let began = now();
+    until("the activator path", || ns.status("web")["path"] == "activator");
+    println!("figure: a lost pod ended the direct path after {:.1} s", now() - began);
+    assert_contains(&ns.until_reason("web", "Active", "StatsMissing"), lost);
+    drop(cut);
+    until("the direct path again", || ns.status("web")["path"] == "direct");
+    until_settled();
+}
+
+#[test]
+#[ignore = "slow: runs with --slow, or by name"]
 fn a_node_that_loses_only_the_api_server_loses_nothing_on_several_nodes() {
     place_replicas();
     let ns = Namespace::new("cut");
