@@ -38,8 +38,11 @@ impl FromStr for LastResort {
 
 /// Call it when the drain begins. Returns `None` if the pod is never to be a last resort, as on the way to zero.
 pub(crate) fn begin(sidecar: &Sidecar) -> Option<LastResort> {
-    let is_wanted = sidecar.retirement.balance(clock::now())?.is_wanted;
-    let from = sidecar.options.last_resort.filter(|_| is_wanted)?;
+    let from = sidecar.options.last_resort?;
+    let balance = sidecar.retirement.balance(clock::now())?;
+    if !balance.is_wanted {
+        return None;
+    }
     sidecar.is_last_resort.store(from == LastResort::AtOnce, Ordering::Relaxed);
     Some(from)
 }

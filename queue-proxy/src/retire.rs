@@ -33,7 +33,8 @@ impl Retirement {
 
     /// The autoscaler's last reply, while it is in force.
     pub(crate) fn balance(&self, now: Moment) -> Option<Balance> {
-        let (balance, received) = (*self.balance.lock())?;
+        let last = *self.balance.lock();
+        let (balance, received) = last?;
         (now.since(received) < BALANCE_LASTS).then_some(balance)
     }
 

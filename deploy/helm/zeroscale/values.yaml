@@ -151,7 +151,7 @@ ingress:
   # Logs one JSON line for each request.
   accessLog: true
   # The addresses whose forwarding headers the ingress trusts. trustedRanges does not apply, since outside clients can
-  # arrive from a node's address. It also replaces trustedRanges for a service with `forwardedFor: append`.
+  # arrive from a node's address. A scaled Service trusts both lists, or only this one with `forwardedFor: append`.
   trustedProxies: []
   # The addresses of load balancers that send the PROXY protocol.
   proxyProtocolFrom: []

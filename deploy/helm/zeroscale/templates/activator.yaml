@@ -15,7 +15,7 @@
   "ZEROSCALE_INGRESS_HTTPS_REDIRECT" (dig "httpsRedirect" false .Values.ingress | toString)
   "ZEROSCALE_ACCESS_LOG" (toString .Values.ingress.accessLog)
   "ZEROSCALE_TRUSTED_PROXIES" (join "," .Values.ingress.trustedProxies | default "0.0.0.0/32")
-  "ZEROSCALE_TRUSTED_CALLERS" (join "," .Values.trustedRanges)
+  "ZEROSCALE_TRUSTED_CALLERS" (concat .Values.trustedRanges (.Values.ingress.trustedProxies | default list) | join ",")
   "ZEROSCALE_PROXY_PROTOCOL_FROM" (join "," .Values.ingress.proxyProtocolFrom)
   "ZEROSCALE_INGRESS_HEADER_TIMEOUT" .Values.ingress.headerTimeout
   "ZEROSCALE_INGRESS_IDLE_TIMEOUT" .Values.ingress.idleTimeout) -}}
