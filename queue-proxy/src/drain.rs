@@ -6,8 +6,8 @@
 //!
 //! The drain's deadline bounds all of those waits. An embedded sidecar's owner keeps that deadline itself.
 
+use crate::last_resort;
 use crate::sidecar::Sidecar;
-use crate::{dismiss, last_resort};
 use http_proxy::server::tunnel;
 use runtime::shutdown::Shutdown;
 use std::convert::Infallible;
@@ -98,23 +98,12 @@ pub(crate) async fn wait_until_port_may_close(sidecar: &Sidecar, shutdown: &Shut
         sidecar.drain.terminate();
         last_resort
     };
-    let waiting = async {
-        let (last_resort, ()) = tokio::join!(terminated, sidecar.drain.drive());
-        if sidecar.options.drains_sessions {
-            wait_for_sessions(sidecar).await;
-        }
-        if let Some(from) = last_resort {
-            last_resort::serve(sidecar, from).await;
-        }
-    };
-    let dismissing = async {
-        sidecar.terminated.cancelled().await;
-        dismiss::early_in_drain(sidecar).await;
-        pending().await
-    };
-    tokio::select! {
-        () = waiting => {}
-        () = dismissing => {}
+    let (last_resort, ()) = tokio::join!(terminated, sidecar.drain.drive());
+    if sidecar.options.drains_sessions {
+        wait_for_sessions(sidecar).await;
+    }
+    if let Some(from) = last_resort {
+        last_resort::serve(sidecar, from).await;
     }
 }
 

@@ -233,7 +233,7 @@ async fn serve_main(
     if sidecar.config.full_duplex {
         settings.reuse_after_early_answer = false;
     }
-    let workers = Workers::only(worker);
+    let workers = Workers::only(worker.clone());
 
     let mut plaintext = Port::from(plaintext);
     if sidecar.options.is_injected() {
@@ -248,7 +248,10 @@ async fn serve_main(
         ProxyService::new(sidecar.clone()).serve(port, workers.clone(), settings.clone()).await;
     };
     let closing_when_quiet = async {
-        drain::wait_until_port_may_close(sidecar, shutdown).await;
+        tokio::select! {
+            () = drain::wait_until_port_may_close(sidecar, shutdown) => {}
+            never = dismiss::run(sidecar, worker.pool()), if sidecar.options.is_injected() => match never {},
+        }
         sidecar.connections.drain();
     };
     tokio::join!(serving_plaintext, serving_tls, closing_when_quiet);

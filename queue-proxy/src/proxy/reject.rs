@@ -32,8 +32,6 @@ impl From<ReasonCode> for Rejection {
 pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Response<Body> {
     ctx.note_client_stayed();
     let sidecar = ctx.sidecar;
-    let is_not_sent = matches!(rejection, Rejection::Upstream(SendError::NotSent { .. }));
-    let are_clients_dismissed = is_not_sent && dismiss::after_refusal(sidecar);
     let refusal = match (rejection, &ctx.offer) {
         (Rejection::NoFreeSlot, Some(nonce)) => {
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::QueueFull, "full"), End::Whole);
@@ -42,8 +40,8 @@ pub(super) fn reject(mut ctx: RequestContext<'_>, rejection: Rejection) -> Respo
             tracing::debug!(pod = %sidecar.config.pod, error = cause.to_string(), "the app cannot be reached; handing the request back");
             return ctx.telemetry.answers(handback(sidecar, nonce, ReasonCode::ConnectFailed, "not-sent"), End::Whole);
         }
-        (Rejection::Upstream(error), None) if are_clients_dismissed => {
-            tracing::warn!(pod = %sidecar.config.pod, error = error.to_string(), "the app cannot be reached; closing its clients' connections");
+        (Rejection::Upstream(error @ SendError::NotSent { .. }), None) if dismiss::has_alternative(sidecar) => {
+            tracing::warn!(pod = %sidecar.config.pod, error = error.to_string(), "the app cannot be reached; sending the client away");
             // The GOAWAY must not trail the refusal, or the client would retry on this connection.
             ctx.downstream.retire();
             return ctx.telemetry.answers(refusal::send_elsewhere(ctx.downstream), End::Whole);

@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::either::Either;
 
-/// How long a refused connection is retried if the client has somewhere else to go.
+/// How long a refused connection is retried if the client will try elsewhere.
 const BRIEF_CONNECT_RETRY: Duration = Duration::from_millis(20);
 
 type Outcome = Result<Response<Received>, Rejection>;
@@ -96,7 +96,9 @@ fn new_delivery(
     let waits_for_app = ctx.offer.is_none() && !sidecar.drain_finished.initialized();
     let connect_retry = match waits_for_app {
         false => Duration::ZERO,
-        true if dismiss::has_alternative(sidecar) => sidecar.config.connect_retry.min(BRIEF_CONNECT_RETRY),
+        true if dismiss::skips_restart(sidecar, ctx.downstream, idempotent) => {
+            sidecar.config.connect_retry.min(BRIEF_CONNECT_RETRY)
+        }
         true => sidecar.config.connect_retry,
     };
     Delivery {

@@ -86,8 +86,7 @@ impl Setup {
     async fn run(protocol: &str, reaches_app_by_http2: bool) -> Setup {
         let flags = format!("--min-scale 1 --max-scale 1 --body-timeout 0 --send-timeout 0 --app-protocol {protocol}");
         let instance = Instance::start(&flags, &[binaries::streamapp().unwrap().into()]).await.unwrap();
-        let app =
-            async || port_after(&instance.output().split_once('\n')?.1.to_owned(), "listening on http://127.0.0.1:");
+        let app = async || port_after(instance.output().split_once('\n')?.1, "listening on http://127.0.0.1:");
         let app = poll(TIMEOUT, app, Option::is_some).await.unwrap().unwrap();
         let pids = vec![instance.apps()[0].pid, instance.pid()];
         Setup { address: instance.address, app, reaches_app_by_http2, pids, _running: vec![Box::new(instance)] }

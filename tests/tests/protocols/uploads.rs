@@ -98,6 +98,7 @@ async fn it_has_a_connection_to_itself_which_is_reused_and_then_closed() {
     });
     let proxies = Proxies::start(app.await).await;
     let client = h2c::Client::open(proxies.sidecar.address).await.unwrap();
+    #[expect(clippy::async_yields_async, reason = "some responses never come")]
     let upload = async |path| {
         let before = requests.received();
         let (response, mut body) = begin(&client, path).await;

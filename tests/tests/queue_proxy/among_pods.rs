@@ -99,8 +99,6 @@ async fn the_first_refusal_by_the_app_closes_all_connections_but_an_activators()
         assert_closes_without_response(&mut busy).await;
         assert_closes_without_response(&mut idle).await;
         assert!(http2.fetch(h2c::request("GET", "/")).await.is_err());
-        let fresh = pod.fetch(GET).await;
-        assert_eq!((fresh.status, fresh.field("x-zeroscale-reason")), (503, "connect_failed"));
         write(&mut activator, OFFER).await;
         assert!(read_head(&mut activator).await.contains("not-sent"));
 
@@ -108,6 +106,24 @@ async fn the_first_refusal_by_the_app_closes_all_connections_but_an_activators()
         let mut later = pod.kept(GET).await;
         write(&mut later, GET).await;
         assert_ok(&mut later).await;
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_its_client_would_not_retry_waits_for_the_restart_while_the_others_leave() {
+    for is_kept in [true, false] {
+        let pod = Pod::among(&["a", "b"], &[]).await;
+        let mut idle = pod.kept(GET).await;
+        let mut waiting =
+            if is_kept { pod.kept(GET).await } else { TcpStream::connect(pod.sidecar.main).await.unwrap() };
+        pod.app.stop().await;
+        write(&mut waiting, if is_kept { "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 0\r\n\r\n" } else { GET })
+            .await;
+        assert_closes_without_response(&mut idle).await;
+        // Several times what any other request waits.
+        sleep(Duration::from_millis(300)).await;
+        let _restarted = App::at(pod.app.address).await;
+        assert_ok(&mut waiting).await;
     }
 }
 
@@ -137,6 +153,8 @@ async fn a_drain_sends_its_direct_clients_away_while_its_port_is_open() {
     // The app is gone for good, so not even a lone pod's clients wait.
     pod.app.stop().await;
     assert!(late.fetch(h2c::request("GET", "/")).await.is_err());
+    let fresh = pod.fetch(GET).await;
+    assert_eq!((fresh.status, fresh.field("x-zeroscale-reason")), (503, "connect_failed"));
 }
 
 #[tokio::test]

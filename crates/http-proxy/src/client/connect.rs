@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +30,8 @@ pub(super) struct Connector {
     pub(super) wheel: Wheel,
     pub(super) fds: Budget,
     pub(super) backlogs: Arc<Backlogs>,
+    /// See [`super::Pool::refused`].
+    pub(super) refused: Arc<Notify>,
 }
 
 /// How long connecting goes on.
@@ -60,6 +63,9 @@ impl Connector {
                 }
                 Err(failed) => failed,
             };
+            if failed.kind() == io::ErrorKind::ConnectionRefused {
+                self.refused.notify_one();
+            }
             if failed.kind() == io::ErrorKind::TimedOut {
                 if !patience.waits_for_backlog {
                     return Err(Cause::ConnectTimeout(address));

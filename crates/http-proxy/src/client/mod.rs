@@ -68,7 +68,7 @@ struct Shared {
 impl Pool {
     /// An empty pool whose connections count against `fds`.
     pub(crate) fn empty(wheel: Wheel, fds: Budget) -> Pool {
-        let connector = Connector { wheel, fds, backlogs: Arc::default() };
+        let connector = Connector { wheel, fds, backlogs: Arc::default(), refused: Arc::default() };
         let shared = Shared {
             http1: Http1::new(connector.clone()),
             http2: Http2::new(connector.clone(), http2::SHARED),
@@ -77,6 +77,12 @@ impl Pool {
             unverified_tls: OnceLock::new(),
         };
         Pool { shared: Arc::new(shared) }
+    }
+
+    /// Completes once a server has refused a connection since the previous call. For one caller.
+    #[doc(hidden)]
+    pub async fn refused(&self) {
+        self.shared.connector.refused.notified().await;
     }
 
     /// Returns the pool beside this one for TLS without verification. Connections are found by their address alone, and

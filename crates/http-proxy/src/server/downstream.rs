@@ -124,6 +124,12 @@ impl Downstream {
         self.begun.load(Ordering::Relaxed)
     }
 
+    /// Whether an earlier request has come on this connection.
+    #[doc(hidden)]
+    pub fn is_reused(&self) -> bool {
+        self.requests_begun() > 1
+    }
+
     /// The name that the client sent in its TLS handshake (SNI), in lower case.
     pub fn server_name(&self) -> Option<&str> {
         self.server_name.get().map(|name| &**name)

@@ -158,7 +158,7 @@ pub fn send_elsewhere(downstream: &Downstream) -> Response<Body> {
     let text = Cow::Borrowed("the app has gone; another pod may serve a new connection");
     let is_http1 = downstream.http2_requests().is_none();
     let mut response = Refusal { text, close: is_http1, ..Refusal::unprocessed() }.response();
-    if is_http1 && downstream.requests_begun() > 1 {
+    if is_http1 && downstream.is_reused() {
         response.extensions_mut().insert(HangUp);
     }
     response

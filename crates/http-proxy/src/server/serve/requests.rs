@@ -68,7 +68,7 @@ impl<S> Requests<'_, S> {
             self.port.linger.max(SURPLUS_LINGER)
         } else if is_remote && self.downstream.stage.has_reached(Stage::PortClosed) {
             self.port.remote_linger
-        } else if self.downstream.stage.is(Stage::Dismissed) {
+        } else if self.downstream.stage.is(Stage::Dismissed) && self.downstream.requests_begun() > 0 {
             Duration::ZERO
         } else {
             self.port.linger

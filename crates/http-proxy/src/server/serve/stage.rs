@@ -9,7 +9,7 @@ pub(crate) enum Stage {
     Announced,
     /// This connection alone closes after its linger, because it is idle, resources are scarce, or the pod is full.
     Retired,
-    /// This connection closes without a linger, because no request on it could be served.
+    /// This connection closes without a linger, because its app has gone. One that is new still gets its first request.
     Dismissed,
     /// The port has closed, and all its connections do after their linger.
     PortClosed,
