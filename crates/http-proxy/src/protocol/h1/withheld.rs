@@ -1,8 +1,9 @@
 //! Buffers the start of a response as Go's server does, so that one that fails early sends nothing.
 
 use super::feed::Fed;
+use crate::message::headers;
 use http::HeaderMap;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::CONTENT_LENGTH;
 
 /// The size of Go's buffer.
 const BODY_BYTES: usize = 2048;
@@ -14,7 +15,7 @@ pub struct Withheld;
 impl Withheld {
     /// True unless Knative would flush each piece of this response.
     pub fn is_due(fields: &HeaderMap) -> bool {
-        let streams = fields.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"));
+        let streams = headers::is_event_stream(fields);
         fields.contains_key(CONTENT_LENGTH) && !streams
     }
 
