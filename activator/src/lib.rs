@@ -51,8 +51,12 @@ use runtime::telemetry::stats::StatSink;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
+
+/// A port scanner sends TLS handshakes too, so the warning that they cause must end by itself.
+const TLS_HANDSHAKE_LISTED_FOR: Duration = Duration::from_secs(600);
 
 /// What an activator listens on.
 pub struct Sockets {
@@ -359,6 +363,19 @@ impl Activator {
         for revision in self.shared.table.all().iter() {
             let pods = revision.readiness.iter().flat_map(|readiness| readiness.unreachable());
             lines.extend(pods.map(|pod| format!("{}/{pod}\n", revision.id.namespace)));
+        }
+        lines
+    }
+
+    /// Returns a line `NAMESPACE/NAME` for each revision whose own ports have lately received a TLS handshake.
+    #[doc(hidden)]
+    pub fn revisions_with_tls_handshakes(&self) -> String {
+        let mut lines = String::new();
+        for revision in self.shared.table.all().iter() {
+            let last = revision.events.lock().last_tls_handshake;
+            if last.is_some_and(|last| last.elapsed() < TLS_HANDSHAKE_LISTED_FOR) {
+                lines += &format!("{}/{}\n", revision.id.namespace, revision.id.name);
+            }
         }
         lines
     }

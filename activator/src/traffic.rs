@@ -103,6 +103,8 @@ pub(crate) struct Events {
     responses: Responses,
     pub(crate) starts: Starts,
     last_request: Option<Sample>,
+    /// When a client last sent a TLS handshake to one of the revision's own ports.
+    pub(crate) last_tls_handshake: Option<tokio::time::Instant>,
     /// The rejections by reason code.
     rejections: BTreeMap<&'static str, Rejections>,
     cold_start_latency: Latency,

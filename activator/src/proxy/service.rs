@@ -22,6 +22,7 @@ use http_proxy::server::worker::Workers;
 use observe::Observer;
 use runtime::shutdown::Shutdown;
 use std::sync::Arc;
+use tokio::time::Instant;
 use tokio_util::either::Either;
 
 /// Serves the requests of one listener.
@@ -85,6 +86,12 @@ impl HttpService for Proxy {
 
     fn charges_connections(&self) -> bool {
         true
+    }
+
+    fn note_tls_handshake(&self) {
+        if let Listener::Revision(revision) | Listener::Additional(revision, _) = &self.0.shared.listener {
+            revision.events.lock().last_tls_handshake = Some(Instant::now());
+        }
     }
 
     /// Returns how the codec rewrites a request on the fast path, or `None` to turn that path off.

@@ -13,7 +13,7 @@ use http_proxy::server::refusal;
 use http_proxy::server::serve::{self, HttpService, Port, Settings};
 use http_proxy::server::worker::Workers;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 /// Serves the main port.
 #[derive(Clone)]
@@ -59,6 +59,11 @@ impl HttpService for ProxyService {
 
     fn client_timeouts(&self) -> ClientTimeouts {
         self.sidecar.options.client_timeouts.in_mode(self.sidecar.config.compat)
+    }
+
+    fn note_tls_handshake(&self) {
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| tracing::warn!("a client sent a TLS handshake, but only clear-text HTTP can be proxied"));
     }
 
     /// Returns the rules by which the fast path rewrites this connection's requests, or `None` if the fast path is off.

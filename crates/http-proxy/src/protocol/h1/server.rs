@@ -6,6 +6,7 @@ use super::incoming::Incoming;
 use super::limits::{BUFFER_BYTES, UNFINISHED_TIME_MAX};
 use super::lines::{Scan, empty_lines};
 use super::link::{Link, State};
+use super::malformed::Malformed;
 use super::presence::{DisconnectHint, Guess};
 use super::request::{self, Head};
 use super::upgrade::Upgraded;
@@ -84,6 +85,10 @@ pub trait RequestHandler<B> {
         std::future::ready(None)
     }
 
+    /// Called when the connection begins with a TLS handshake, before that is refused.
+    #[doc(hidden)]
+    fn note_tls_handshake(&self) {}
+
     /// Called while a response cannot be written. Ready to abandon it.
     #[doc(hidden)]
     fn poll_blocked(_: &mut B, _: &mut BlockedWrite, _: Progress<'_>, _: &mut Context<'_>) -> Poll<()> {
@@ -112,6 +117,8 @@ pub enum End<B> {
 }
 
 const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The type and the major version of the record that holds a ClientHello.
+const TLS_HANDSHAKE: [u8; 2] = [0x16, 0x03];
 
 /// Serves a connection, which should have `TCP_NODELAY` set. Once `drain` is ready the current
 /// request is the last, and an idle connection closes after [`RequestHandler::linger`].
@@ -303,6 +310,10 @@ impl<G> Waiting<'_, G> {
     ) -> Poll<Next<B>> {
         let mut state = self.link.state();
         loop {
+            if state.turn == 0 && state.inbox.bytes.starts_with(&TLS_HANDSHAKE) {
+                handler.note_tls_handshake();
+                return Poll::Ready(Next::Refused(Malformed::Request("").encoded(false)));
+            }
             if !state.inbox.bytes.is_empty()
                 && let Some(next) = self.parse(&mut state, cx)
             {

@@ -71,6 +71,10 @@ pub trait HttpService: Clone + Send + Sync + 'static {
         false
     }
 
+    /// Called when a client sends a TLS handshake where a request should begin.
+    #[doc(hidden)]
+    fn note_tls_handshake(&self) {}
+
     /// How to rewrite this connection's fast requests; `None` disables the fast path.
     fn rules(&self, downstream: &Downstream) -> Option<Rules> {
         let _ = downstream;

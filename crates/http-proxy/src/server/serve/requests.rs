@@ -226,6 +226,10 @@ impl<S: HttpService> h1::RequestHandler<Body> for &Requests<'_, S> {
         self.respond(request.map(Incoming::Http1))
     }
 
+    fn note_tls_handshake(&self) {
+        self.port.service.note_tls_handshake();
+    }
+
     fn poll_blocked(
         body: &mut Body,
         write: &mut BlockedWrite,
