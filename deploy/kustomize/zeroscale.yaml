@@ -821,7 +821,7 @@ spec:
                   port:
                     description: >-
                       Number or name of the Service port to scale by. Needed only if there are
-                      several.
+                      several, besides those for metrics.
                     nullable: true
                     x-kubernetes-int-or-string: true
                 required:
@@ -1217,6 +1217,9 @@ spec:
                 required:
                 - since
                 type: object
+              fixedMembers:
+                description: Set while load adds no pods to these members.
+                type: boolean
               keptAwake:
                 description: >-
                   Set while a workload with needs must run whatever its load, for example to try
@@ -1261,7 +1264,9 @@ spec:
                     type: object
                 type: object
               members:
-                description: The pods that a needed StatefulSet runs with.
+                description: >-
+                  The pods that a StatefulSet runs with, if it is needed or has
+                  volumeClaimTemplates.
                 format: int64
                 nullable: true
                 type: integer
@@ -1314,6 +1319,11 @@ spec:
                 description: The volume claim for whose sake such a workload gets only one pod at a time.
                 nullable: true
                 type: string
+              sidecarBlocked:
+                description: >-
+                  Set while a NetworkPolicy closes only the sidecar's port. The activators then
+                  connect to the app's port.
+                type: boolean
               sidecarFallback:
                 description: Set while new pods get no sidecar, because pods with one did not start.
                 nullable: true

@@ -3,12 +3,12 @@
 use crate::inputs::Inputs;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{one_copy, ports, stateful};
+use crate::{members, one_copy, stateful};
 use kube_api::names::GUARDS_ANNOTATION;
+use kube_api::resource::Invalid;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::TargetRef;
-use kube_api::resource::status::{Binding, ScaledPort, Status};
-use kube_api::resource::{self, Invalid};
+use kube_api::resource::status::{Binding, Status};
 use kube_api::vendors;
 use kube_api::vendors::row::Setting;
 use kube_ingress::annotations::own;
@@ -23,30 +23,15 @@ pub(crate) fn foreign_manager(service: &ServiceInfo) -> Option<Invalid> {
     service.is_of_argo_rollouts.then(|| Invalid::new(Reason::ManagedService, "spec.service", problem()))
 }
 
-/// Refuses a port that seems not to speak clear-text HTTP.
-pub(crate) fn other_protocol(service: &ServiceInfo, port: &ScaledPort) -> Option<Invalid> {
-    let port = resource::followed_port(port, &service.spec)?;
-    let problem = format!(
-        "port {} of Service {} {}; only clear-text HTTP can be counted, so set `appProtocol: http` if it is that",
-        port.port,
-        service.name.name,
-        resource::other_protocol(port)?
-    );
-    Some(Invalid::new(Reason::InvalidPort, "spec.service.port", problem))
-}
-
 /// What does not work as it did without Zeroscale. `next` is the status that is about to be written.
 pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     let mut warnings = vendors::conflicts(inputs.services.bound.iter().flat_map(|service| &service.findings));
     for service in inputs.services.bound.iter().map(|service| &*service.info) {
-        let routes = inputs.scaled.routes().filter(|route| *route.service == *service.name.name);
-        // A binding that is older than these checks, or than the cause, stays.
-        let protocols = routes.filter_map(|route| other_protocol(service, &route.port));
-        warnings.extend(
-            foreign_manager(service).into_iter().chain(protocols).map(|invalid| (invalid.reason, invalid.problem)),
-        );
+        // A binding that is older than this check, or than its cause, stays.
+        warnings.extend(foreign_manager(service).map(|invalid| (invalid.reason, invalid.problem)));
         warnings.extend(of_service(inputs.scaled, service));
     }
+    warnings.extend(inputs.services.idle_ports.iter().cloned());
     let name = inputs.scaled.route().map_or("", |route| &route.service);
     match inputs.services.selection {
         Selection::All | Selection::Ordinal(_) => {}
@@ -67,10 +52,6 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
         warnings
             .push((Reason::SharedService, format!("Service {name} also selects other pods, which get no requests")));
     }
-    warnings.extend(inputs.services.others.iter().map(|other| {
-        let problem = "also selects the pods, but wakes nothing and is not counted; list it in spec.additionalPorts";
-        (Reason::OtherService, format!("Service {} {problem}", other.name.name))
-    }));
     warnings.extend(misplaced_guards(inputs));
     for key in &inputs.scaled.ignored_annotations {
         warnings.push((Reason::AnnotationIgnored, format!("the annotation {key} has no effect")));
@@ -80,8 +61,10 @@ pub fn warnings(inputs: &Inputs<'_>, next: &Status) -> Vec<Warning> {
     // The first warning names the condition's reason, and lost claims matter most.
     let (claims, of_state): (Vec<_>, Vec<_>) =
         stateful::warnings(inputs).into_iter().partition(|(reason, _)| *reason == Reason::DeletesClaims);
-    let of_data = claims.into_iter().chain(one_copy::warning(inputs));
-    of_data.chain(of_policies(inputs)).chain(warnings).chain(of_state).chain(earlier_defaults(inputs.scaled)).collect()
+    let of_data = claims.into_iter().chain(one_copy::warning(inputs)).chain(members::warning(inputs));
+    let of_requests =
+        of_policies(inputs).chain(handshakes(inputs)).chain(inputs.services.doubtful_ports.iter().cloned());
+    of_data.chain(of_requests).chain(warnings).chain(of_state).chain(earlier_defaults(inputs.scaled)).collect()
 }
 
 /// What is done differently because of other objects.
@@ -93,6 +76,13 @@ pub fn adaptations(inputs: &Inputs<'_>) -> Vec<String> {
     let endpoints = reader.map(|reader| format!("the Endpoints object leads to the activators, for {reader}"));
     let unnamed = cause(Setting::SlicesNameNoPods).map(|cause| format!("the EndpointSlices name no pods, for {cause}"));
     [pinned, endpoints, unnamed].into_iter().flatten().collect()
+}
+
+/// Anybody who reaches the Service can send a handshake, so that never refuses it.
+fn handshakes(inputs: &Inputs<'_>) -> Option<Warning> {
+    let problem = "callers have sent TLS handshakes, which fail because only clear-text HTTP can be proxied; if the app \
+                   speaks TLS on this port, name another one, or delete the ScaledService";
+    inputs.network.gets_handshakes.then(|| (Reason::TLSHandshakes, problem.to_owned()))
 }
 
 /// Asks the owner of a service that was adopted earlier to choose, where the default has changed since.
@@ -137,6 +127,9 @@ fn how_to_restart(inputs: &Inputs<'_>, target: &TargetRef) -> String {
     // A rolling update would start a second pod on the claim.
     if inputs.may_surge() && one_copy::claim(inputs).is_some() {
         return "`pausedReplicas: 0` until the pod is gone".to_owned();
+    }
+    if inputs.workload.info.as_ref().is_none_or(|info| info.is_manual) {
+        return "`kubectl delete pod`".to_owned();
     }
     format!("`kubectl rollout restart {}/{}`", target.kind.to_ascii_lowercase(), target.name)
 }
@@ -199,14 +192,6 @@ fn of_service(scaled: &Scaled, service: &ServiceInfo) -> Vec<Warning> {
     if service.has_client_affinity() && scaled.spec.affinity.is_some() {
         let problem = "but spec.affinity takes its place";
         warnings.push((Reason::SessionAffinity, format!("Service {name} has sessionAffinity: ClientIP, {problem}")));
-    }
-    let may_sleep = scaled.settings.revision.bounds.min_scale == 0;
-    let others = service.ports().filter(|port| may_sleep && ports::route_of(scaled, service, port).is_none());
-    let numbers: Vec<_> = others.map(|port| port.port.to_string()).collect();
-    if !numbers.is_empty() {
-        let problem = "list those that speak HTTP in spec.additionalPorts, or set scaling.minScale";
-        let ports = numbers.join(", ");
-        warnings.push((Reason::OtherPort, format!("Service {name} has ports that wake nothing ({ports}); {problem}")));
     }
     warnings
 }

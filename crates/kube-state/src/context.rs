@@ -68,6 +68,8 @@ pub struct Findings {
     pub listed: Mutex<Option<Listed>>,
     /// Ready pods that an activator cannot reach.
     pub unreachable: Mutex<HashSet<Name>>,
+    /// The services for which an activator has lately received a TLS handshake.
+    pub handshakes: Mutex<HashSet<Name>>,
     pub signals: Arc<signals::Sources>,
 }
 
@@ -91,6 +93,7 @@ impl Context {
                 ports: Mutex::default(),
                 listed: Mutex::default(),
                 unreachable: Mutex::default(),
+                handshakes: Mutex::default(),
                 signals,
             },
             progress: Mutex::default(),

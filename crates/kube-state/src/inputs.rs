@@ -2,6 +2,7 @@
 //!
 //! It is read from the caches once and never changes. What a pass learns later is an argument of the plans that need it.
 
+use crate::checks::Warning;
 use crate::network::Access;
 use crate::objects::{EndpointsInfo, Manager, ServiceInfo, SliceInfo};
 use crate::one_copy;
@@ -96,8 +97,10 @@ pub struct Services {
     pub selection: Selection,
     /// The main one also selects serving pods of another workload.
     pub is_shared: bool,
-    /// Services outside the binding that select the pods too.
-    pub others: Vec<Arc<ServiceInfo>>,
+    /// The warnings about ports that were taken over, but may not speak clear-text HTTP.
+    pub doubtful_ports: Vec<Warning>,
+    /// The warnings about ports and Services that lead to the pods too, but wake nothing.
+    pub idle_ports: Vec<Warning>,
 }
 
 /// A Service, and the objects that route it.
@@ -121,6 +124,8 @@ pub struct Network {
     pub access: Access,
     /// Whether they are copied onto the activators, or why that is denied.
     pub copies_policies: Result<bool, String>,
+    /// An activator has lately received a TLS handshake on one of the service's ports.
+    pub gets_handshakes: bool,
 }
 
 impl Inputs<'_> {

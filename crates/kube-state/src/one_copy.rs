@@ -128,7 +128,12 @@ pub(crate) fn warning(inputs: &Inputs<'_>) -> Option<Warning> {
         None => format!("{target} had one pod, and can get several that write to the claim {name}"),
     };
     let limit = if scaled.spec.is_scaled_by_keda() { " and KEDA's maxReplicaCount" } else { "" };
-    Some((Reason::SharedClaim, format!("{problem}; {}, or else set scaling.maxScale{limit} to 1", how_to_lift())))
+    // The API server refuses a `maxScale` below these fields.
+    let lower = if field_with_several(scaled).is_some() { ", with minScale and activationScale at most 1" } else { "" };
+    Some((
+        Reason::SharedClaim,
+        format!("{problem}; {}, or else set scaling.maxScale{limit} to 1{lower}", how_to_lift()),
+    ))
 }
 
 fn how_to_lift() -> String {

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::inputs::{BoundService, Inputs, ListedActivators, Network, Pods, Services, Workload, selection};
 use crate::objects::ServiceInfo;
-use crate::{network, routers, stranded};
+use crate::{network, other_ports, protocols, routers, stranded};
 use k8s_openapi::jiff::Timestamp;
 use kube_api::cache::Key;
 use kube_api::name::Name;
@@ -27,6 +27,7 @@ pub fn inputs<'a>(context: &Context, object: &'a ScaledService, scaled: &'a Scal
         network: Network {
             access: network::access(context, scaled, &pods.all),
             copies_policies: denied.map_or(Ok(context.setup.options.callers.is_some()), Err),
+            gets_handshakes: context.findings.handshakes.lock().contains(&scaled.name),
         },
         startup: context.startup(scaled, &pods.all),
         is_dependency: links.is_dependency(),
@@ -122,11 +123,14 @@ fn services(context: &Context, scaled: &Scaled, workload: &Workload, pods: &Pods
     others.retain(|service| !names.is_empty() && !names.contains(&*service.name.name));
     let main = scaled.route().and_then(|route| caches.service(&scaled.name, &route.service));
     let behind = main.map(|service| context.pods_behind(&service)).unwrap_or_default();
+    let other_ports = bound.iter().filter_map(|service| other_ports::of_bound(context, scaled, &service.info));
+    let other_services = others.iter().filter_map(|service| other_ports::of_other(context, scaled, service));
     Services {
+        doubtful_ports: bound.iter().flat_map(|service| protocols::warnings(context, scaled, &service.info)).collect(),
+        idle_ports: other_ports.chain(other_services).collect(),
         selection: selection(scaled, &bound, workload, pods),
         is_shared: behind.iter().any(|pod| pod.is_serving() && !scaled.owns(pod)),
         bound,
         unbound: unbound_services(context, scaled),
-        others,
     }
 }

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::objects::ServiceInfo;
 use crate::selection::Selection;
-use crate::{checks, network, routers};
+use crate::{checks, network, protocols, routers};
 use kube_api::cache::Key;
 use kube_api::resource::condition::Reason;
 use kube_api::resource::spec::SHARED_CLAIM;
@@ -49,8 +49,8 @@ pub fn check(context: &Context, scaled: &Scaled) -> Result<Ports, Vec<Invalid>> 
     if causes.is_empty() { Ok(ports) } else { Err(causes) }
 }
 
-/// Checks the entry of `wanted_ports` at `index`.
-fn check_service(
+/// Checks `wanted` as the entry of `wanted_ports` at `index`.
+pub(crate) fn check_service(
     context: &Context,
     scaled: &Scaled,
     wanted: &ServiceRef,
@@ -62,7 +62,12 @@ fn check_service(
     };
     let routes = || scaled.routes().filter(|route| route.service == wanted.name);
     let earlier = routes().nth(scaled.wanted_ports[..index].iter().filter(|other| other.name == wanted.name).count());
-    let port = resource::scaled_port(wanted, &service.spec, earlier.map(|route| &route.port));
+    let judge = |port: &_| protocols::evidence(context, scaled, &service, port);
+    let remedy = || match index {
+        0 => resource::how_to_choose(&wanted.name, &service.spec, judge),
+        _ => resource::how_to_choose_entry(&wanted.name, &service.spec, judge),
+    };
+    let port = resource::scaled_port(wanted, &service.spec, earlier.map(|route| &route.port), remedy);
     let mut causes = Vec::from_iter(port.clone().err());
     let port = port.ok();
     if routes().next().is_none() {
@@ -71,8 +76,9 @@ fn check_service(
     // A port of the app that has been proxied so far stays so, whatever the Service calls it now.
     if let Some(port) = &port
         && !routes().any(|route| has_same_target(context, scaled, &route.port, port))
+        && let Some(port) = resource::followed_port(port, &service.spec)
     {
-        causes.extend(checks::other_protocol(&service, port));
+        causes.extend(protocols::refusal(wanted, &service, port, &judge(port)));
     }
     let is_main = scaled.spec.service_name() == Some(&wanted.name);
     // A conflict with another ScaledService is the more exact reason.

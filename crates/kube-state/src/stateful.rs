@@ -2,7 +2,6 @@
 
 use crate::inputs::Inputs;
 use kube_api::resource::condition::Reason;
-use kube_api::resource::{Pause, Signals};
 use kube_api::workload::storage::Storage;
 
 /// Whether fewer replicas would delete claims, or might because the StatefulSet has not been listed yet.
@@ -12,28 +11,6 @@ pub fn risks_claims(inputs: &Inputs<'_>) -> bool {
         (None, Some(binding)) => inputs.is_stateful() && binding.target.api_version == "apps/v1",
         (None, None) => false,
     }
-}
-
-/// For the status: the members of a needed StatefulSet, unless its owner has set an activation scale.
-pub fn members(inputs: &Inputs<'_>, current: i64) -> Option<i64> {
-    let scaled = inputs.scaled;
-    let scaling = &scaled.spec.scaling;
-    // A dependant's ScaledService may be replaced, which must not make the number start over.
-    let is_needed = inputs.is_dependency || (scaled.status.members.is_some() && scaled.route().is_none());
-    if !inputs.is_stateful() || !is_needed || scaling.activation_scale > 1 {
-        return None;
-    }
-    let known = scaled.status.members.unwrap_or(scaled.status.binding.as_ref()?.original_replicas);
-    let has_no_signals = |signals: &Signals| signals.triggers.is_empty() && signals.spec.resources.is_empty();
-    let is_worker_without_signals = matches!(&scaled.settings.signals, Ok(Some(signals)) if has_no_signals(signals));
-    let scales_by_load = !is_worker_without_signals || inputs.workload.has_hpa;
-    let members = match scaled.pause {
-        Some(Pause::Current) if current > 0 && !scales_by_load => current,
-        // Nothing but its owner adds pods to such a workload.
-        None if !scales_by_load && current > scaling.min_scale.into() => known.max(current),
-        _ => known,
-    };
-    (members > 0).then_some(members)
 }
 
 pub fn warnings(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {

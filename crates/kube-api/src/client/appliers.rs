@@ -35,7 +35,7 @@ struct SpecFields {
 }
 
 /// The JSON of `managedFields` with only what [`of`] reads, or `null` if that is nothing.
-pub(super) fn summary(managed_fields: &str) -> Cow<'static, str> {
+pub(crate) fn summary(managed_fields: &str) -> Cow<'static, str> {
     // Most objects, such as all pods, are not worth a second parse.
     if !managed_fields.contains(REPLICAS) && !managed_fields.contains(SELECTOR) {
         return "null".into();

@@ -1,6 +1,7 @@
 //! Offline injection into a stream of YAML or JSON manifests.
 
 use super::{Injection, Injector, Secrets, resources};
+use crate::resource::evidence::Evidence;
 use crate::resource::spec::{PortRef, Spec};
 use crate::resource::status::{ScaledPort, Status};
 use crate::resource::{self, Invalid, Settings};
@@ -94,7 +95,8 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
         Some((_, service)) => {
             let service: ServiceSpec = spec_of(service).map_err(|error| format!("Service {}: {error}", wanted.name))?;
             targets.extend(service.ports.iter().flatten().map(|port| ScaledPort::from(port).target_port));
-            resource::scaled_port(wanted, &service, None).map_err(|invalid| invalid.to_string())?
+            let remedy = || resource::how_to_choose(&wanted.name, &service, |port| Evidence::of(port, None));
+            resource::scaled_port(wanted, &service, None, remedy).map_err(|invalid| invalid.to_string())?
         }
         None => only_port(template)
             .ok_or_else(|| format!("spec.service.name: Service {} is not in the input", wanted.name))?,

@@ -82,8 +82,8 @@ pub enum Reason {
     InvalidSpec,
     /// The port is missing or ambiguous, or does not speak clear-text HTTP.
     ///
-    /// Remedy: Set `service.port` to a port's number or name. If the port does speak clear-text HTTP, give it
-    /// `appProtocol: http`. For another protocol, leave out `service`, and scale the workload as a worker.
+    /// Remedy: Follow the message. For another protocol, leave out `service`, and scale the workload by triggers or as
+    /// a dependency. See docs/kubernetes/adopt.md#the-apps-port.
     InvalidPort,
     /// The Service does not exist.
     ///
@@ -103,7 +103,7 @@ pub enum Reason {
     ///
     /// Remedy: Correct the Service's selector or `scaleTargetRef`.
     SelectorMismatch,
-    /// A NetworkPolicy would keep the activators from reaching the pods. It counts even if the network plugin does not
+    /// A NetworkPolicy would keep the activators from reaching the app. It counts even if the network plugin does not
     /// enforce policies.
     ///
     /// Remedy: Add the rule from the message, and keep the rules for your callers. See
@@ -219,6 +219,12 @@ pub enum Reason {
     Injected,
     /// The spec has `sidecar: false`, or a concurrency limit that covers several ports.
     Disabled,
+    /// A NetworkPolicy admits the activators to the app's port, but not to the sidecar's. New pods get no sidecar, and
+    /// requests bypass those that exist.
+    ///
+    /// Remedy: Add the rule from the message, and restart the workload. See
+    /// docs/kubernetes/security.md#networkpolicies.
+    PolicyBlocksSidecar,
     /// Pods did not start with the sidecar, so new ones get none.
     ///
     /// Remedy: Fix the cause at the end of the message, and restart the workload. See
@@ -264,12 +270,18 @@ pub enum Reason {
     SharedService,
     /// Another Service selects the same pods. Its requests are not counted, and wake nothing.
     ///
-    /// Remedy: List it in `additionalPorts`.
+    /// Remedy: Add the entries from the message to `additionalPorts`. If it has none, as for a headless Service, set
+    /// `scaling.minScale` where callers need that Service.
     OtherService,
     /// The Service has another port. Its requests are not counted, and wake nothing.
     ///
-    /// Remedy: List it in `additionalPorts`, or set `scaling.minScale`.
+    /// Remedy: Add the entries from the message to `additionalPorts`, or set `scaling.minScale`.
     OtherPort,
+    /// An activator has received a TLS handshake for the service within the last 10 minutes. Such callers fail. A port
+    /// scanner causes the warning too.
+    ///
+    /// Remedy: If the app speaks TLS on that port, name another port, or delete the ScaledService.
+    TLSHandshakes,
     /// The ScaledService or its Service has an annotation for guards, which only routes can have.
     GuardsIgnored,
     /// The workload's NetworkPolicy is not copied, so the activators admit callers that it denies.
@@ -319,6 +331,12 @@ pub enum Reason {
     /// Remedy: Set `scaling.maxScale: 1`, or `acknowledge: [shared-claim]` if the pods can share the claim. See
     /// docs/kubernetes/volumes.md.
     SharedClaim,
+    /// A release up to 0.6 has adopted this StatefulSet with `volumeClaimTemplates`, so load still adds and removes its
+    /// members.
+    ///
+    /// Remedy: Set `scaling.activationScale` and `scaling.maxScale` to the number of members. If the volumes are only
+    /// caches, set `maxScale` alone. See docs/kubernetes/volumes.md#statefulsets.
+    MembersScaled,
     /// Another object controls the workload, and its operator may set the replicas too.
     ///
     /// Remedy: Have the operator leave `replicas` unset. See docs/kubernetes/releases.md#replicas-that-others-set.

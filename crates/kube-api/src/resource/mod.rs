@@ -4,6 +4,7 @@
 //! `kubectl explain`.
 
 pub mod condition;
+pub mod evidence;
 pub mod metric;
 pub mod needs;
 mod pause;
@@ -19,8 +20,10 @@ mod tests;
 pub use metric::thousandths;
 pub use pause::Pause;
 pub use port::followed_port;
+pub use port::how_to_choose;
+pub use port::how_to_choose_entry;
 pub use port::is_encrypted;
-pub use port::other_protocol;
+pub use port::likely_http;
 pub use port::protocol;
 pub use port::protocol_named;
 pub use port::scaled_port;

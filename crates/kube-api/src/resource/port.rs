@@ -1,51 +1,16 @@
-//! Which port of a Service is scaled by, and what it speaks.
+//! Which port of a Service is scaled by.
 
 use super::Invalid;
 use super::condition::Reason;
-use super::spec::{PortRef, ServiceRef};
+use super::evidence::{self, Evidence};
+use super::spec::{ADDITIONAL_PORTS_MAX, PortRef, ServiceRef};
 use super::status::ScaledPort;
 use k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use model::world::Protocol;
 
-/// Words in port names and `appProtocol` that stand for HTTP.
-const HTTP: &str = "http http1 http2 h2c grpc ws websocket web ui api rest metrics prometheus exporter";
-/// Words in port names that stand for TLS, whatever else the name says.
-const TLS: &str = "https tls ssl mtls grpcs wss websecure";
-/// Words in port names that stand for another protocol.
-const OTHER: &str = "tcp redis valkey sentinel mysql mariadb postgres postgresql pg mongo mongodb memcache memcached \
-    amqp amqps mqtt mqtts kafka nats cql cassandra zookeeper ldap ldaps smtp smtps imap imaps ssh sftp ftp dns thrift";
-/// Registered ports of TLS and of such protocols.
-const OTHER_NUMBERS: [i32; 21] = [
-    21, 22, 25, 53, 389, 443, 587, 636, 1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 8443, 9042, 11211, 26379, 27017,
-];
-
-/// Why the port seems not to speak clear-text HTTP. `appProtocol` decides, else its name, else its numbers.
-pub fn other_protocol(port: &ServicePort) -> Option<String> {
-    let has = |text: &str, list: &str| {
-        let mut words = text.split(|char: char| !char.is_ascii_alphanumeric());
-        words.any(|word| list.split_whitespace().any(|known| known.eq_ignore_ascii_case(word)))
-    };
-    if let Some(declared) = port.app_protocol.as_deref().filter(|declared| !declared.is_empty()) {
-        let name = declared.rsplit('/').next().unwrap_or_default();
-        return (has(name, TLS) || !has(name, HTTP)).then(|| format!("declares appProtocol {declared}"));
-    }
-    let (target_name, target_number) = match &port.target_port {
-        Some(IntOrString::String(name)) => (Some(name), None),
-        Some(IntOrString::Int(number)) => (None, Some(*number)),
-        None => (None, None),
-    };
-    // The target's name is the app's own: a load balancer may end TLS in front of a port named https.
-    for name in target_name.into_iter().chain(&port.name) {
-        if has(name, TLS) || (has(name, OTHER) && !has(name, HTTP)) {
-            return Some(format!("is named {name}"));
-        } else if has(name, HTTP) {
-            return None;
-        }
-    }
-    let number = target_number.into_iter().chain([port.port]).find(|number| OTHER_NUMBERS.contains(number))?;
-    Some(format!("uses {number}, the usual port of TLS or another protocol"))
-}
+const NO_HTTP_PORT: &str =
+    "none seems to speak clear-text HTTP, so leave out spec.service, and scale it by triggers or as a dependency";
 
 fn tcp_ports(service: &ServiceSpec) -> impl DoubleEndedIterator<Item = &ServicePort> {
     service.ports.iter().flatten().filter(|port| matches!(port.protocol.as_deref(), None | Some("TCP")))
@@ -64,14 +29,17 @@ pub fn followed_port<'a>(bound: &ScaledPort, service: &'a ServiceSpec) -> Option
 }
 
 /// The port that `wanted` means, unless the Service cannot be proxied. `bound` is the one that it has meant so far.
+///
+/// `remedy` says how to choose among several ports.
 pub fn scaled_port(
     wanted: &ServiceRef,
     service: &ServiceSpec,
     bound: Option<&ScaledPort>,
+    remedy: impl FnOnce() -> String,
 ) -> Result<ScaledPort, Invalid> {
     let name = &wanted.name;
     let bad_service = |reason, what| {
-        Invalid::new(reason, "spec.service.name", format!("Service {name} is {what}; it needs a cluster IP"))
+        Invalid::new(reason, "spec.service.name", format!("Service {name} is {what}; name one that has a cluster IP"))
     };
     if service.type_.as_deref() == Some("ExternalName") {
         return Err(bad_service(Reason::ExternalNameService, "of type ExternalName"));
@@ -88,7 +56,8 @@ pub fn scaled_port(
         (None, [only]) => *only,
         (None, _) => bound
             .and_then(|bound| followed_port(bound, service))
-            .ok_or_else(|| bad_port(format!("has several ports ({}); name one", numbers())))?,
+            .or_else(|| beside_metrics(&ports))
+            .ok_or_else(|| bad_port(format!("has several ports ({}); {}", numbers(), remedy())))?,
         (Some(text), all) => *all
             .iter()
             .find(|port| port.name.as_ref() == Some(&text) || port.port.to_string() == text)
@@ -99,6 +68,59 @@ pub fn scaled_port(
         return Err(bad_port(format!("declares appProtocol {declared}; only clear-text HTTP can be counted")));
     }
     Ok(ScaledPort::from(port))
+}
+
+/// The only port that is not for metrics. Any other choice would leave callers on a port that wakes nothing.
+fn beside_metrics<'a>(ports: &[&'a ServicePort]) -> Option<&'a ServicePort> {
+    let (metrics, others): (Vec<_>, Vec<_>) = ports.iter().copied().partition(|port| evidence::is_for_metrics(port));
+    let [port] = others[..] else { return None };
+    let may_be_main = metrics.iter().any(|port| !evidence::is_only_for_metrics(port));
+    (evidence::is_named_http(port) || !may_be_main).then_some(port)
+}
+
+/// The lines for a spec that must choose among the ports of its main Service. `judge` says what each speaks.
+pub fn how_to_choose(name: &str, service: &ServiceSpec, judge: impl Fn(&ServicePort) -> Evidence) -> String {
+    let ports = likely_http(service, judge);
+    let Some(((main, evidence), others)) = ports.split_first() else { return NO_HTTP_PORT.to_owned() };
+    let line = format!("set `service: {{name: {name}, port: {}}}`{}", main.port, proviso(evidence));
+    // A port that may speak another protocol keeps working for as long as it is not listed.
+    let others =
+        others.iter().filter(|(port, evidence)| *evidence == Evidence::Http && !evidence::is_for_metrics(port));
+    let entries: Vec<_> =
+        others.take(ADDITIONAL_PORTS_MAX).map(|(port, _)| format!("{{port: {}}}", port.port)).collect();
+    if entries.is_empty() {
+        return line;
+    }
+    format!("{line}, and `additionalPorts: [{}]` so that the other HTTP callers wake it too", entries.join(", "))
+}
+
+/// Like [`how_to_choose`], for an entry of `additionalPorts`.
+pub fn how_to_choose_entry(name: &str, service: &ServiceSpec, judge: impl Fn(&ServicePort) -> Evidence) -> String {
+    match likely_http(service, judge).first() {
+        Some((port, evidence)) => format!("write `{{service: {name}, port: {}}}`{}", port.port, proviso(evidence)),
+        None => "none seems to speak clear-text HTTP, so remove the entry".to_owned(),
+    }
+}
+
+/// The ports that a remedy may name, the most likely main port first.
+pub fn likely_http(service: &ServiceSpec, judge: impl Fn(&ServicePort) -> Evidence) -> Vec<(&ServicePort, Evidence)> {
+    let mut ports: Vec<_> = tcp_ports(service).map(|port| (port, judge(port))).collect();
+    // A port named https may lead to an app that speaks both, whose TLS callers would then fail.
+    ports.retain(|(port, evidence)| !matches!(evidence, Evidence::Other { .. }) && !evidence::is_named_tls(port));
+    ports.sort_by_key(|(port, evidence)| {
+        let is_plain_http = port.name.as_deref() == Some("http");
+        (
+            evidence::is_only_for_metrics(port),
+            *evidence != Evidence::Http,
+            !is_plain_http,
+            !evidence::is_named_http(port),
+        )
+    });
+    ports
+}
+
+fn proviso(evidence: &Evidence) -> &'static str {
+    if *evidence == Evidence::Http { "" } else { " if that port speaks clear-text HTTP" }
 }
 
 impl From<&ServicePort> for ScaledPort {
@@ -141,27 +163,53 @@ pub fn protocol_named(name: &str) -> Option<Protocol> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{from_value, json};
+    use serde_json::{Value, from_value, json};
+
+    /// `ports` are `NAME:NUMBER`, with spaces between them.
+    fn choose(ports: &str, wanted: Value) -> Result<i64, String> {
+        let port = |text: &str| {
+            let (name, number) = text.split_once(':').unwrap();
+            json!({"name": name, "port": number.parse::<i32>().unwrap()})
+        };
+        let service = from_value(json!({"ports": Vec::from_iter(ports.split(' ').map(port))})).unwrap();
+        let remedy = || how_to_choose("web", &service, |port| Evidence::of(port, None));
+        let wanted = from_value(json!({"name": "web", "port": wanted})).unwrap();
+        let chosen = scaled_port(&wanted, &service, None, remedy).map_err(|invalid| invalid.problem)?;
+        Ok(chosen.number.unwrap())
+    }
 
     #[test]
-    fn the_declaration_decides_then_the_names_then_the_numbers() {
-        for (port, is_http) in [
-            (json!({"port": 80}), true),
-            (json!({"port": 6379, "name": "redis", "appProtocol": "HTTP"}), true),
-            (json!({"port": 80, "appProtocol": "kubernetes.io/h2c"}), true),
-            (json!({"port": 80, "appProtocol": "grpc-web"}), true),
-            (json!({"port": 9121, "name": "redis-metrics"}), true),
-            (json!({"port": 443, "name": "https", "targetPort": "http"}), true),
-            (json!({"port": 443, "name": "http", "targetPort": 8080}), true),
-            (json!({"port": 80, "name": "http", "appProtocol": "tcp"}), false),
-            (json!({"port": 80, "appProtocol": "api.example.com/custom"}), false),
-            (json!({"port": 80, "name": "https-metrics"}), false),
-            (json!({"port": 80, "name": "tcp-postgresql"}), false),
-            (json!({"port": 80, "name": "http", "targetPort": "https"}), false),
-            (json!({"port": 80, "name": "main", "targetPort": 5432}), false),
-            (json!({"port": 443}), false),
+    fn a_port_is_chosen_only_beside_ports_for_metrics() {
+        for (ports, expected) in [
+            ("metrics:9090 http:80", Some(80)),
+            ("main:80 metrics:9090 jmx-metrics:5556", Some(80)),
+            ("grpc:9000 metrics:9090", Some(9000)),
+            ("http:80 http-metrics:9090", Some(80)),
+            ("http-metrics:3100 grpc:9095", None),
+            ("http:80 otlp-metrics:4318", None),
+            ("prometheus:9090 reloader:8080", None),
+            ("http:80 https:443 metrics:9090", None),
+            ("metrics:9090 tcp-metrics:9091", None),
         ] {
-            assert_eq!(other_protocol(&from_value(port.clone()).unwrap()).is_none(), is_http, "{port}");
+            assert_eq!(choose(ports, Value::Null).ok(), expected, "{ports}");
+        }
+        assert_eq!(choose("metrics:9090 http:80", json!("metrics")), Ok(9090));
+    }
+
+    #[test]
+    fn the_lines_to_paste_name_only_ports_that_may_speak_http() {
+        for (ports, expected) in [
+            ("https:443 http:80", "set `service: {name: web, port: 80}`"),
+            ("p2p:6335 main:6333", "set `service: {name: web, port: 6335}` if that port speaks clear-text HTTP"),
+            ("redis:6379 https:443", NO_HTTP_PORT),
+            (
+                "grpc:9095 http-metrics:3100 p2p:7946 metrics:9090",
+                "set `service: {name: web, port: 3100}`, and `additionalPorts: [{port: 9095}]` so that the other HTTP \
+                 callers wake it too",
+            ),
+        ] {
+            let refusal = choose(ports, Value::Null).unwrap_err();
+            assert_eq!(refusal.split_once("; ").unwrap().1, expected);
         }
     }
 }

@@ -28,6 +28,7 @@ pub const SHARED_CLAIM: &str = "shared-claim";
 const NAME: &str = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$";
 const DURATION: &str = r"^(0|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)$";
 pub(super) const REPLICAS_MAX: u32 = 100_000;
+pub const ADDITIONAL_PORTS_MAX: usize = 16;
 
 /// The workload, its Service, and how to scale it.
 #[derive(CustomResource, JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -111,7 +112,7 @@ pub struct Spec {
     pub affinity: Option<Affinity>,
     /// Further HTTP ports, of the same Service or of others, whose requests wake the workload and are counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = ADDITIONAL_PORTS_MAX))]
     pub additional_ports: Vec<AdditionalPort>,
     /// Where the sidecar connects to the app. With loopback, the app sees every request come from 127.0.0.1.
     /// Default: status.appAddress.
@@ -208,9 +209,9 @@ pub struct ServiceRef {
     /// Name of the Service.
     #[schemars(length(max = 63), regex(pattern = NAME))]
     pub name: String,
-    /// Number or name of the Service port to scale by. Needed only if there are several.
+    /// Number or name of the Service port to scale by. Needed only if there are several, besides those for metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) port: Option<PortRef>,
+    pub port: Option<PortRef>,
 }
 
 /// A port of a Service in the same namespace.
@@ -332,6 +333,11 @@ impl Scaling {
             Some(maximum @ 1..) => members.min(maximum.into()),
             _ => members,
         }
+    }
+
+    /// Whether the owner has chosen how many pods load may start.
+    pub fn sets_scale(&self) -> bool {
+        self.own_maximum().is_some() || self.activation_scale > 1
     }
 
     /// `maxScale`, unless it has its default, which is not the owner's word.

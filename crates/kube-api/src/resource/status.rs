@@ -68,15 +68,21 @@ pub struct Status {
     /// Set while new pods get no sidecar, because pods with one did not start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar_fallback: Option<SidecarFallback>,
+    /// Set while a NetworkPolicy closes only the sidecar's port. The activators then connect to the app's port.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sidecar_blocked: bool,
     /// Identifies the spec, pod template and chart values with which a pod has been ready beside its sidecar.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar_proven: Option<String>,
     /// What the last valid spec.needs resolved to. These stay needed while an entry is invalid.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<ResolvedNeed>,
-    /// The pods that a needed StatefulSet runs with.
+    /// The pods that a StatefulSet runs with, if it is needed or has volumeClaimTemplates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<i64>,
+    /// Set while load adds no pods to these members.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fixed_members: bool,
     /// Set if the workload had at most one replica when it was adopted, and still counts as one copy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub single_replica: bool,

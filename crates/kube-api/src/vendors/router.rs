@@ -77,7 +77,7 @@ impl Router {
     }
 
     /// Whether it may lead to one of these ports. Without any, each port counts.
-    pub(super) fn leads_to(&self, service: &Name, ports: &[Port]) -> bool {
+    pub fn leads_to(&self, service: &Name, ports: &[Port]) -> bool {
         let is_named = |given: &Value, port: &Port| match given {
             Value::Number(number) => port.number.is_none() || port.number == number.as_i64(),
             Value::String(text) => *text == port.name || port.number.is_some_and(|number| number.to_string() == *text),
@@ -87,8 +87,12 @@ impl Router {
         own.any(|(_, given)| ports.is_empty() || ports.iter().any(|port| is_named(given, port)))
     }
 
+    pub fn annotations(&self) -> &Labels {
+        &self.annotations
+    }
+
     /// Its kind and name, for a reader in that namespace.
-    pub(super) fn describe(&self, namespace: &str) -> String {
+    pub fn describe(&self, namespace: &str) -> String {
         match *self.name.namespace == *namespace {
             true => format!("{} {}", self.resource.kind, self.name.name),
             false => format!("{} {}", self.resource.kind, self.name),

@@ -1,5 +1,6 @@
 //! What is kept of Deployments and StatefulSets. Of other kinds only the scale is known.
 
+pub mod probes;
 pub mod storage;
 pub mod trial;
 pub mod verdict;
@@ -15,6 +16,7 @@ use crate::resource::Labels;
 use crate::resource::spec::PortRef;
 use crate::vendors;
 use crate::vendors::facts::{Marks, PodFacts};
+use crate::workload::probes::Probes;
 use crate::workload::storage::Storage;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::jiff::Timestamp;
@@ -42,8 +44,11 @@ pub struct WorkloadInfo {
     pub labels: Labels,
     /// The template's named ports.
     pub ports: BTreeMap<String, i64>,
+    pub probes: Probes,
     pub pod_facts: PodFacts,
     pub rollout: Rollout,
+    /// Its rollout is paused, partitioned or left to the user, so a new template does not replace all running pods.
+    pub is_manual: bool,
     /// How many pods have the template, while others do not.
     pub updated: i64,
     /// Who applies `spec.replicas`. Scaling takes the field from that manager, so it is remembered.
@@ -122,6 +127,7 @@ impl Entry for WorkloadInfo {
         let annotations = short_annotations(&metadata);
         let labels = metadata.labels.unwrap_or_default();
         let controller = object.owner_references().iter().find(|owner| owner.controller == Some(true));
+        let last_applied = object.annotations().get(LAST_APPLIED_ANNOTATION);
         WorkloadInfo {
             name,
             ports: ports
@@ -130,7 +136,7 @@ impl Entry for WorkloadInfo {
             template,
             updated: if is_observed && !is_started && !was_proven { count("updatedReplicas") } else { 0 },
             replicas_applier: replicas_applier(&object, previous.and_then(|old| old.replicas_applier.as_ref())),
-            last_applied_replicas: last_applied_replicas(&object),
+            last_applied_replicas: last_applied.and_then(|json| replicas_in_manifest(json)),
             controller: controller.map(|owner| format!("{} {}", owner.kind, owner.name)),
             may_surge: !recreates(spec) && *surge != 0 && *surge != "0%",
             recreates: recreates(spec),
@@ -141,6 +147,8 @@ impl Entry for WorkloadInfo {
                 use_host_network: spec["template"]["spec"]["hostNetwork"] == true,
             },
             labels,
+            probes: Probes::of(&spec["template"]["spec"]),
+            is_manual,
             rollout: match is_started {
                 _ if was_proven || (is_started && count("availableReplicas") > 0) => Rollout::Proven,
                 _ if is_manual => Rollout::Manual,
@@ -160,6 +168,22 @@ impl Entry for WorkloadInfo {
     }
 }
 
+impl WorkloadInfo {
+    /// See [`declares_one_replica`].
+    pub fn declares_one_replica(&self) -> bool {
+        let server_side = self.replicas_applier.as_ref().and_then(|applier| applier.replicas);
+        server_side == Some(1) || self.last_applied_replicas == Some(1)
+    }
+}
+
+/// Whether a workload's manifest is known to say `replicas: 1`. One that leaves the field out gives it one replica too.
+pub fn declares_one_replica(object: &Value) -> bool {
+    let metadata = &object["metadata"];
+    let last_applied = metadata["annotations"][LAST_APPLIED_ANNOTATION].as_str().and_then(replicas_in_manifest);
+    let is_applied = appliers::summary(&metadata["managedFields"].to_string()).contains(appliers::REPLICAS);
+    object["spec"]["replicas"] == 1 && (is_applied || last_applied == Some(1))
+}
+
 pub(crate) fn recreates(spec: &Value) -> bool {
     spec["strategy"]["type"] == "Recreate"
 }
@@ -176,7 +200,7 @@ pub fn target_number(workload: Option<&WorkloadInfo>, target: &PortRef) -> Optio
     }
 }
 
-fn last_applied_replicas(object: &DynamicObject) -> Option<i64> {
+fn replicas_in_manifest(json: &str) -> Option<i64> {
     // These types skip the rest of the manifest, which every change of any workload would otherwise decode.
     #[derive(Deserialize)]
     struct Manifest {
@@ -186,7 +210,7 @@ fn last_applied_replicas(object: &DynamicObject) -> Option<i64> {
     struct Spec {
         replicas: Option<i64>,
     }
-    let manifest: Manifest = serde_json::from_str(object.annotations().get(LAST_APPLIED_ANNOTATION)?).ok()?;
+    let manifest: Manifest = serde_json::from_str(json).ok()?;
     manifest.spec.replicas
 }
 

@@ -8,6 +8,8 @@ const TRANSIENT_VOLUMES: [&str; 7] =
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
+    /// Each pod has claims of its own, from `volumeClaimTemplates`.
+    pub has_claim_templates: bool,
     /// Kubernetes deletes the claims of each pod that is scaled away.
     pub deletes_claims: bool,
     /// A volume has a claim that belongs to its pod.
@@ -25,6 +27,7 @@ impl Storage {
         let volumes = || elements(&spec["template"]["spec"]["volumes"]);
         let is_transient = |volume: &Value| TRANSIENT_VOLUMES.iter().any(|kind| volume[kind].is_object());
         Storage {
+            has_claim_templates: has_claims,
             deletes_claims: has_claims && spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
             has_ephemeral_claim: volumes().any(|volume| volume["ephemeral"].is_object()),
             is_persistent: has_claims || !volumes().all(is_transient),
@@ -52,7 +55,7 @@ fn is_mounted_for_writing(pod: &Value, volume: &Value) -> bool {
     mounts.any(|mount| mount["name"] == *volume && mount["readOnly"] != true)
 }
 
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

@@ -295,9 +295,17 @@ fn sidecar(inputs: &Inputs<'_>, route: &Route, next: &Status) -> State {
     let sidecars = || inputs.pods.live().map(|pod| pod.sidecar.as_ref().map(|sidecar| &sidecar.summary));
     let (status, reason, message) = if !inputs.scaled.spec.sidecar {
         (False, Reason::Disabled, "spec.sidecar is false, so the activators stay in the path")
-    } else if inputs.scaled.bypasses_sidecar() && inputs.scaled.settings.hold_slot {
+    } else if let Some(closed) = &inputs.network.access.blocked_sidecar {
+        let loss = if inputs.scaled.settings.hold_slot { ", and holdSlot has no effect" } else { "" };
+        let remedy = closed.how_to_allow_sidecar();
+        return (
+            False,
+            Reason::PolicyBlocksSidecar,
+            format!("The activators connect to the app itself{loss}: {remedy}"),
+        );
+    } else if inputs.scaled.limits_several_ports() && inputs.scaled.settings.hold_slot {
         (False, Reason::Disabled, "holdSlot has no effect, because containerConcurrency covers several ports")
-    } else if inputs.scaled.bypasses_sidecar() {
+    } else if inputs.scaled.limits_several_ports() {
         (False, Reason::Disabled, "The activators enforce containerConcurrency, because it covers several ports")
     } else if let Some(fallback) = &next.sidecar_fallback {
         return (

@@ -118,11 +118,12 @@ impl Handover<'_> {
                 status.path = None;
             } else if old.target != binding.target {
                 self.restore_replicas(old, &mut plan);
-                status.members = None;
             }
         }
         if status.binding.as_ref().is_some_and(|old| old.target != binding.target) {
             status.shared_claim = None;
+            status.members = None;
+            status.fixed_members = false;
         }
         status.single_replica = one_copy::is_bound_as_single(&status, binding);
         status.binding = Some(binding.clone());

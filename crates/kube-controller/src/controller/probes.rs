@@ -10,6 +10,7 @@ use kube_state::context::Context;
 use kube_state::inputs::Inputs;
 use kube_state::progress::Latest;
 use kube_watch::cluster::pod::PodInfo;
+use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,9 +22,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an app runs before [`listening`] connects to it. Most apps listen sooner, and are spared that connection.
 const LISTEN_AFTER: Duration = Duration::from_secs(5);
 const ACTIVATOR_ADMIN_PORT: u16 = 9090;
-const UNREACHABLE_POLL: Duration = Duration::from_secs(3);
-/// The longest list of unreachable pods that is read. It has room for the names of 50,000 pods.
-const UNREACHABLE_BYTES_MAX: usize = 4 << 20;
+const ACTIVATOR_POLL: Duration = Duration::from_secs(3);
+/// The longest list that is read from an activator. It has room for 50,000 names.
+const LIST_BYTES_MAX: usize = 4 << 20;
 
 /// Whether each of the service's activators has opened its ports.
 pub(super) async fn activators_listen(inputs: &Inputs<'_>) -> bool {
@@ -63,33 +64,40 @@ pub(super) async fn is_current(replica: &PodInfo, is_activator: bool) -> Option<
     timeout(TIMEOUT, exchange).await.ok()?
 }
 
-/// While this replica leads, asks the activators which ready pods they cannot reach.
-pub(super) async fn follow_unreachable(context: Arc<Context>) {
+/// While this replica leads, asks the activators which ready pods they cannot reach, and which services get TLS
+/// handshakes.
+pub(super) async fn follow_activators(context: Arc<Context>) {
+    let Context { cluster, findings, queue, .. } = &*context;
     loop {
-        sleep(UNREACHABLE_POLL).await;
-        let activators = context.cluster.replicas(ACTIVATOR);
-        let asked = activators.iter().filter(|pod| pod.is_serving() && context.is_leading());
-        let mut new = HashSet::new();
-        for result in join_all(asked.map(|activator| timeout(TIMEOUT, unreachable_from(activator)))).await {
-            if let Ok(Some(pods)) = result {
-                new.extend(pods);
-            }
+        sleep(ACTIVATOR_POLL).await;
+        let changed_pods = refresh(&context, &findings.unreachable, "/unreachable").await;
+        for pod in changed_pods.iter().filter_map(|name| cluster.pods.get(name)) {
+            cluster.services_of(&pod).for_each(|scaled| queue.passes.add(&scaled.name));
         }
-        let old = std::mem::replace(&mut *context.findings.unreachable.lock(), new.clone());
-        for pod in old.symmetric_difference(&new).filter_map(|name| context.cluster.pods.get(name)) {
-            context.cluster.services_of(&pod).for_each(|scaled| context.queue.passes.add(&scaled.name));
+        for service in refresh(&context, &findings.handshakes, "/tls-handshakes").await {
+            queue.passes.add(&service);
         }
     }
 }
 
+/// Replaces `names` with those that any activator lists at `path`. Returns the ones that have come or gone.
+async fn refresh(context: &Context, names: &Mutex<HashSet<Name>>, path: &str) -> Vec<Name> {
+    let activators = context.cluster.replicas(ACTIVATOR);
+    let asked = activators.iter().filter(|pod| pod.is_serving() && context.is_leading());
+    let lists = join_all(asked.map(|activator| timeout(TIMEOUT, names_from(activator, path)))).await;
+    let new: HashSet<_> = lists.into_iter().filter_map(|list| list.ok()?).flatten().collect();
+    let old = std::mem::replace(&mut *names.lock(), new.clone());
+    old.symmetric_difference(&new).cloned().collect()
+}
+
 /// Returns `None` if the activator gives no list. One of an earlier release has no such route.
-async fn unreachable_from(activator: &PodInfo) -> Option<Vec<Name>> {
+async fn names_from(activator: &PodInfo, path: &str) -> Option<Vec<Name>> {
     let mut client = connect_to_admin_port(activator).await?;
-    let response = client.send(Request::get("/unreachable")).await.ok()?;
+    let response = client.send(Request::get(path)).await.ok()?;
     if !response.status().is_success() {
         return None;
     }
-    let body = read_body(response, UNREACHABLE_BYTES_MAX).await.ok()?;
+    let body = read_body(response, LIST_BYTES_MAX).await.ok()?;
     let names = str::from_utf8(&body).ok()?.lines().filter_map(|line| line.split_once('/'));
     Some(names.map(|(namespace, name)| Name::new(namespace, name)).collect())
 }

@@ -55,7 +55,7 @@ pub fn start(
         tasks.spawn(ingress::run(context.clone(), sources));
     }
     tasks.spawn(doze::run(context.clone()));
-    tasks.spawn(probes::follow_unreachable(context.clone()));
+    tasks.spawn(probes::follow_activators(context.clone()));
     tasks.spawn(liveness::run(context.clone(), config.pod.clone()));
     tasks.spawn(sweep::follow(context.clone()));
     tasks.spawn(sweep::release(context.clone()));

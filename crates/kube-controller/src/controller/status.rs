@@ -16,7 +16,7 @@ use kube_api::resource::status::{Decision, DozeStatus, RequestPath, Status};
 use kube_state::inputs::Inputs;
 use kube_state::resolution::Resolution;
 use kube_state::selection::Selection;
-use kube_state::{one_copy, stateful};
+use kube_state::{members, one_copy};
 use kube_watch::doze::{CPU, Dozing, MEMORY};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -195,8 +195,10 @@ fn with_workload(observed: Observed<'_>, status: Status) -> Status {
         adopted_pods: adopted_pods::next(inputs, latest),
         template: template::next(inputs, latest, symptoms),
         sidecar_fallback: fallback::next(inputs, latest, symptoms),
+        sidecar_blocked: inputs.network.access.blocked_sidecar.is_some(),
         sidecar_proven: fallback::proven(inputs),
-        members: replicas.map_or(status.members, |current| stateful::members(inputs, current)),
+        members: replicas.map_or(status.members, |current| members::count(inputs, latest, current)),
+        fixed_members: members::are_fixed(inputs),
         single_replica: one_copy::is_single(inputs),
         shared_claim: one_copy::claim(inputs).map(str::to_owned),
         doze: inputs.pods.all.iter().find_map(|pod| pod.dozing()).map(doze),

@@ -9,7 +9,7 @@ use kube_api::resource::Pause;
 use kube_state::inputs::Inputs;
 use kube_state::progress::Latest;
 use kube_state::selection::Selection;
-use kube_state::{one_copy, ports, stateful};
+use kube_state::{members, one_copy, ports, stateful};
 use model::service::Order;
 
 #[derive(Clone, Copy)]
@@ -148,22 +148,21 @@ impl Rules<'_> {
     /// else has set.
     fn with_safeguards(&self, mut wanted: Wanted) -> Wanted {
         let Rules { inputs, latest, current } = *self;
-        if self.set_by_pause_or_hpa().is_none()
-            && let Some(members) = stateful::members(inputs, current)
-        {
-            // The members run all together or not at all, as far as `maxScale` allows.
-            let members = inputs.scaled.spec.scaling.allows_of(members);
-            if (1..members).contains(&wanted.replicas) {
-                wanted = Wanted::new(members, "members");
-            }
-        }
+        wanted = self.with_members(wanted);
         wanted.replicas = one_copy::limit(inputs, wanted.replicas, current);
         if wanted.replicas < current && stateful::risks_claims(inputs) {
             return Wanted::new(current, "claims");
         }
         match outside::hold(inputs, latest, wanted.replicas) {
+            Some(theirs) if members::are_fixed(inputs) => self.with_members(Wanted::new(theirs, "set by another")),
             Some(theirs) => Wanted::new(theirs, "set by another"),
             None => wanted,
         }
+    }
+
+    fn with_members(&self, wanted: Wanted) -> Wanted {
+        let rounded = members::round(self.inputs, self.latest, wanted.replicas, self.current);
+        let is_kept = rounded == wanted.replicas || self.set_by_pause_or_hpa().is_some();
+        if is_kept { wanted } else { Wanted::new(rounded, "members") }
     }
 }

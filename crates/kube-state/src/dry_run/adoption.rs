@@ -4,8 +4,9 @@ use super::files::Files;
 use super::{REFUSED, Section, WARNING};
 use crate::context::Context;
 use crate::inputs::Inputs;
+use crate::progress::Latest;
 use crate::resolution::{Resolution, Resolved};
-use crate::{bind, checks, one_copy, read};
+use crate::{bind, checks, members, one_copy, read};
 use kube_api::cache::{Entry, Key};
 use kube_api::client::errors::message;
 use kube_api::inject::extended_grace_seconds;
@@ -17,6 +18,7 @@ use kube_api::resource::status::Status;
 use kube_api::workload::WorkloadInfo;
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::json;
+use std::time::Duration;
 
 const CHANGE: &str = "change";
 
@@ -137,8 +139,10 @@ async fn check(
     let after = assume(context, &object);
     let inputs = read::inputs(context, &object, &after);
     let warnings = checks::warnings(&inputs, &status).into_iter().map(|(reason, text)| format!("{reason}: {text}"));
-    let mut lines = Vec::from_iter(warnings.chain(missing_label(context, &after)).map(|text| (WARNING, text)));
-    lines.extend(changes(&before, &inputs, &resolved).into_iter().map(|text| (CHANGE, text)));
+    let mut lines = Vec::from_iter(warnings.chain(missing_label(context, &inputs)).map(|text| (WARNING, text)));
+    let changes = changes(&before, &inputs, &context.latest(&after.name), &resolved);
+    lines.extend(changes.into_iter().map(|text| (CHANGE, text)));
+    lines.extend(probe_delay(&inputs));
     lines.insert(
         0,
         ("ok", format!("it {} accepted", if before.status.binding.is_some() { "stays" } else { "would be" })),
@@ -146,18 +150,20 @@ async fn check(
     Ok(lines)
 }
 
-fn wants_sidecar(scaled: &Scaled) -> bool {
-    scaled.spec.sidecar && scaled.route().is_some() && !scaled.bypasses_sidecar()
+/// Whether new pods get a sidecar, once their namespace has the label.
+fn gets_sidecar(inputs: &Inputs<'_>) -> bool {
+    let scaled = inputs.scaled;
+    scaled.wants_sidecar() && scaled.route().is_some() && inputs.network.access.blocked_sidecar.is_none()
 }
 
-fn missing_label(context: &Context, scaled: &Scaled) -> Option<String> {
-    let name = &scaled.name.namespace;
+fn missing_label(context: &Context, inputs: &Inputs<'_>) -> Option<String> {
+    let name = &inputs.scaled.name.namespace;
     let namespace = context.caches.namespaces.get(&Name::new("", name.clone()))?;
-    (wants_sidecar(scaled) && !names::injects(&namespace.labels))
+    (gets_sidecar(inputs) && !names::injects(&namespace.labels))
         .then(|| format!("new pods get no sidecar until namespace {name} has the label {INJECT_LABEL}=enabled"))
 }
 
-fn changes(before: &Scaled, inputs: &Inputs<'_>, resolved: &Resolved) -> Vec<String> {
+fn changes(before: &Scaled, inputs: &Inputs<'_>, latest: &Latest, resolved: &Resolved) -> Vec<String> {
     let scaled = inputs.scaled;
     let mut changes = Vec::new();
     for service in inputs.services.bound.iter().map(|service| &service.info) {
@@ -172,21 +178,54 @@ fn changes(before: &Scaled, inputs: &Inputs<'_>, resolved: &Resolved) -> Vec<Str
     if before.status.binding.as_ref().is_some_and(|old| old.target == resolved.binding.target) {
         return changes;
     }
-    let target = &resolved.binding.target;
-    let bounds = &scaled.settings.revision.bounds;
-    let maximum = if one_copy::claim(inputs).is_some() { 1 } else { bounds.max_scale };
-    let most = if maximum > 0 { maximum.to_string() } else { "any number".to_owned() };
     if !scaled.spec.is_scaled_by_keda() && scaled.pause.is_none() {
-        let now = resolved.replicas;
-        changes
-            .push(format!("the replicas of {target}, now {now}, follow the load from {} to {most}", bounds.min_scale));
+        changes.push(range_of_replicas(inputs, latest, resolved));
     }
-    if wants_sidecar(scaled) {
+    if let Some(closed) = &inputs.network.access.blocked_sidecar {
+        changes.push(format!("new pods get no sidecar, because {}", closed.how_to_allow_sidecar()));
+    } else if gets_sidecar(inputs) {
         changes.push("new pods get the sidecar queue-proxy, and no running pod is restarted for that".to_owned());
         changes.extend(longer_grace(inputs));
     }
     changes.extend(checks::adaptations(inputs));
     changes
+}
+
+fn range_of_replicas(inputs: &Inputs<'_>, latest: &Latest, resolved: &Resolved) -> String {
+    let Resolved { binding, replicas: now, .. } = resolved;
+    let bounds = &inputs.scaled.settings.revision.bounds;
+    let with_members = |wanted: i32| members::round(inputs, latest, wanted.into(), *now);
+    let maximum = match bounds.max_scale {
+        _ if one_copy::claim(inputs).is_some() => 1,
+        _ if members::are_fixed(inputs) => with_members(1),
+        maximum => with_members(maximum),
+    };
+    let most = if maximum > 0 { maximum.to_string() } else { "any number".to_owned() };
+    let least = with_members(bounds.min_scale);
+    let proviso = match with_members(1) {
+        _ if members::are_fixed(inputs) => "; each member has its own volumes, so all run or none".to_owned(),
+        members @ 2.. => format!("; its {members} members run all or none"),
+        _ => String::new(),
+    };
+    format!("the replicas of {}, now {now}, follow the load from {least} to {most}{proviso}", binding.target)
+}
+
+/// Says how long the probes make each wake-up wait. It is a warning if held requests give up sooner.
+fn probe_delay(inputs: &Inputs<'_>) -> Option<(&'static str, String)> {
+    let delay = inputs.workload.info.as_ref()?.probes.delay;
+    let settings = &inputs.scaled.settings.revision;
+    if delay.is_zero() || settings.bounds.min_scale > 0 {
+        return None;
+    }
+    let text = format!("each wake-up waits at least {}s, for the probes' initialDelaySeconds", delay.as_secs());
+    let wait_limit = inputs.scaled.route().and(settings.wait_limit).unwrap_or(Duration::MAX);
+    if delay < wait_limit.min(settings.bounds.progress_deadline) {
+        return Some((CHANGE, text));
+    }
+    // The app still has the usual time to start after the delay.
+    let needed = delay.as_secs().saturating_add(settings.bounds.progress_deadline.as_secs());
+    let remedy = format!("lower that, or set `timeouts: {{wait: {needed}s, start: {needed}s}}`");
+    Some((WARNING, format!("{text}, and times out before that; {remedy}")))
 }
 
 fn longer_grace(inputs: &Inputs<'_>) -> Option<String> {

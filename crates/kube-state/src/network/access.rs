@@ -22,6 +22,8 @@ pub struct Access {
     pub callers: Vec<Peers>,
     /// Why the activators cannot reach the pods, and the rule to add.
     pub blocked: Option<String>,
+    /// Set if the activators can reach the app, but could not reach a sidecar.
+    pub blocked_sidecar: Option<ClosedPorts>,
     /// The direct path would block a caller, or leave its requests uncounted.
     pub pins_path: bool,
     /// A policy that lets its pods call the workload, but not the activators.
@@ -37,14 +39,27 @@ impl Access {
     }
 }
 
+/// Ports of the pods that the activators may not connect to.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClosedPorts {
+    /// Says which policies close which ports.
+    pub cause: String,
+    /// The ingress rule that would open them, as JSON.
+    pub rule: String,
+}
+
+#[derive(Clone, Copy)]
 pub(super) struct Workload<'a> {
     /// Its namespace.
-    pub(super) tenant: Subject,
+    pub(super) tenant: &'a Subject,
     /// Each kind of pod that it has, or else what the next one will look like.
-    pub(super) pods: Vec<PodTraits>,
+    pub(super) pods: &'a [PodTraits],
     pub(super) is_running: bool,
-    /// Whether requests pass the sidecar of a pod that has one, and whether new pods get one.
+    /// Whether requests pass the sidecar of a pod that has one.
     pub(super) uses_sidecar: bool,
+    /// Whether the spec asks for a sidecar.
+    pub(super) wants_sidecar: bool,
+    /// Whether new pods get one, which also takes the namespace's label.
     pub(super) gets_sidecar: bool,
     /// The app's port for each route. A sidecar serves the first.
     pub(super) targets: &'a [&'a PortRef],
@@ -56,15 +71,54 @@ pub(super) fn decide(
     activator: &Subject,
     autoscaler: &Subject,
 ) -> Access {
-    let mut access = Access { callers: vec![None; workload.targets.len()], ..Access::default() };
-    let mut closed = BTreeSet::new();
+    let closed = |workload: &Workload<'_>| closed_ports(policies, workload, activator);
+    // The namespace can get its label at any time, so the sidecar's port counts without it too.
+    let closed_with_sidecar = closed(&Workload { gets_sidecar: workload.wants_sidecar, ..*workload });
+    let without_sidecar = Workload { uses_sidecar: false, gets_sidecar: false, ..*workload };
+    if closed_with_sidecar.is_some() && closed(&without_sidecar).is_none() {
+        let access = of_callers(policies, &without_sidecar, activator, autoscaler);
+        return Access { blocked_sidecar: closed_with_sidecar, pins_path: true, ..access };
+    }
+    let blocked = closed(workload).map(|closed| advice(&closed));
+    Access { blocked, ..of_callers(policies, workload, activator, autoscaler) }
+}
+
+fn applying<'a>(policies: &'a [Arc<PolicyInfo>], pod: &'a PodTraits) -> impl Iterator<Item = &'a PolicyInfo> {
+    policies.iter().map(Arc::as_ref).filter(|policy| selects(&policy.pods, &pod.labels))
+}
+
+/// The ports that the activators need, but may not connect to.
+fn closed_ports(policies: &[Arc<PolicyInfo>], workload: &Workload<'_>, activator: &Subject) -> Option<ClosedPorts> {
+    let mut numbers = BTreeSet::new();
     let mut closing = BTreeSet::new();
-    for pod in &workload.pods {
-        let applying = || policies.iter().filter(|policy| selects(&policy.pods, &pod.labels));
-        let egress = rules_of(applying().map(|policy| &policy.egress));
+    for pod in workload.pods {
+        let Some(rules) = rules_of(applying(policies, pod).map(|policy| &policy.ingress)) else { continue };
+        for ports in workload.targets.iter().map(|target| Ports::new(workload, pod, target)) {
+            let is_open =
+                |number: i64| rules.iter().any(|rule| rule.covers(number, &ports.named) && rule.admits(activator));
+            for number in ports.needed.into_iter().flatten().filter(|number| !is_open(*number)) {
+                numbers.insert(number);
+                let restricting = applying(policies, pod).filter(|policy| policy.ingress.is_some());
+                closing.extend(restricting.map(|policy| &*policy.name.name));
+            }
+        }
+    }
+    (!numbers.is_empty()).then(|| ClosedPorts::new(&closing, &numbers, activator))
+}
+
+/// Decides who may call each route, and on which path.
+fn of_callers(
+    policies: &[Arc<PolicyInfo>],
+    workload: &Workload<'_>,
+    activator: &Subject,
+    autoscaler: &Subject,
+) -> Access {
+    let mut access = Access { callers: vec![None; workload.targets.len()], ..Access::default() };
+    for pod in workload.pods {
+        let egress = rules_of(applying(policies, pod).map(|policy| &policy.egress));
         let reports = |rule: &&Rule| rule.covers(STATS_PORT.into(), &BTreeMap::new()) && rule.admits(autoscaler);
         access.pins_path |= egress.is_some_and(|rules| !rules.iter().any(reports));
-        let Some(rules) = rules_of(applying().map(|policy| &policy.ingress)) else { continue };
+        let Some(rules) = rules_of(applying(policies, pod).map(|policy| &policy.ingress)) else { continue };
         for (target, callers) in workload.targets.iter().zip(&mut access.callers) {
             let ports = Ports::new(workload, pod, target);
             let peers_at = |numbers: &[Option<i64>]| {
@@ -75,12 +129,6 @@ pub(super) fn decide(
                         .filter(|rule| numbers.iter().flatten().any(|number| rule.covers(*number, &ports.named))),
                 )
             };
-            let is_open =
-                |number: i64| rules.iter().any(|rule| rule.covers(number, &ports.named) && rule.admits(activator));
-            for number in ports.needed.into_iter().flatten().filter(|number| !is_open(*number)) {
-                closed.insert(number);
-                closing.extend(applying().filter(|policy| policy.ingress.is_some()).map(|policy| &*policy.name.name));
-            }
             let all = peers_at(&[ports.app, ports.sidecar]);
             // Whoever admits only the activators leaves the choice of callers to the installation.
             let is_delegated =
@@ -97,7 +145,6 @@ pub(super) fn decide(
             }
         }
     }
-    access.blocked = (!closed.is_empty()).then(|| advice(&closing, &closed, activator));
     access.blocked_egress = blocked_egress(policies, workload, activator);
     access
 }
@@ -150,15 +197,28 @@ fn extend(all: &mut Vec<Peer>, more: impl IntoIterator<Item = Peer>) {
     }
 }
 
-fn advice(policies: &BTreeSet<&str>, ports: &BTreeSet<i64>, activator: &Subject) -> String {
-    let namespace = rules::of_namespace(&activator.namespace);
-    let pods = rules::with_labels(labels_of("activator"));
-    let ports: Vec<_> = ports.iter().map(|number| json!({"port": number})).collect();
-    let rule = json!({"from": [{"namespaceSelector": namespace, "podSelector": pods}], "ports": ports});
-    let names = policies.iter().take(3).copied().collect::<Vec<_>>().join(", ");
+impl ClosedPorts {
+    fn new(policies: &BTreeSet<&str>, numbers: &BTreeSet<i64>, activator: &Subject) -> ClosedPorts {
+        let namespace = rules::of_namespace(&activator.namespace);
+        let pods = rules::with_labels(labels_of("activator"));
+        let ports: Vec<_> = numbers.iter().map(|number| json!({"port": number})).collect();
+        let rule = json!({"from": [{"namespaceSelector": namespace, "podSelector": pods}], "ports": ports});
+        let names = policies.iter().take(3).copied().collect::<Vec<_>>().join(", ");
+        let numbers = numbers.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
+        let cause = format!("NetworkPolicy {names} keeps the activators from reaching the pods on port {numbers}");
+        ClosedPorts { cause, rule: rule.to_string() }
+    }
+
+    /// For ports that only a sidecar would use.
+    pub fn how_to_allow_sidecar(&self) -> String {
+        format!("{}; to allow a sidecar, add the ingress rule {}", self.cause, self.rule)
+    }
+}
+
+fn advice(ClosedPorts { cause, rule }: &ClosedPorts) -> String {
     format!(
-        "NetworkPolicy {names} keeps the activators from reaching the pods; add the ingress rule {rule} beside \
-         those for the callers, because a policy that admits only the activators lets every caller through them"
+        "{cause}; add the ingress rule {rule} beside those for the callers, because a policy that admits only the \
+         activators lets every caller through them"
     )
 }
 
@@ -166,7 +226,7 @@ fn advice(policies: &BTreeSet<&str>, ports: &BTreeSet<i64>, activator: &Subject)
 fn blocked_egress(policies: &[Arc<PolicyInfo>], workload: &Workload<'_>, activator: &Subject) -> Option<Name> {
     let pod = workload.pods.first()?;
     let app = Ports::new(workload, pod, workload.targets.first()?).app?;
-    let callee = Subject { labels: pod.labels.clone(), ..workload.tenant.clone() };
+    let callee = Subject { labels: pod.labels.clone(), ..Subject::clone(workload.tenant) };
     let has = |policy: &PolicyInfo, is: &dyn Fn(&Rule) -> bool| policy.egress.iter().flatten().any(is);
     let to_activators = |rule: &Rule| {
         let is_ours = |number: i32| u16::try_from(number).is_ok_and(|number| SERVICE_PORTS.contains(&number));

@@ -11,7 +11,7 @@ mod rules;
 mod tests;
 pub mod wanted;
 
-pub use access::Access;
+pub use access::{Access, ClosedPorts};
 pub use rules::PolicyInfo;
 pub use wanted::Ledger;
 
@@ -41,6 +41,17 @@ pub fn access(context: &Context, scaled: &Scaled, pods: &[Arc<PodInfo>]) -> Acce
 pub fn check(context: &Context, scaled: &Scaled, service: &ServiceInfo, targets: &[&PortRef]) -> Result<(), Invalid> {
     let blocked = before_binding(context, scaled, service, targets).blocked;
     blocked.map_or(Ok(()), |problem| Err(Invalid::new(Reason::PolicyBlocksActivators, "spec.service", problem)))
+}
+
+/// Whether the activators could reach the pods of a bound service on this further port.
+pub(crate) fn admits_further(context: &Context, scaled: &Scaled, target: &PortRef) -> bool {
+    let targets: Vec<_> = scaled.routes().map(|route| &route.port.target_port).chain([target]).collect();
+    evaluate(context, scaled, &context.cluster.pods_of(scaled), &targets, || scaled.match_labels()).blocked.is_none()
+}
+
+/// For the webhook: what keeps the activators from the sidecar of this `injected` pod, although they can reach its app.
+pub fn blocked_sidecar(context: &Context, scaled: &Scaled, injected: PodInfo, target: &PortRef) -> Option<ClosedPorts> {
+    evaluate(context, scaled, &[Arc::new(injected)], &[target], Labels::new).blocked_sidecar
 }
 
 /// The activator ports that new routes to these targets may get, in the order in which to try them.
@@ -98,9 +109,15 @@ fn evaluate(
     }
     let tenant = in_namespace(context, &scaled.name.namespace);
     let injects = names::injects(&tenant.namespace_labels);
-    let uses_sidecar = !scaled.bypasses_sidecar();
-    let gets_sidecar = uses_sidecar && injects && scaled.spec.sidecar;
-    let workload = Workload { tenant, pods: known, is_running, uses_sidecar, gets_sidecar, targets };
+    let workload = Workload {
+        tenant: &tenant,
+        pods: &known,
+        is_running,
+        uses_sidecar: !scaled.limits_several_ports(),
+        wants_sidecar: scaled.wants_sidecar(),
+        gets_sidecar: scaled.wants_sidecar() && injects,
+        targets,
+    };
     let [activator, autoscaler] =
         [("activator", names::ACTIVATOR), ("autoscaler", names::AUTOSCALER)].map(|(component, account)| {
             let replicas = context.cluster.replicas(account);

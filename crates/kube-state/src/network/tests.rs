@@ -32,17 +32,25 @@ fn ours(component: &str) -> Subject {
 enum Pods {
     /// A pod without a sidecar runs, on port 8080. New ones get a sidecar, on port 8012.
     Running,
+    /// The same, but the namespace lacks the label, so that new ones get none.
+    Unlabelled,
+    /// A pod with a sidecar runs.
+    Injected,
     AtZero,
 }
 
 /// Returns what the policies with these specs mean for the workload.
 fn decide(specs: &[Value], pods: Pods) -> Access {
-    let is_running = pods == Pods::Running;
+    let is_running = pods != Pods::AtZero;
     let policies: Vec<_> = specs.iter().map(|spec| entry::<PolicyInfo>("policy", json!({"spec": spec}))).collect();
-    let pods = vec![from_value(json!({"labels": {"app": "web"}, "ports": {"http": 8080}})).unwrap()];
+    let ports = if pods == Pods::Injected { json!({"http": 8080, "zeroscale": 8012}) } else { json!({"http": 8080}) };
+    let traits = [from_value(json!({"labels": {"app": "web"}, "ports": ports})).unwrap()];
     let tenant = subject("shop", json!({}), "10.0.0.9");
     let targets = &[&PortRef::Name("http".into())];
-    let workload = Workload { tenant, pods, is_running, uses_sidecar: true, gets_sidecar: true, targets };
+    let gets_sidecar = pods != Pods::Unlabelled;
+    let (tenant, pods) = (&tenant, &traits);
+    let workload =
+        Workload { tenant, pods, is_running, uses_sidecar: true, wants_sidecar: true, gets_sidecar, targets };
     access::decide(&policies, &workload, &ours("activator"), &ours("autoscaler"))
 }
 
@@ -117,7 +125,6 @@ fn a_policy_that_keeps_the_activators_out_is_given_a_rule_that_lets_them_in() {
     for (rules, pods, closed) in [
         (json!([]), Pods::Running, json!([{"port": 8012}, {"port": 8080}])),
         (from(in_own_namespace, 8012), Pods::AtZero, json!([{"port": 8012}])),
-        (from(activators(), 8080), Pods::Running, json!([{"port": 8012}])),
         (from(activators(), 8012), Pods::Running, json!([{"port": 8080}])),
         (from(activators(), 8012), Pods::AtZero, Value::Null),
         (from(json!({"ipBlock": {"cidr": "10.0.0.0/8"}}), 8012), Pods::AtZero, Value::Null),
@@ -126,6 +133,28 @@ fn a_policy_that_keeps_the_activators_out_is_given_a_rule_that_lets_them_in() {
         let rule = json_within(&advice);
         assert_eq!(rule["ports"], closed, "{rules}");
         assert_eq!(decide(&[ingress(rules), ingress(json!([rule]))], pods).blocked, None);
+    }
+}
+
+#[test]
+fn a_policy_that_closes_only_the_sidecars_port_blocks_nothing_else_whenever_it_arrives() {
+    let front = json!({"podSelector": {"matchLabels": {"role": "front"}}});
+    for (rule, callers) in [
+        (json!({"ports": [{"port": 8080}]}), "front neighbour lookalike"),
+        (json!({"ports": [{"port": "http"}], "from": [front, activators()]}), "front"),
+    ] {
+        for pods in [Pods::Running, Pods::Unlabelled, Pods::Injected, Pods::AtZero] {
+            let access = decide(&[ingress(json!([rule]))], pods);
+            assert_eq!((&*admitted(&access), access.pins_path, &access.blocked), (callers, true, &None), "{rule}");
+            let advised = json_within(&access.blocked_sidecar.unwrap().how_to_allow_sidecar());
+            assert_eq!(advised["ports"], json!([{"port": 8012}]));
+            let access = decide(&[ingress(json!([rule, advised]))], pods);
+            assert_eq!(
+                (&*admitted(&access), &access.blocked_sidecar, &access.blocked),
+                (callers, &None, &None),
+                "{rule}"
+            );
+        }
     }
 }
 

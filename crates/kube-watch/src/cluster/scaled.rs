@@ -104,7 +104,8 @@ impl Entry for Scaled {
             scaled.settings.revision.scale.target_burst_capacity = -1.0;
         }
         let members = scaled.status.members.map(|members| scaled.spec.scaling.allows_of(members));
-        if let Some(members @ 2..) = members.and_then(|members| i32::try_from(members).ok()) {
+        let members = members.and_then(|members| i32::try_from(members).ok());
+        if let Some(members @ 2..) = members {
             let revision = &mut scaled.settings.revision;
             revision.scale.activation_scale = members;
             // The members go all at once. Any lower rate would keep them for ever.
@@ -112,6 +113,10 @@ impl Entry for Scaled {
             if revision.bounds.max_scale > 0 {
                 revision.bounds.max_scale = revision.bounds.max_scale.max(members);
             }
+        }
+        if let Some(members) = members.filter(|_| scaled.status.fixed_members && !scaled.spec.scaling.sets_scale()) {
+            let bounds = &mut scaled.settings.revision.bounds;
+            bounds.max_scale = members.max(bounds.min_scale);
         }
         if let Some(Pause::At(replicas @ 1..)) = scaled.pause {
             let bounds = &mut scaled.settings.revision.bounds;
@@ -187,8 +192,18 @@ impl Scaled {
         self.routes().filter(|route| self.route().is_some_and(|main| main.activator_port != route.activator_port))
     }
 
-    /// A sidecar serves one port, so the activators must enforce a limit that covers several.
+    /// Whether the activators connect to the app's own port, also in a pod that has a sidecar.
     pub fn bypasses_sidecar(&self) -> bool {
+        self.limits_several_ports() || self.status.sidecar_blocked
+    }
+
+    /// Whether the spec asks for a sidecar, and leaves it something to do.
+    pub fn wants_sidecar(&self) -> bool {
+        self.spec.sidecar && !self.limits_several_ports()
+    }
+
+    /// A sidecar serves one port, so the activators must enforce a limit that covers several.
+    pub fn limits_several_ports(&self) -> bool {
         self.settings.revision.container_concurrency > 0 && self.other_ports().next().is_some()
     }
 

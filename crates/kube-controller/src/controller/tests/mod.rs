@@ -15,6 +15,7 @@
 //! | `cost POD N`, `-pod POD` | a pod gets a deletion cost, or is deleted |
 
 mod adoption;
+mod members;
 mod needs;
 mod nodes;
 mod one_copy;
@@ -291,9 +292,16 @@ impl Model {
             scaled,
             workload,
             pods,
-            services: Services { bound, unbound: Vec::new(), selection, is_shared: false, others: Vec::new() },
+            services: Services {
+                bound,
+                unbound: Vec::new(),
+                selection,
+                is_shared: false,
+                doubtful_ports: Vec::new(),
+                idle_ports: Vec::new(),
+            },
             activators: ListedActivators::new(&activators(&self.activators), scaled),
-            network: Network { access: self.access.clone(), copies_policies: Ok(true) },
+            network: Network { access: self.access.clone(), copies_policies: Ok(true), gets_handshakes: false },
             startup: self.startup.clone(),
             is_dependency: self.is_dependency,
             needs: Some(Vec::new()),

@@ -240,12 +240,10 @@ fn a_narrow_selector_is_honoured_and_its_pods_are_kept() {
 fn a_bound_service_gets_one_warning_for_each_cause_and_keeps_running() {
     let annotated = |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
     for (change, reason) in [
-        (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP", "appProtocol": "redis"}]}}), "InvalidPort"),
         (annotated("argo-rollouts.argoproj.io/managed-by-rollouts", "web"), "ManagedService"),
         (json!({"spec": {"internalTrafficPolicy": "Local"}}), "LocalTrafficPolicy"),
         (json!({"spec": {"trafficDistribution": "PreferClose"}}), "TopologyIgnored"),
         (annotated("service.kubernetes.io/topology-mode", "Auto"), "TopologyIgnored"),
-        (json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}, {"name": "b", "port": 81}]}}), "OtherPort"),
     ] {
         let model = Model::at(1, Activator).with(|model| json_patch::merge(&mut model.service, &change)).run(9);
         assert_eq!((model.condition("Compatible").0, model.condition("Ready").0), (reason, "Managed"));

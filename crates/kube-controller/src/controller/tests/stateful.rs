@@ -6,7 +6,7 @@ use kube_api::names::OVERRULED_ANNOTATION;
 
 impl Model {
     /// A StatefulSet of three members, at rest.
-    fn stateful(is_worker: bool) -> Model {
+    pub(super) fn stateful(is_worker: bool) -> Model {
         let model = Model::new().with(|model| {
             let binding = model.resolved.as_mut().unwrap();
             binding.target.kind = "StatefulSet".into();
@@ -104,7 +104,9 @@ fn a_needed_set_runs_with_all_members_unless_its_owner_says_otherwise() {
     assert_eq!(needed().spec(json!({"scaling": {"activationScale": 2}})).order(2, Activator).run(5).replicas, 2);
     assert_eq!(woken(needed().scaled_by_hand(12)), 12, "grown by a manifest");
     assert_eq!(woken(needed().paused().scaled_by_hand(2).run(3).spec(json!({"paused": false}))), 2, "shrunk");
-    assert_eq!(woken(Model::stateful(false)), 1, "not needed");
+    let without_volumes =
+        Model::stateful(false).with(|model| model.deployment["spec"]["volumeClaimTemplates"] = json!([]));
+    assert_eq!(woken(without_volumes), 1, "not needed");
     assert_eq!(needed().order(0, Activator).run(5).template("new", [0; 3]).run(2).replicas, 3, "a trial");
 }
 

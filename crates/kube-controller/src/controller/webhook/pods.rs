@@ -9,7 +9,7 @@ use kube_api::resource::Labels;
 use kube_api::resource::status::ScaledPort;
 use kube_state::context::Context;
 use kube_state::objects::ServiceInfo;
-use kube_state::{one_copy, ports, refusals};
+use kube_state::{network, one_copy, ports, refusals};
 use kube_watch::cluster::pod::PodInfo;
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
@@ -80,6 +80,11 @@ impl Webhook {
         };
 
         let mut injected = self.injector.inject(pod, &injection)?;
+        // Only now is the sidecar's port known, because it avoids those of the app.
+        let as_injected = PodInfo::new(scaled.name.clone(), decode(&injected)?, None);
+        if let Some(closed) = network::blocked_sidecar(context, scaled, as_injected, &port.target_port) {
+            return Err(format!("at the pod's creation, {}", closed.cause));
+        }
         if let Some(changes) = &context.setup.options.security_context {
             json_patch::merge(&mut injected["spec"]["containers"][0]["securityContext"], changes);
         }
@@ -110,7 +115,7 @@ fn scaled_service_of(context: &Context, pod: &PodInfo) -> Option<(Arc<Scaled>, S
 
 fn wants_sidecar(context: &Context, scaled: &Scaled) -> bool {
     let is_leaving = scaled.deleting || context.cluster.is_uninstalling();
-    if !scaled.spec.sidecar || scaled.bypasses_sidecar() || is_leaving {
+    if !scaled.wants_sidecar() || is_leaving {
         return false;
     }
     // If the Service no longer has the bound port, the app may not listen there. The sidecar would wait for that port,

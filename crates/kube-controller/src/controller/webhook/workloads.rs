@@ -1,15 +1,16 @@
 //! Keeps an applied manifest from changing replicas that we have set.
 //!
 //! A manifest may raise the replicas. It may not lower them, as it does to 1 by leaving them out. Neither may it start
-//! a pod beside the one that we are stopping, if the app must run as a single copy.
+//! a pod beside the one that we are stopping, if the app must run as a single copy. It may give a StatefulSet fewer
+//! members, because load does not choose their number.
 
 use super::Mutation;
 use k8s_openapi::jiff::Timestamp;
 use kube_api::cache::Key;
 use kube_api::name::Name;
 use kube_api::names::OVERRULED_ANNOTATION;
-use kube_api::workload::Overruled;
 use kube_api::workload::storage::Storage;
+use kube_api::workload::{Overruled, declares_one_replica};
 use kube_state::context::Context;
 use kube_watch::cluster::scaled::Scaled;
 use serde_json::{Value, json};
@@ -41,6 +42,8 @@ pub(super) fn mutate(
         // The manifest's retention policy deletes the claims of pods beyond the replicas. It would also take those of
         // the pods that are still stopping after a scale-down of ours, so the replicas must include these pods.
         asked_for.max(running).max(replicas_with_every_pod(context, &scaled, &object["spec"]))
+    } else if scaled.status.fixed_members && (asked_for > 1 || declares_one_replica(object)) {
+        asked_for
     } else {
         asked_for.max(running)
     };
@@ -58,7 +61,11 @@ pub(super) fn mutate(
         mutated["metadata"]["annotations"][OVERRULED_ANNOTATION] = note(overruled, old).into();
     }
     let cause = format!("spec.replicas stays {kept}, because ScaledService {} sets it", scaled.name.name);
-    let warning = Some(format!("{cause}; to choose the number, set pausedReplicas or paused there"));
+    let remedy = match scaled.status.fixed_members && asked_for > 0 {
+        true => "to change the number of members, use `kubectl scale`",
+        false => "to choose the number, set pausedReplicas or paused there",
+    };
+    let warning = Some(format!("{cause}; {remedy}"));
     Some(Mutation { object: mutated, warning })
 }
 

@@ -127,3 +127,20 @@ fn callers_get_the_same_result_on_every_path_under_policies() {
     until("every caller", || (0..3).all(|caller| call("block", caller).is_some()));
     assert!((0..3).all(|caller| call("pod", caller).is_none()) && ns.pods("pod").is_empty());
 }
+
+#[test]
+fn a_charts_policy_that_arrives_after_the_sidecar_cuts_nobody_off_under_policies() {
+    let ns = Namespace::new("late");
+    ns.deploy_two_pods();
+    ns.switch_to("direct");
+    let sidecar = format!("{}:8012", text(&ns.pods("web")[0]["status"]["podIP"]));
+    ns.apply(&policy("chart", json!({"app": "web"}), json!([{"ports": [{"port": 8080}]}])));
+    until("the sidecar's port to close", || ns.try_exec(&format!("curl -s -m 2 {sidecar}"), b"").is_err());
+    ns.until_reason("web", "SidecarInjected", "PolicyBlocksSidecar");
+    until("a response", || ns.try_exec("curl -sf -m 2 web", b"").is_ok());
+    assert_none_lost("pods whose sidecars are bypassed", &ns.under_load(|| {}));
+    ns.kubectl("rollout restart deployment/web");
+    ns.kubectl("rollout status deployment/web --timeout 2m");
+    assert!(!ns.until_pods("web", 2).iter().any(has_sidecar));
+    ns.curl("web");
+}

@@ -32,3 +32,81 @@ fn a_database_keeps_its_claims_its_members_and_a_refused_app_on_own_node() {
     ns.until_pods("db", 0);
     assert_eq!(ns.claims(), claims);
 }
+
+/// A real etcd of three members, as a chart would install it, and its headless Service.
+fn etcd(ns: &Namespace) -> (App, Value) {
+    let url = |name: &str| format!("http://{name}.peers.{}.svc.cluster.local:2380", ns.0);
+    let members = ["web-0", "web-1", "web-2"].map(|name| format!("{name}={}", url(name)));
+    let command = [
+        "etcd --name $(POD) --data-dir /data/etcd".to_owned(),
+        "--listen-client-urls http://0.0.0.0:8080 --advertise-client-urls http://web:80".to_owned(),
+        format!("--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls {}", url("$(POD)")),
+        format!("--initial-cluster {}", members.join(",")),
+    ];
+    let container = json!({
+        "command": Vec::from_iter(command.iter().flat_map(|flags| flags.split(' '))),
+        "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+        "readinessProbe": {"httpGet": {"path": "/health", "port": "http"}, "periodSeconds": 1},
+        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
+    });
+    let claims = App::database(ns, 3).workload["spec"]["volumeClaimTemplates"].take();
+    let spec = json!({"replicas": 3, "serviceName": "peers", "podManagementPolicy": "Parallel", "volumeClaimTemplates": claims});
+    let app = App::new("web").stateful().container(container).workload(spec);
+    let ports = json!([{"name": "peer", "port": 2380}]);
+    let peers =
+        json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": {"app": "web"}, "ports": ports});
+    (
+        app.scaled(json!({"containerConcurrency": 2, "scaling": {"maxScale": null}})),
+        object("v1", "Service", "peers", peers),
+    )
+}
+
+#[test]
+#[ignore = "slow: runs with --slow, or by name"]
+fn a_store_of_three_members_sleeps_wakes_and_takes_a_burst_with_all_its_records_on_own_node() {
+    let ns = Namespace::new("store");
+    ns.add_volumes(3);
+    let (store, peers) = etcd(&ns);
+    ns.apply(&peers.to_string());
+    ns.deploy(&store);
+    // Keys and values are in Base64, which any four letters or digits are.
+    let call = |method: &str, body: Value| ns.curl(&format!("web/v3/kv/{method} -d '{body}'"));
+    let all = json!({"key": "k000", "range_end": "k999"});
+    let mut saved = Vec::new();
+    for round in 0..2 {
+        for record in
+            (0..10).map(|number| json!({"key": format!("k{round}{number}0"), "value": format!("v{round}{number}0")}))
+        {
+            call("put", record.clone());
+            saved.push(record);
+        }
+        ns.until_pods("web", 0);
+        let burst = ns.exec(&format!("hey -n 2000 -c 100 -t 120 -m POST -d '{all}' http://web/v3/kv/range"));
+        assert_contains(&burst, "[200]\t2000 responses");
+        for pod in ns.until_pods("web", 3) {
+            let read = ns.curl(&format!("{}:8080/v3/kv/range -d '{all}'", text(&pod["status"]["podIP"])));
+            let records = items(&read["kvs"]).iter().map(|it| json!({"key": it["key"], "value": it["value"]}));
+            assert_eq!(Vec::from_iter(records), saved, "{}", name(&pod));
+        }
+    }
+    let events = ns.get("events?fieldSelector=involvedObject.name=web,reason=Scaled");
+    let mut steps = items(&events["items"]).iter().map(|event| text(&event["message"]).split(' ').nth(2).unwrap());
+    assert!(steps.all(|replicas| ["0", "3"].contains(&replicas)), "{events}");
+    assert_eq!(ns.claims().len(), 3);
+}
+
+#[test]
+fn a_manifest_changes_the_members_unless_it_only_drops_their_number_on_own_node() {
+    let ns = Namespace::new("members");
+    ns.add_volumes(3);
+    let spec = merged(App::database(&ns, 3).workload["spec"].take(), json!({"selector": null, "template": null}));
+    let app = App::new("web").stateful().workload(spec).scaled(json!({"scaling": {"minScale": 1, "maxScale": null}}));
+    ns.deploy(&app);
+    ns.until_pods("web", 3);
+    for (replicas, members) in [(json!(2), 2), (Value::Null, 2), (json!(1), 1), (json!(3), 3)] {
+        ns.apply(&app.clone().workload(json!({"replicas": replicas})).workload.to_string());
+        assert_eq!(ns.get("statefulsets/web")["spec"]["replicas"], members, "{replicas}");
+        until("the new members", || ns.status("web")["members"] == members);
+        ns.until_pods("web", members);
+    }
+}

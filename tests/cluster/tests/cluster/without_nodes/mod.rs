@@ -8,6 +8,7 @@ mod doze;
 mod endpoints;
 mod kubelet;
 mod network;
+mod remedies;
 mod vendors;
 
 use crate::support::*;

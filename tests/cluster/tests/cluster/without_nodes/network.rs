@@ -1,4 +1,4 @@
-//! The kubelet's address, and the size of our NetworkPolicies.
+//! The kubelet's address, NetworkPolicies, and callers that speak TLS.
 
 use super::*;
 
@@ -78,4 +78,54 @@ fn fifty_services_fit_the_24_port_entries_of_eks_and_restricted_ones_stay_closed
     restrict(&open, json!({"matchLabels": {"app": "web0"}}));
     until("the port of a service that is restricted later to close", || !is_open(ports[0][0]));
     assert!(ports[0][1..].iter().all(|port| is_open(*port)));
+}
+
+/// The activator's address for the service `web`.
+fn entrance(ns: &Namespace) -> String {
+    format!("{}:{}", address(&replicas("activator")[0]), ns.status("web")["binding"]["activatorPort"])
+}
+
+#[test]
+fn a_policy_that_closes_only_the_sidecars_port_keeps_the_sidecar_out_in_any_order() {
+    install();
+    let policy = |name: &str, rule: Value| {
+        let spec = json!({"podSelector": {}, "ingress": [rule]});
+        object("networking.k8s.io/v1", "NetworkPolicy", name, spec).to_string()
+    };
+    let orders = ["lps", "lsp", "pls", "psl", "slp", "spl"];
+    in_parallel(0..orders.len(), |index| {
+        let ns = Namespace::without_client(orders[index], json!({}));
+        for step in orders[index].chars() {
+            match step {
+                'l' => _ = sh(&format!("kubectl label namespace {} zeroscale.dev/inject=enabled", ns.0)),
+                'p' => ns.apply(&policy("chart", json!({"ports": [{"port": 8080}]}))),
+                _ => adopt(&ns, &with_pods(1)),
+            }
+        }
+        let message = ns.until_reason("web", "SidecarInjected", "PolicyBlocksSidecar");
+        ns.until_pods("web", 1);
+        let new_pod_has_sidecar = || {
+            ns.kubectl("delete pods --all");
+            has_sidecar(&ns.until_pods("web", 1)[0])
+        };
+        assert!(!new_pod_has_sidecar(), "{}", orders[index]);
+        sh(&format!("curl -sf -m 60 {}", entrance(&ns)));
+        assert_eq!(condition(&ns.get("scaledservices/web"), "Compatible")["reason"], "NoWarnings");
+
+        ns.apply(&policy("sidecar", parse(&message[message.find('{').unwrap()..])));
+        ns.until_reason("web", "SidecarInjected", "Missing");
+        assert!(new_pod_has_sidecar(), "{}", orders[index]);
+    });
+}
+
+#[test]
+fn tls_handshakes_draw_a_warning_and_no_refusal() {
+    install();
+    let ns = namespace("handshakes");
+    adopt(&ns, &App::new("web"));
+    ns.until_reason("web", "Compatible", "NoWarnings");
+    try_sh(&format!("curl -sk -m 60 https://{}", entrance(&ns)), b"").unwrap_err();
+    ns.until_reason("web", "Compatible", "TLSHandshakes");
+    assert!(is_ready(&ns.get("scaledservices/web")) && ns.pods("web").is_empty());
+    sh(&format!("curl -sf -m 60 {}", entrance(&ns)));
 }
