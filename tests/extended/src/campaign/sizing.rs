@@ -1,7 +1,9 @@
 //! Generated loads in the default and in strict mode.
 
 use super::{Arguments, Failure, Tally};
-use crate::simulation::sizing::{Comparison, Durations, Profile, Shape, Special, Totals, goals, sweep};
+use crate::simulation::sizing::{
+    Comparison, Durations, Profile, Shape, Special, Totals, goals, steady_goals, sweep, sweep_steady,
+};
 use std::io::{self, Write};
 
 pub(super) const ABOUT: &str = "generated loads through the simulator, strict and default mode
@@ -11,7 +13,9 @@ pub(super) const ABOUT: &str = "generated loads through the simulator, strict an
   Checked: no load rejects more requests than in strict mode; 99 % have a mean wait of at most 1.3 times
   strict mode's plus 0.5 s, and none of over twice plus 0.5 s; together at most 0.6 of its pod-seconds.
   The waiting of bursts that come later than a stable window is only reported. So are closed loops,
-  paced clients and apps that warm up, of which there are a tenth as many each.";
+  paced clients and apps that warm up, of which there are a tenth as many each.
+  A tenth as many steady loads of an hour have slow requests at a small limit. None may take over 1.3
+  times strict mode's pod-seconds, reject more or wait twice as long, and together they take no more.";
 
 pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally, Failure> {
     let seed = arguments.take("seed")?.unwrap_or(1);
@@ -40,8 +44,10 @@ pub(super) fn run(mut arguments: Arguments, out: &mut dyn Write) -> Result<Tally
         let apart = sweep(seed, loads.div_ceil(10), Some(special)).map_err(io::Error::other)?;
         write_row(out, &format!("{special:?}"), Totals::new(apart.iter()))?;
     }
+    let steady = sweep_steady(seed, loads.div_ceil(10)).map_err(io::Error::other)?;
+    write_row(out, "Steady", Totals::new(steady.iter()))?;
     let mut tally = Tally::default();
-    for (goal, is_met) in goals(&all) {
+    for (goal, is_met) in goals(&all).into_iter().chain(steady_goals(&steady)) {
         writeln!(out, "{}: {goal}", if is_met { "met" } else { "FAILED" })?;
         tally.count(is_met);
     }

@@ -9,6 +9,8 @@ use tests::support::draw::{Draw, spread};
 const WAITS_LITTLE_MIN: f64 = 0.99;
 /// The most pod-seconds of all loads together, as a share of strict mode's.
 const POD_SECONDS_MAX: f64 = 0.6;
+/// The most pod-seconds of one steady load, as a share of strict mode's.
+const STEADY_POD_SECONDS_MAX: f64 = 1.3;
 /// Seconds of mean wait that every comparison allows.
 const SLACK: f64 = 0.5;
 
@@ -117,6 +119,26 @@ pub fn sweep(seed: u64, loads: usize, special: Option<Special>) -> Result<Vec<Co
     (0..loads).map(|_| Comparison::new(Load::generate(&mut draw, special))).collect()
 }
 
+/// Compares `loads` steady loads of an hour each, in which some requests are slow and the limit is small.
+///
+/// # Errors
+/// If the simulator refuses a scenario.
+pub fn sweep_steady(seed: u64, loads: usize) -> Result<Vec<Comparison>, String> {
+    let mut draw = Draw::new(seed);
+    (0..loads).map(|_| Comparison::new(Load::steady(&mut draw))).collect()
+}
+
+/// Each goal for the loads of [`sweep_steady`], and whether they meet it.
+pub fn steady_goals(loads: &[Comparison]) -> [(&'static str, bool); 3] {
+    let all = Totals::new(loads.iter());
+    let is_frugal = |one: &Comparison| one.ours.pod_seconds <= STEADY_POD_SECONDS_MAX * one.strict.pod_seconds;
+    [
+        ("no steady load takes over 1.3 of the pod-seconds", loads.iter().all(is_frugal)),
+        ("steady loads together take no more pod-seconds", all.pod_seconds <= 1.0),
+        ("no steady load rejects more or waits twice as long", all.rejecting + all.twice == 0),
+    ]
+}
+
 impl Comparison {
     fn new(load: Load) -> Result<Comparison, String> {
         let run = |policy| {
@@ -188,6 +210,22 @@ pub fn goals(loads: &[Comparison]) -> [(&'static str, bool); 4] {
 }
 
 impl Load {
+    fn steady(draw: &mut Draw) -> Load {
+        let durations = draw.of(&[Durations::Mixed, Durations::HeavyTailed]);
+        let requests = durations.generate(draw);
+        let limit = draw.of(&[1, 1, 2, 4]);
+        // The rate whose work needs a third of a pod to five pods.
+        let rate = (spread(draw, 0.3, 5.0) * f64::from(limit) / requests.mean).clamp(0.2, 200.0);
+        let yaml = format!(
+            "duration: 1h\ncontainer-concurrency: {limit}\nrequest-duration: {}\nmax-scale: 100\narrivals: poisson\n\
+             seed: {}\npod-start: {:.2}s\nload: {{unit: rps, constant: {rate:.2}}}\n",
+            requests.text,
+            draw.below(1 << 31),
+            spread(draw, 1.0, 30.0),
+        );
+        Load { shape: Shape::WakeUp, durations, profile: Profile::Missing, yaml, habits: Habits::default() }
+    }
+
     fn generate(draw: &mut Draw, special: Option<Special>) -> Load {
         let shape = if special.is_some() { draw.of(&[Shape::WakeUp, Shape::Step]) } else { draw.of(&Shape::ALL) };
         let durations = match (draw.of(&Durations::ALL), special) {

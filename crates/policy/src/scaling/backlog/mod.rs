@@ -29,7 +29,7 @@ use model::moment::Moment;
 use model::revision::{Metric, WindowSpec};
 use model::service::{Pod, ServiceSpec};
 use model::stat::Stat;
-use queue::Queue;
+use queue::{BURST_RATIO, Queue};
 use seconds::{Seconds, slots_per_pod};
 use std::time::Duration;
 
@@ -257,8 +257,9 @@ impl Backlog {
         let Sizing { case, max_pods: max, .. } = self.sizing?;
         // The windows' averages lag behind a queue, so the current second sets a minimum. A queue raises only the
         // concurrency, and not the arrival rate.
-        let queue_raises_metric = self.current.is_some() && spec.scale.metric == Metric::Concurrency;
-        let has_minimum = queue_raises_metric && case != Case::Recurring;
+        let queue_raises_metric = spec.scale.metric == Metric::Concurrency;
+        let cannot_wait = case == Case::WaitLimit || self.is_surge(&seconds, now);
+        let has_minimum = queue_raises_metric && cannot_wait && case != Case::Recurring;
         let min = if has_minimum { round_up(seconds.knative_count(now.unix_seconds())).min(max) } else { 0 };
         Some(PodBounds { min, is_urgent: case == Case::WaitLimit, max })
     }
@@ -292,10 +293,18 @@ impl Backlog {
         let case = queue.case();
         let sum = self.estimate.duration().map(|duration| queue.sum(duration));
         let fallback_pods = queue.fallback(case);
-        self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback_pods)));
+        if self.is_surge(seconds, now) {
+            self.needed.record(now, round_up(fallback::kept_after_backlog(case, fallback_pods)));
+        }
         let pods = round_up(sum.map_or(fallback_pods, |sum| sum.pods.max(fallback_pods)));
         // The cap includes the existing pods, so that no pod is cancelled while requests wait.
         Some(Sizing { case, sum, pods, max_pods: pods.max(existing).max(recently_needed) })
+    }
+
+    /// Whether there is a backlog from a wake-up or a burst. Any other is usually a slow request that blocks a slot.
+    fn is_surge(&self, seconds: &Seconds<'_>, now: Moment) -> bool {
+        let (arrivals, _) = seconds.load.windows_of(Metric::Rps);
+        self.current.is_some_and(|current| self.began_at_zero || current.peak > BURST_RATIO * arrivals.average(now))
     }
 
     /// Sizes for the current load, if the stable window still holds a backlog that has drained.

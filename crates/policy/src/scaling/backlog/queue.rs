@@ -15,7 +15,7 @@ const SPAN_GUESS: i64 = 2;
 const CORRECTION_SECONDS: f64 = 6.0;
 /// Arrivals are a burst if their peak is this many times the arrivals of a recent second. The ratio is well above
 /// 2, because burst reports alone can double a second's arrivals.
-const BURST_RATIO: f64 = 4.0;
+pub(super) const BURST_RATIO: f64 = 4.0;
 /// The pods are overloaded if the arrivals exceed their throughput by this factor.
 const OVERLOAD_RATIO: f64 = 1.2;
 /// A backlog is shrinking if it loses this share of the requests that the pods complete.
