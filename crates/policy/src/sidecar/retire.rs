@@ -47,13 +47,14 @@ impl Allowance {
         }
         let capacity = f64::from(second.capacity);
         let fair_load = second.mean_load * IMBALANCE_MIN;
-        let others_have_room = second.load.min(second.load_at_mean) > fair_load;
-        // An activator gets a slot only while the pod's own queue is empty, so that queue moves even if all pods are
-        // full. Without an activator, clients would only trade places.
-        let kept = match (second.through_activator, others_have_room) {
-            (true, _) => capacity,
-            (false, true) => capacity.max(fair_load),
-            (false, false) => second.load,
+        let lasting_load = second.load.min(second.load_at_mean);
+        let others_have_room = lasting_load > fair_load;
+        let others_have_slots = second.mean_load < capacity && capacity < lasting_load;
+        // An activator finds any free slot. Without one, a client lands at a random pod, and needs a clear imbalance.
+        let kept = match second.through_activator {
+            true if others_have_room || others_have_slots => capacity,
+            false if others_have_room => capacity.max(fair_load),
+            _ => second.load,
         };
         Allowance {
             // The cast maps a negative surplus to 0.
@@ -106,11 +107,13 @@ mod tests {
             ("to the activator", hot, [120, 3, 1]),
             ("to other pods", direct, [120, 3, 0]),
             ("a peak", Second { overfull_share: 0.8, ..hot }, [0, 0, 0]),
-            ("all are full", Second { mean_load: 190.0, ..hot }, [120, 0, 0]),
+            ("all are full", Second { mean_load: 190.0, ..hot }, [0, 0, 0]),
+            ("others have some slots", Second { load: 90.0, load_at_mean: 90.0, mean_load: 75.0, ..hot }, [10, 0, 0]),
+            ("a rise at all pods", Second { load_at_mean: 50.0, ..hot }, [0, 0, 0]),
             ("all are full, without an activator", Second { mean_load: 190.0, ..direct }, [0, 0, 0]),
             ("a rise that the mean lacks", Second { load_at_mean: 50.0, ..direct }, [0, 0, 0]),
             ("down to a fair load", Second { mean_load: 120.0, ..direct }, [50, 1, 0]),
-            ("a load that has evened out", Second { mean_load: 190.0, load_at_mean: 400.0, ..hot }, [120, 0, 0]),
+            ("a load that has evened out", Second { mean_load: 190.0, load_at_mean: 400.0, ..hot }, [0, 0, 0]),
             ("a flood", Second { load: 9000.0, ..hot }, [256, 6, 2]),
         ] {
             let kinds = [Connection::Http1, Connection::Http2 { requests: 50 }, Connection::Http2 { requests: 200 }];
