@@ -167,3 +167,43 @@ async fn slots_of_larger_pods_are_shared_and_none_stays_free_while_a_request_wai
     timeout(TIMEOUT, answered).await.expect("all are answered");
     assert_eq!(app.max_in_flight(), 4);
 }
+
+#[tokio::test]
+async fn an_activators_requests_get_their_turns_at_a_pod_that_direct_callers_keep_full() {
+    let _alone = ALONE.lock().await;
+    const PROBE: &str = "GET / HTTP/1.1\r\nhost: a\r\nuser-agent: kube-probe/1\r\nk-network-probe: queue\r\n\r\n";
+    let with_body = "POST /moved HTTP/1.1\r\nhost: a\r\ncontent-length: 20000\r\n\r\n".to_owned() + &"a".repeat(20_000);
+    for request in ["GET /moved HTTP/1.1\r\nhost: a\r\n\r\n", &with_body] {
+        let (app, sidecar) = TestSidecar::gated(1).await;
+        let activator = TestActivator::start(1).await;
+        activator.ready(&[("a", sidecar.address)]).await;
+        let mut direct = vec![send(sidecar.address, GET).await];
+        until("the pod is full", || app.in_flight() == 1).await;
+        let mut moved = vec![send(activator.address, request).await, send(activator.address, request).await];
+        until("both wait", || activator.held() == 2).await;
+
+        // Two direct requests always wait, so the pod never has a free slot.
+        let mut released = 0;
+        let moved_at_app = || app.by_path(Counter::received).get("/moved").copied().unwrap_or(0);
+        while moved_at_app() < 2 {
+            while direct.len() + moved_at_app() < released + 3 {
+                direct.push(send(sidecar.address, GET).await);
+            }
+            // The sidecar has read the requests before it responds to a later connection.
+            read_head(&mut send(sidecar.address, PROBE).await).await;
+            app.release();
+            released += 1;
+            until("the next request is at the app", || app.received() == released + 1).await;
+            until("an offer has the slot or waits for the next", || activator.in_flight() == 1).await;
+            assert!(released < 9, "the activator's requests starve");
+        }
+        for released in released..direct.len() + moved.len() {
+            until("the next request is at the app", || app.received() == released + 1).await;
+            app.release();
+        }
+        for client in moved.iter_mut().chain(&mut direct) {
+            assert_ok(client).await;
+        }
+        assert_eq!(app.max_in_flight(), 1);
+    }
+}

@@ -1,7 +1,7 @@
-//! Asks pods that other activators have filled for free slots, by long polling.
+//! Asks pods that other activators or direct callers have filled for free slots, by long polling.
 //!
-//! The sidecar responds when a slot becomes free. A queued request therefore gets the first free slot at any pod,
-//! instead of waiting in one pod's queue.
+//! The sidecar responds when a slot becomes free, or when it is the turn of our next request. A queued request
+//! therefore gets the first slot at any pod, instead of waiting in one pod's queue.
 
 use crate::probing::probe;
 use crate::revision::Revision;
@@ -9,7 +9,7 @@ use crate::revision::pods::Pod;
 use http::StatusCode;
 use http::header::HeaderValue;
 use http_proxy::client::delivery::Delivery;
-use http_proxy::message::headers;
+use http_proxy::message::{headers, offer};
 use http_proxy::server::worker::Worker;
 use policy::admission::admit::PodKey;
 use policy::admission::retry::Repeat;
@@ -39,9 +39,9 @@ pub(crate) fn poll_full_pods(revision: &Arc<Revision>, worker: &Worker) {
 /// Polls a pod for as long as it is full and requests are queued.
 async fn poll_pod(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: Worker) {
     let mut backoff = BACKOFF_MIN;
-    while revision.pods.continue_polling(key) {
+    while let Some(waited) = revision.limiter.continue_polling(key) {
         let sent = Instant::now();
-        let Some(free) = request_free_slots(&revision, &pod, &worker).await else {
+        let Some(free) = request_free_slots(&revision, &pod, waited, &worker).await else {
             worker.wheel().sleep(FAILURE_DELAY).await;
             // A sidecar that drains fails every poll, and so does one that is gone. Only a request can find out more.
             if revision.pods.get(key).is_none() {
@@ -64,9 +64,13 @@ async fn poll_pod(revision: Arc<Revision>, key: PodKey, pod: Arc<Pod>, worker: W
 }
 
 /// Sends one long poll. Returns the number of free slots that the sidecar reports, or `None` if the poll fails.
-async fn request_free_slots(revision: &Revision, pod: &Pod, worker: &Worker) -> Option<u64> {
+///
+/// The request that would get the pod's next slot has `waited` so far.
+async fn request_free_slots(revision: &Revision, pod: &Pod, waited: Duration, worker: &Worker) -> Option<u64> {
     let mut request = probe::request(revision, pod);
     request.headers_mut().insert(headers::AWAIT_SLOT, HeaderValue::from(LONG_POLL_MAX.as_millis() as u64));
+    // A poll is never handed back, so it needs no random nonce.
+    request.headers_mut().insert(headers::OFFER, offer::value([b'0'; 16], waited.max(Duration::from_micros(1))));
     let mut delivery = Delivery::new(Repeat::AfterReuse);
     let response = tokio::select! {
         sent = worker.pool().deliver(pod.address, request, &mut delivery) => sent.ok()?,

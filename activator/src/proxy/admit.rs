@@ -31,9 +31,11 @@ pub(super) fn admit(
         revision.note_failure(ReasonCode::MemoryFull);
         return Err(Box::new(memory::refuse(session)));
     };
-    let mut admission = if session.has_affinity
-        && let Some(acquisition) = affinity::pin(session, revision, head)
-    {
+    let mut pinned = if session.has_affinity { affinity::pin(session, revision, head) } else { None };
+    if pinned.is_none() && session.downstream.has_login() {
+        pinned = affinity::pin_login(session, revision, head);
+    }
+    let mut admission = if let Some(acquisition) = pinned {
         admit_pinned(session, revision, head, acquisition)
     } else {
         request_slot(session, revision, head)
@@ -46,7 +48,7 @@ pub(super) fn admit(
         // running pods awaits no start, and the check would take an eighth of its instructions.
         client::note_origin(session, head);
     }
-    if (session.has_affinity || session.downstream.has_login())
+    if session.has_affinity
         && let Slot::Requested(Acquisition::Go(permit)) = &mut admission.slot
     {
         affinity::prefer(permit, session, revision, head);
@@ -54,7 +56,9 @@ pub(super) fn admit(
     Ok(admission)
 }
 
-/// Counts a request that has asked for one pod, which exists, so that it awaits no wake-up.
+/// Admits a request that has asked for one pod, which exists, so that it awaits no wake-up.
+///
+/// No new pod could shorten its wait, so it counts as load only while it has a slot.
 #[inline(never)]
 fn admit_pinned(
     session: &mut Session,
@@ -69,15 +73,19 @@ fn admit_pinned(
     session.may_get_waiting_page = false;
     revision.note_request(session.arrived_at, || client::sample(session, head));
     session.telemetry.queued();
-    // If the last pod drains, a new one would be of no use to this request.
-    if revision.is_at_zero() {
+    if !matches!(slot, Slot::Requested(Acquisition::Go(_))) || !counts_pinned(revision) {
         return Admission::uncounted(slot);
     }
     let Counted { in_flight, .. } = count(session, revision, || Some(client::sample(session, head).text()));
     Admission { slot, in_flight: Some(in_flight), wake: None, memory: None }
 }
 
-/// Counts a request that has passed [`admit`] before, when it enters a queue in which it is not counted yet.
+/// Returns whether a pinned request with a slot is load. If the last pod drains, a new one would be of no use to it.
+pub(super) fn counts_pinned(revision: &Revision) -> bool {
+    !revision.is_plain() && !revision.is_at_zero()
+}
+
+/// Counts a request that has passed [`admit`] before, when it enters a queue or gets a slot and is not counted yet.
 #[inline]
 pub(super) fn count_requeued(session: &Session, revision: &Arc<Revision>) -> Counted {
     // The request's head is not at hand here, so a wake-up is logged without a description of the request.

@@ -1,16 +1,17 @@
 //! Keeps a client at one pod.
 //!
-//! A request with a valid [tag](crate::revision::sticky) is pinned to its pod. Any other request with a key only
-//! prefers the pod that the key hashes to.
+//! A request with a valid [tag](crate::revision::sticky) is pinned to its pod, and so is one that continues a login of
+//! its connection. Any other request with a key only prefers the pod that the key hashes to.
 
 use super::client;
 use super::context::Session;
 use crate::revision::Revision;
-use crate::revision::sticky::{self, Sticky, Tag};
+use crate::revision::sticky::{self, Sticky};
 use crate::routing::variables;
 use http_proxy::admission::limiter::{Acquisition, Permit};
 use http_proxy::message::view::{HeaderValues, RequestHead};
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Takes the tag out of a request to a sticky service, and requests a slot at its pod. If that pod belongs to a
@@ -28,22 +29,40 @@ pub(super) fn pin(
     let tag = presented.tag;
     session.sticky = Some(Box::new(Sticky { carrier, presented, served_by: None }));
     let tag = tag?;
-    if let Some(acquisition) = revision.pin(tag, session.arrived_at) {
+    let pin_at = |revision: &Revision| revision.pin(tag, session.arrived_at, || queued_client(session, head));
+    if let Some(acquisition) = pin_at(revision) {
         return Some(acquisition);
     }
-    let (replaced, acquisition) = pin_at_replaced(session, revision, tag)?;
+    let (replaced, acquisition) = pin_at_replaced(session, revision, pin_at)?;
     *revision = replaced;
     Some(acquisition)
 }
 
+/// Requests a slot at the pod that has the login which the request is a part of. If that pod is no longer active, the
+/// client logs in anew at another.
 #[cold]
-fn pin_at_replaced(session: &Session, revision: &Revision, tag: Tag) -> Option<(Arc<Revision>, Acquisition)> {
+pub(super) fn pin_login(session: &Session, revision: &Revision, head: &impl RequestHead) -> Option<Acquisition> {
+    let pod = session.downstream.login_pod(head, revision.number).filter(|pod| revision.pods.get(*pod).is_some())?;
+    revision.limiter.ask_pinned(pod, session.arrived_at, || queued_client(session, head))
+}
+
+/// A limiter that reorders its queue needs to know each request's client.
+fn queued_client(session: &Session, head: &impl RequestHead) -> Option<IpAddr> {
+    session.activator.shared.behavior.reorder_queue.then(|| client::address(session, head))
+}
+
+#[cold]
+fn pin_at_replaced(
+    session: &Session,
+    revision: &Revision,
+    pin_at: impl Fn(&Revision) -> Option<Acquisition>,
+) -> Option<(Arc<Revision>, Acquisition)> {
     let shared = &session.activator.shared;
     let table = shared.table.load();
     let successors = shared.successors.load();
     let replaced_ids = successors.iter().filter(|(_, successor)| **successor == revision.id);
     let mut replaced = replaced_ids.filter_map(|(id, _)| table.revisions.get(id));
-    replaced.find_map(|replaced| Some((replaced.clone(), replaced.pin(tag, session.arrived_at)?)))
+    replaced.find_map(|replaced| Some((replaced.clone(), pin_at(replaced)?)))
 }
 
 /// Exchanges the slot for one at the pod that the request's key hashes to, if that pod has a free slot.
@@ -59,10 +78,6 @@ pub(super) fn prefer(permit: &mut Permit, session: &Session, revision: &Revision
 
 /// Returns what identifies the client's session: a cookie, a header, or else the client's address.
 fn key<'h>(revision: &Revision, session: &'h Session, head: &'h impl RequestHead) -> Option<Cow<'h, [u8]>> {
-    if session.downstream.has_login() {
-        // The login holds only on the connection to one pod.
-        return Some(session.downstream.peer.to_string().into_bytes().into());
-    }
     if let Some(id) = session.sticky.as_ref().and_then(|sticky| sticky.presented.own_id.as_deref()) {
         return Some(id.into());
     }

@@ -178,8 +178,8 @@ impl Drop for RequestContext {
 /// The resources of its revision that a request holds.
 pub(super) struct Admission {
     pub(super) slot: Slot,
-    /// Counts the request as load. It is `None` for a plain upstream, and on the direct path, where the sidecar alone
-    /// counts the request.
+    /// Counts the request as load. It is `None` for a plain upstream, while a pinned request waits, and on the direct
+    /// path, where the sidecar alone counts the request.
     pub(super) in_flight: Option<InFlightGuard>,
     /// The wake-up that the request waits for.
     pub(super) wake: Option<Arc<Wake>>,

@@ -1,16 +1,17 @@
-//! Offers: Zeroscale's sidecar either serves an offered request at once, or hands it back.
+//! Offers: Zeroscale's sidecar either serves an offered request with its next slot, or hands it back.
 //!
 //! A handback must repeat the attempt's nonce, so that an app cannot forge a handback and have a request run twice.
 
 use http::header::{HeaderMap, HeaderValue};
-use http_proxy::message::headers;
+use http_proxy::admission::limiter::Permit;
+use http_proxy::message::{headers, offer};
+use std::time::Duration;
 
-/// Returns a new nonce for one attempt.
-pub(crate) fn nonce() -> HeaderValue {
-    let mut nonce = HeaderValue::from_bytes(&random_hex()).unwrap_or_else(|_| HeaderValue::from_static("0"));
-    // HPACK then keeps the nonce out of its caches, where it would evict the headers that repeat.
-    nonce.set_sensitive(true);
-    nonce
+/// Returns the header value for one attempt, with a new nonce. The request has `waited` since it arrived.
+pub(crate) fn nonce(permit: &Permit, waited: Duration) -> HeaderValue {
+    // A request that can go to a free pod must not wait at a full one.
+    let may_wait_at_pod = !waited.is_zero() && !permit.has_alternative();
+    offer::value(random_hex(), if may_wait_at_pod { waited } else { Duration::ZERO })
 }
 
 /// Returns 64 random bits as hexadecimal digits.
@@ -66,6 +67,6 @@ mod tests {
 
     #[test]
     fn nonces_differ() {
-        assert_ne!(nonce(), nonce());
+        assert_ne!(random_hex(), random_hex());
     }
 }

@@ -7,7 +7,7 @@
 use super::context::{Granted, InboundRequest, Queued, RequestContext, Slot};
 use super::hold::{HeldParts, Reservation};
 use super::parked::Parked;
-use super::{client, memory, reject, respond, successor, waiting_page, wake_rules};
+use super::{admit, client, memory, reject, respond, successor, waiting_page, wake_rules};
 use crate::probing::free_slots;
 use crate::revision::plain;
 use crate::revision::start_failure::TRIAL_MAX;
@@ -166,6 +166,9 @@ fn poll_memory(
     if let Some(running) = memory::charge_running(&ctx.session, &ctx.revision) {
         ctx.admission.memory = Some(running);
         ctx.granted = Instant::now();
+        if permit.is_pinned() && admit::counts_pinned(&ctx.revision) {
+            ctx.admission.in_flight = Some(admit::count_requeued(&ctx.session, &ctx.revision).in_flight);
+        }
         if ctx.session.activator.shared.behavior.reorder_queue {
             ctx.waiting_client = Some(WaitingClient::new(&permit, ctx.session.arrived_at, clock::at(ctx.granted)));
         }

@@ -90,8 +90,11 @@ fn count_dropped_attempt(attempts: &mut Attempts, repeat: Repeat) -> bool {
 pub(super) fn requeue(ctx: &mut RequestContext, permit: Permit, why: Retry) {
     ctx.stop_watching_for_departure();
     let RequestContext { session, revision, admission, .. } = ctx;
-    // A request from the direct path enters the activator's queue now, so the activator must count it.
-    if !revision.is_plain() && admission.in_flight.is_none() {
+    if permit.is_pinned() && matches!(why, Retry::NotServed(RequeueCause::Full)) {
+        // It waits for the same pod again, and so is no load.
+        admission.in_flight = None;
+    } else if !revision.is_plain() && admission.in_flight.is_none() {
+        // A request from the direct path enters the activator's queue now, so the activator must count it.
         admission.in_flight = Some(admit::count_requeued(session, revision).in_flight);
     }
     let pod = permit.pod();

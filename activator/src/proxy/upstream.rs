@@ -87,7 +87,7 @@ impl Attempt {
         }
         let behavior = &ctx.session.activator.shared.behavior;
         let is_offer = behavior.retry && pod.condition.has_zeroscale_sidecar();
-        let nonce = is_offer.then(offer::nonce);
+        let nonce = is_offer.then(|| offer::nonce(permit, ctx.granted - ctx.session.arrived));
         // With `charge_wait`, the time in the queue counts towards the timeouts.
         let timeouts_start = if behavior.charge_wait { ctx.session.arrived } else { ctx.granted };
         if let Some(log) = &mut ctx.session.log {
@@ -254,6 +254,7 @@ pub(super) async fn send(
         // The rule or its auth server may have added credentials.
         ctx.session.downstream.note_credentials(&request.parts.headers);
     }
+    ctx.session.downstream.note_login_pod(&request.parts.headers, ctx.revision.number, permit.pod());
     let (mut outgoing, mut delivery) = outgoing(ctx, request, &attempt, additional);
     let worker = &ctx.session.downstream.worker;
     let pod = &attempt.pod;

@@ -7,22 +7,24 @@ use super::pods::Pod;
 use super::sticky::Tag;
 use http_proxy::admission::limiter::{Acquisition, Permit};
 use model::moment::Moment;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 impl Revision {
     /// Requests a slot at the pod with this tag. Returns `None` if the revision has no such pod.
-    pub(crate) fn pin(&self, tag: Tag, arrived: Moment) -> Option<Acquisition> {
-        if let Some(key) = self.pods.active_with(tag)
-            && let Some(acquisition) = self.limiter.ask_pinned(key, arrived)
-        {
+    ///
+    /// `client` returns whose request it is, if that has to wait in a queue that is fair among clients.
+    pub(crate) fn pin(&self, tag: Tag, arrived: Moment, client: impl Fn() -> Option<IpAddr>) -> Option<Acquisition> {
+        let ask = |key| self.limiter.ask_pinned(key, arrived, &client);
+        if let Some(acquisition) = self.pods.active_with(tag).and_then(ask) {
             return Some(acquisition);
         }
         match &self.readiness {
-            Some(readiness) => Some(self.pods.pin_inactive(readiness.pod_with(tag)?, arrived)),
+            Some(readiness) => Some(self.pods.pin_inactive(readiness.pod_with(tag)?, arrived, ask)),
             // A plain upstream's endpoint that is no longer listed may have failed its probes.
             None if self.is_plain() => None,
             // The local platform stops a pod as soon as this activator has no request there.
-            None => self.limiter.ask_pinned(self.pods.draining_with(tag)?, arrived),
+            None => ask(self.pods.draining_with(tag)?),
         }
     }
 

@@ -17,7 +17,7 @@ use parking_lot::RwLock;
 use pingora_ketama::{Bucket, Continuum};
 use policy::admission::admit::PodKey;
 use policy::admission::eject::{self, FailureKind};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -136,8 +136,6 @@ struct State {
     active: Vec<ActivePod>,
     /// The removed pods that may still serve requests.
     draining: BTreeMap<PodKey, Arc<Pod>>,
-    /// The pods that a task is polling for a free slot.
-    polled: BTreeSet<PodKey>,
     /// The keys of the active pods, in order of preference.
     order: Vec<PodKey>,
     /// The concurrency limit of each pod; `None` is unlimited.
@@ -145,7 +143,14 @@ struct State {
     /// Whether the revision is retired, and so takes no more pods.
     is_retired: bool,
     /// The hash ring of the active pods, built when session affinity first needs it.
-    ring: OnceLock<Box<Continuum>>,
+    ring: OnceLock<Box<Ring>>,
+    /// The active pods by their tags, built when a sticky session first needs it.
+    by_tag: OnceLock<BTreeMap<Tag, PodKey>>,
+}
+
+struct Ring {
+    continuum: Continuum,
+    keys: HashMap<SocketAddr, PodKey>,
 }
 
 struct ActivePod {
@@ -184,18 +189,24 @@ impl State {
     fn insert(&mut self, key: PodKey, pod: Arc<Pod>) {
         let (Ok(index) | Err(index)) = self.search(key);
         self.ring.take();
+        self.by_tag.take();
         pod.has_been_active.store(true, Ordering::Relaxed);
         self.active.insert(index, ActivePod { key, pod, is_ejected: false });
     }
 
     fn remove(&mut self, key: PodKey) {
         self.ring.take();
+        self.by_tag.take();
         self.active.retain(|active| active.key != key);
     }
 
-    /// Returns the active pods, and then the draining ones.
-    fn all(&self) -> impl Iterator<Item = (&PodKey, &Arc<Pod>)> {
-        self.active.iter().map(|active| (&active.key, &active.pod)).chain(&self.draining)
+    fn active_with(&self, tag: Tag) -> Option<PodKey> {
+        let by_tag = || self.active.iter().map(|active| (active.pod.tag(), active.key)).collect();
+        self.by_tag.get_or_init(by_tag).get(&tag).copied()
+    }
+
+    fn draining_with(&self, tag: Tag) -> impl Iterator<Item = PodKey> {
+        self.draining.iter().filter(move |(_, pod)| pod.tag() == tag).map(|(key, _)| *key)
     }
 
     fn active_keys(&self) -> HashMap<Identity, PodKey> {
@@ -329,18 +340,23 @@ impl Pods {
     }
 
     pub(super) fn active_with(&self, tag: Tag) -> Option<PodKey> {
-        self.state.read().active.iter().find(|active| active.pod.tag() == tag).map(|active| active.key)
+        self.state.read().active_with(tag)
     }
 
     pub(super) fn draining_with(&self, tag: Tag) -> Option<PodKey> {
-        self.state.read().draining.iter().find(|(_, pod)| pod.tag() == tag).map(|(key, _)| *key)
+        self.state.read().draining_with(tag).next()
     }
 
-    /// Requests a slot at a pod that the limiter may not know.
-    pub(super) fn pin_inactive(&self, pod: Arc<Pod>, arrived: Moment) -> Acquisition {
+    /// Requests a slot at a pod that the limiter may not know. `ask` requests one at a pod that it may still know.
+    pub(super) fn pin_inactive(
+        &self,
+        pod: Arc<Pod>,
+        arrived: Moment,
+        ask: impl Fn(PodKey) -> Option<Acquisition>,
+    ) -> Acquisition {
         let mut state = self.state.write();
-        let ask = |(key, _): (&PodKey, _)| self.limiter.ask_pinned(*key, arrived);
-        if let Some(acquisition) = state.all().filter(|(_, known)| known.tag() == pod.tag()).find_map(ask) {
+        let known = state.active_with(pod.tag()).into_iter().chain(state.draining_with(pod.tag())).find_map(ask);
+        if let Some(acquisition) = known {
             return acquisition;
         }
         self.forget_drained(&mut state);
@@ -354,10 +370,10 @@ impl Pods {
         let state = self.state.read();
         let ring = state.ring.get_or_init(|| {
             let buckets: Vec<_> = state.active.iter().map(|active| Bucket::new(active.pod.address, 1)).collect();
-            Box::new(Continuum::new(&buckets))
+            let keys = state.active.iter().map(|active| (active.pod.address, active.key)).collect();
+            Box::new(Ring { continuum: Continuum::new(&buckets), keys })
         });
-        let address = ring.node(affinity_key)?;
-        state.active.iter().find(|active| active.pod.address == address).map(|active| active.key)
+        ring.keys.get(&ring.continuum.node(affinity_key)?).copied()
     }
 
     /// Ejects or pauses a failed pod, if [`policy::admission::eject`] allows either. Returns the pod if the caller must
@@ -420,29 +436,12 @@ impl Pods {
     }
 
     /// Returns the pods that the caller must poll for free slots, and marks them as polled. A pod needs polling while
-    /// requests are queued and other activators have filled it.
+    /// requests are queued and others have filled it.
     pub(crate) fn begin_polling(&self) -> Vec<(PodKey, Arc<Pod>)> {
-        let mut full_pods: Vec<_> = {
-            let state = self.state.read();
-            self.limiter.read(|admission| {
-                let full = state.all().filter(|(key, _)| admission.is_worth_asking(**key));
-                full.filter(|(key, _)| !state.polled.contains(key)).map(|(key, pod)| (*key, pod.clone())).collect()
-            })
-        };
-        // Another request may have begun polling a pod while the lock was released.
-        full_pods.retain(|(key, _)| self.state.write().polled.insert(*key));
-        full_pods
-    }
-
-    /// Returns whether the caller must poll the pod again. If not, the next queued request may begin a new poll.
-    pub(crate) fn continue_polling(&self, key: PodKey) -> bool {
-        let mut state = self.state.write();
-        // The limiter is read under the lock, so that a request which is queued meanwhile is not missed.
-        let continues = self.limiter.read(|admission| admission.is_worth_asking(key));
-        if !continues {
-            state.polled.remove(&key);
-        }
-        continues
+        // The lock keeps a pod from moving between the active and the draining ones.
+        let state = self.state.read();
+        let find = |key| state.get(key).map(|active| &active.pod).or_else(|| state.draining.get(&key));
+        self.limiter.begin_polling().into_iter().filter_map(|key| Some((key, find(key)?.clone()))).collect()
     }
 }
 

@@ -27,8 +27,10 @@ use policy::discovery::mesh::MeshMode;
 use policy::discovery::names::private_service;
 use policy::discovery::probing::{Answer, Probe, Settings, Subject, Watch};
 use runtime::clock;
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The number of consecutive failed probes after which a warning names a pod that the platform lists as ready.
@@ -36,6 +38,11 @@ const WARN_AFTER_FAILURES: u32 = 10;
 /// The number of consecutive failed probes after which such a pod counts as unreachable. It is low, because a probe
 /// that the network drops takes its whole timeout.
 const UNREACHABLE_AFTER_FAILURES: u32 = 2;
+/// How long the results of probes collect after a share has been computed, for each pod in it. A share takes time for
+/// each pod, so one share for each result would make the arrival of many pods quadratic.
+const PAUSE_PER_POD: Duration = Duration::from_micros(100);
+/// A shorter pause is not worth a timer, so the first pods are used at once.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
 
 /// Receives the pods to send requests to, whenever they may have changed. It is called under the readiness lock, so
 /// that changes apply in order.
@@ -82,19 +89,40 @@ struct State {
     known: KnownPods,
     /// The pods in that view that drain. Only a last resort is also among the `known`, and only while no pod is ready.
     leaving: Vec<Arc<Pod>>,
+    /// The known and the leaving pods by their tags, built when a sticky session first needs it.
+    by_tag: OnceCell<BTreeMap<Tag, Tagged>>,
     /// The healthy backends from which the current share was computed.
     backends: Backends,
     /// The place from which the current share was computed.
     place: Place,
     /// Whether the share must be computed again even if `backends` and `place` are unchanged.
     is_stale: bool,
+    /// Until when the results of probes wait for the next share.
+    paused_until: Moment,
+    /// Whether something may have changed during that pause.
+    has_unpublished: bool,
     /// The pods that have been probed to identify their sidecar.
     identified: BTreeSet<Destination>,
+    /// The healthy pods that still need such a probe.
+    to_identify: VecDeque<Destination>,
     /// The number of consecutive failed probes of each pod that the platform lists as ready.
     failed_probes: BTreeMap<Destination, u32>,
     /// Whether the platform says which pods have Zeroscale's sidecar, so that no probe needs to identify it.
     sidecars_known: bool,
     is_stopped: bool,
+}
+
+struct Tagged {
+    pod: Arc<Pod>,
+    /// Whether the platform lists the pod as neither ready nor leaving.
+    is_unready: bool,
+}
+
+/// How soon a change must reach the share.
+#[derive(PartialEq)]
+enum Urgency {
+    AtOnce,
+    AfterPause,
 }
 
 /// The probes to send now, and when to check again.
@@ -120,10 +148,14 @@ impl Readiness {
             listed: Listed::default(),
             known: KnownPods::new(),
             leaving: Vec::new(),
+            by_tag: OnceCell::new(),
             backends: Backends::default(),
             place: Place::default(),
             is_stale: false,
+            paused_until: now,
+            has_unpublished: false,
             identified: BTreeSet::new(),
+            to_identify: VecDeque::new(),
             failed_probes: BTreeMap::new(),
             sidecars_known: false,
             is_stopped: false,
@@ -146,12 +178,10 @@ impl Readiness {
     /// Returns the listed pod with this tag, unless it is unreachable or has stopped being ready.
     pub(crate) fn pod_with(&self, tag: Tag) -> Option<Arc<Pod>> {
         let state = self.state.lock();
-        let pod = match state.known.iter().find(|(_, pod)| pod.tag() == tag) {
-            Some((address, pod)) if state.is_leaving(address) => pod,
-            Some((address, pod)) if pod.has_been_active() && !state.listed.ready.contains(address) => return None,
-            Some((_, pod)) => pod,
-            None => state.leaving.iter().find(|pod| pod.tag() == tag)?,
-        };
+        let Tagged { pod, is_unready } = state.by_tag.get_or_init(|| state.tagged_pods()).get(&tag)?;
+        if *is_unready && pod.has_been_active() {
+            return None;
+        }
         (!state.is_stopped && pod.condition.failures() < UNREACHABLE_AFTER_FAILURES).then(|| pod.clone())
     }
 
@@ -164,7 +194,7 @@ impl Readiness {
 
     /// Applies the platform's latest view.
     pub(crate) fn apply(&self, view: &Arc<ServiceView>, on_share: impl ShareCallback) {
-        self.update(on_share, |state, now| {
+        self.update(Urgency::AtOnce, on_share, |state, now| {
             state.view = Some(view.clone());
             state.is_stale = true;
             // Only Zeroscale's own platform gives a revision its own port, and that platform lists each pod's sidecar.
@@ -183,7 +213,7 @@ impl Readiness {
         let backoff = eject::backoff(FailureKind::Unreachable, failures);
         tracing::debug!(revision = %self.id, pod = %pod.name, rest = ?backoff, "ejected a pod");
         let address = Destination::from(pod.address.to_string());
-        self.update(on_share, |state, now| state.watch.doubt(&address, backoff, now));
+        self.update(Urgency::AtOnce, on_share, |state, now| state.watch.doubt(&address, backoff, now));
     }
 
     /// Stops all probing.
@@ -199,12 +229,12 @@ impl Readiness {
     /// Records the result of a probe that was sent only to identify the pod's sidecar.
     pub(crate) fn record_sidecar(&self, pod: &Pod, result: &ProbeResult, on_share: impl ShareCallback) {
         let address = Destination::from(pod.address.to_string());
-        self.update(on_share, |state, _| state.identify_sidecar(&address, result));
+        self.update(Urgency::AfterPause, on_share, |state, _| state.identify_sidecar(&address, result));
     }
 
     /// Records the result of a readiness probe.
     pub(crate) fn record_probe(&self, probe: &Probe, result: &ProbeResult, on_share: impl ShareCallback) {
-        self.update(on_share, |state, now| {
+        self.update(Urgency::AfterPause, on_share, |state, now| {
             let outcome = if state.is_unwilling(&probe.to, result) { Answer::Unready } else { result.outcome };
             if probe.subject == Subject::Pod && outcome == Answer::Passed {
                 state.identify_sidecar(&probe.to, result);
@@ -217,31 +247,42 @@ impl Readiness {
     }
 
     /// Changes the state, publishes the share and wakes the prober task. It does nothing once probing has stopped.
-    fn update(&self, on_share: impl ShareCallback, change: impl FnOnce(&mut State, Moment)) {
+    fn update(&self, urgency: Urgency, on_share: impl ShareCallback, change: impl FnOnce(&mut State, Moment)) {
         let mut state = self.state.lock();
         if state.is_stopped {
             return;
         }
         let now = clock::now();
         change(&mut state, now);
-        self.publish_share(on_share, &mut state, now);
+        self.publish_share(urgency, on_share, &mut state, now);
         drop(state);
         self.changed.notify_one();
     }
 
     /// Computes the share and passes it to `on_share`, if it may have changed.
-    fn publish_share(&self, on_share: impl ShareCallback, state: &mut State, now: Moment) {
-        let new_backends = state.watch.update();
+    fn publish_share(&self, urgency: Urgency, on_share: impl ShareCallback, state: &mut State, now: Moment) {
+        state.has_unpublished = urgency == Urgency::AfterPause && now < state.paused_until;
+        if state.has_unpublished {
+            return;
+        }
+        if let Some(backends) = state.watch.update() {
+            state.backends = backends;
+            state.is_stale = true;
+        }
+        state.paused_until = now + state.pause();
         let place = state.place_tracker.place(now);
-        if new_backends.is_none() && place == state.place && !state.is_stale {
+        if place == state.place && !state.is_stale {
             return;
         }
         if place != state.place {
             let Place { activators, index, left } = place;
             tracing::debug!(revision = %self.id, activators, index, left, "the activator subset changed");
         }
-        if let Some(backends) = new_backends {
-            state.backends = backends;
+        // With the mesh disabled, ready pods get requests without a readiness probe. A separate probe must then
+        // identify their sidecar.
+        let skips_readiness_probes = self.settings.mesh == MeshMode::Disabled;
+        if self.compat == Compat::Better && skips_readiness_probes && !state.sidecars_known {
+            state.to_identify = state.unidentified_pods();
         }
         state.place = place;
         state.is_stale = false;
@@ -270,7 +311,7 @@ impl Readiness {
         let probed_in_process = self.budget.set_pods(probed_in_revision);
         state.watch.set_crowd(probed_in_process);
         state.watch.wake(now);
-        self.publish_share(on_share, &mut state, now);
+        self.publish_share(Urgency::AfterPause, on_share, &mut state, now);
 
         let mut due = DueProbes::default();
         while state.watch.has_probe() {
@@ -282,25 +323,20 @@ impl Readiness {
                 due.probes.push((probe, permit));
             }
         }
-        // With the mesh disabled, ready pods get requests without a readiness probe. A separate probe must then
-        // identify their sidecar.
-        let skips_readiness_probes = self.settings.mesh == MeshMode::Disabled;
-        if self.compat == Compat::Better && skips_readiness_probes && !state.sidecars_known {
-            self.add_unidentified(&mut state, &mut due, awaited_permit);
-        }
+        self.add_unidentified(&mut state, &mut due, awaited_permit);
         // The share also changes when this activator gives up its place.
         let leaves_at = state.place_tracker.leaves_at().filter(|at| *at > now);
-        due.next_check = [state.watch.wake_at(), leaves_at].into_iter().flatten().min();
+        let pause_ends = state.has_unpublished.then_some(state.paused_until);
+        due.next_check = [state.watch.wake_at(), leaves_at, pause_ends].into_iter().flatten().min();
         Some(due)
     }
 
     /// Adds one probe for each healthy pod whose sidecar has not been identified yet.
     fn add_unidentified(&self, state: &mut State, due: &mut DueProbes, mut awaited_permit: Option<ProbePermit>) {
-        let Backends::Pods(healthy) = &state.backends else { return };
-        let unidentified: Vec<Destination> = healthy.difference(&state.identified).cloned().collect();
-        for address in unidentified {
+        while let Some(address) = state.to_identify.pop_front() {
             let Some(pod) = state.known.get(&address) else { continue };
             let Some(permit) = self.take_permit(&mut awaited_permit) else {
+                state.to_identify.push_front(address);
                 due.needs_permit = true;
                 return;
             };
@@ -337,6 +373,26 @@ impl State {
         self.leaving = leaving.map(|pod| same_or_new(pod, self.known.values().chain(&self.leaving))).collect();
         self.listed = listed;
         self.known = known;
+        self.by_tag.take();
+    }
+
+    fn tagged_pods(&self) -> BTreeMap<Tag, Tagged> {
+        let known = self.known.iter().map(|(address, pod)| (pod, !self.listed.ready.contains(address)));
+        let leaving = self.leaving.iter().map(|pod| (pod, false));
+        // A last resort is in both, and its later entry counts.
+        known.chain(leaving).map(|(pod, is_unready)| (pod.tag(), Tagged { pod: pod.clone(), is_unready })).collect()
+    }
+
+    fn unidentified_pods(&self) -> VecDeque<Destination> {
+        let Backends::Pods(healthy) = &self.backends else { return VecDeque::new() };
+        healthy.difference(&self.identified).cloned().collect()
+    }
+
+    /// See [`PAUSE_PER_POD`].
+    fn pause(&self) -> Duration {
+        let Backends::Pods(healthy) = &self.backends else { return Duration::ZERO };
+        let pause = PAUSE_PER_POD.saturating_mul(u32::try_from(healthy.len()).unwrap_or(u32::MAX));
+        if pause < PAUSE_MIN { Duration::ZERO } else { pause }
     }
 
     fn is_leaving(&self, address: &Destination) -> bool {

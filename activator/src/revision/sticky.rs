@@ -15,7 +15,7 @@ const ID_PREFIX: &[u8] = b"zs";
 const TAGS_MAX: usize = 8;
 
 /// Names one pod, in hexadecimal digits. Every activator derives the same tag.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tag([u8; 16]);
 
 impl Tag {

@@ -5,7 +5,7 @@ pub use crate::model::events::Change;
 pub use crate::model::requests::{Call, End};
 pub use crate::scenario::distribution::Distribution;
 pub use crate::scenario::habits::Habits;
-pub use crate::scenario::overload::{App, Crowd, Disconnect, Failures, Overload, RequestKind};
+pub use crate::scenario::overload::{App, Crowd, Disconnect, Failures, Overload, RequestKind, Route};
 
 use crate::Simulation;
 use crate::model::Outcome;

@@ -4,7 +4,8 @@
 //! the same phases for common HTTP/1.1 requests without building header maps.
 //!
 //! A *slot* is the app's capacity for one concurrent request. An *offer* is a request that an activator wants served at
-//! once. If the sidecar cannot do that, it *hands the offer back*, and the activator tries another pod.
+//! once, or next if it has waited longer than the direct requests here. If the sidecar cannot do that, it *hands the
+//! offer back*, and the activator tries another pod.
 
 mod abandon;
 mod admit;
@@ -47,7 +48,7 @@ async fn proxy(sidecar: &Arc<Sidecar>, downstream: &Downstream, request: Request
     }
     let Arrival { mut ctx, mut request, expected } = receive::receive(sidecar, downstream, request);
     if let Some(probe) = &request.head.probe {
-        let response = probes::respond(sidecar, downstream, probe, &request.parts.headers).await;
+        let response = probes::respond(sidecar, downstream, probe, &request.parts.headers, ctx.offer.as_deref()).await;
         return ctx.telemetry.answers(response, End::Whole);
     }
     let upload = request.upload.clone();

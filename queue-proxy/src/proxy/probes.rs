@@ -6,11 +6,12 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
 use http_proxy::body::Body;
 use http_proxy::message::head::Probe;
-use http_proxy::message::headers;
 use http_proxy::message::reason_code::ReasonCode;
+use http_proxy::message::{headers, offer};
 use http_proxy::server::downstream::Downstream;
 use http_proxy::server::probe;
 use http_proxy::server::refusal::Refusal;
+use runtime::clock;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ pub(super) async fn respond(
     downstream: &Downstream,
     kind: &Probe,
     probe_headers: &HeaderMap,
+    offer: Option<&HeaderValue>,
 ) -> Response<Body> {
     downstream.note_activator();
     if sidecar.drain.is_draining() && !sidecar.is_last_resort.load(Ordering::Relaxed) {
@@ -33,7 +35,7 @@ pub(super) async fn respond(
     }
     match kind {
         Probe::Readiness => match requested_slot_wait(sidecar, probe_headers) {
-            Some(timeout) => wait_for_free_slot(sidecar, downstream, timeout).await,
+            Some(timeout) => wait_for_free_slot(sidecar, downstream, timeout, offer.and_then(offer::waited)).await,
             None => readiness(sidecar, downstream).await,
         },
         Probe::Ingress { hash } => probe::ingress(hash.as_ref()),
@@ -54,17 +56,25 @@ fn requested_slot_wait(sidecar: &Sidecar, probe_headers: &HeaderMap) -> Option<D
 
 /// Responds with the number of free slots as soon as there is one, or when the timeout or a drain ends the wait. The
 /// app is not probed, because the activator's next request shows whether the app works.
-async fn wait_for_free_slot(sidecar: &Sidecar, downstream: &Downstream, timeout: Duration) -> Response<Body> {
+///
+/// `waited` is how long the activator's next request has waited. That request's turn counts as one free slot.
+async fn wait_for_free_slot(
+    sidecar: &Sidecar,
+    downstream: &Downstream,
+    timeout: Duration,
+    waited: Option<Duration>,
+) -> Response<Body> {
+    let mut turns = 0;
     if let Some(limiter) = &sidecar.limiter {
         tokio::select! {
-            _ = limiter.some_free() => {}
+            slots = limiter.await_offer(waited.map(|waited| clock::now() - waited)) => turns = slots.min(1),
             () = downstream.worker.wheel().sleep(timeout) => {}
             () = sidecar.connections.draining() => {}
         }
     }
     let mut response = Response::new(Body::full(Bytes::from_static(READY_BODY)));
     response.headers_mut().insert(headers::PROXY, HeaderValue::from_static(env!("CARGO_PKG_VERSION")));
-    response.headers_mut().insert(headers::FREE, HeaderValue::from(sidecar.free_slots()));
+    response.headers_mut().insert(headers::FREE, HeaderValue::from(sidecar.free_slots().max(turns)));
     response
 }
 

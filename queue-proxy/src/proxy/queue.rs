@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// Waits for a slot if the request needs one, and stores its permit in `ctx`.
 pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHead) -> Result<(), Rejection> {
     tracing::debug!(peer = %ctx.downstream.peer, method = %head.method(), path = head.path_and_query().0, "admitted a request");
-    // An activator's offer took its permit on admission. A request that is not counted is not limited either.
+    // An activator's offer may have taken its permit on admission. A request that is not counted is not limited either.
     let has_permit = ctx.slot.permit.is_some();
     let is_counted = ctx.slot.in_flight.is_some();
     if has_permit || !is_counted {
@@ -19,8 +19,12 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
     }
     let Some(limiter) = ctx.sidecar.limiter.as_ref() else { return Ok(()) };
     ctx.telemetry.queued();
-    let reorders = ctx.sidecar.settings.reorder_queue;
-    let acquisition = if reorders {
+    let is_offer = ctx.offer.is_some();
+    // An offer has done its waiting elsewhere, so its client's patience says nothing about this queue.
+    let reorders = ctx.sidecar.settings.reorder_queue && !is_offer;
+    let acquisition = if is_offer {
+        limiter.ask_first(ctx.moment)
+    } else if reorders {
         // The queue is fair among clients, so it needs the client's address if the request has to wait.
         limiter.ask_for(ctx.moment, || ctx.sidecar.config.trust.client(ctx.downstream.ip(), head))
     } else {
@@ -31,6 +35,7 @@ pub(super) async fn acquire(ctx: &mut RequestContext<'_>, head: &impl RequestHea
             ctx.slot.permit = Some(permit);
             return Ok(());
         }
+        Acquisition::Refuse(_) if is_offer => return Err(Rejection::NoFreeSlot),
         Acquisition::Refuse(reason) => return Err(Rejection::Refused(reason.into())),
         Acquisition::Wait(waiting) => waiting,
     };

@@ -118,6 +118,9 @@ async fn a_request_waits_for_its_full_pod_while_others_pass() {
         ingress.apply(&limited(&[(a, phase), (b, "ready")])).await;
         let others = async {
             ingress.until(async || ingress.metric("kn_revision_request_queued").await == 1.0).await;
+            // No new pod could serve the waiting request, so only a stream through this activator is load.
+            let load = if filler == 0 { 1.0 } else { 0.0 };
+            ingress.until(async || ingress.metric("kn_revision_request_concurrency").await == load).await;
             assert_eq!(Session::open(ingress).await.app, "b");
             drop(stream);
         };

@@ -99,3 +99,37 @@ async fn a_post_after_a_pause_keeps_the_login() {
         assert_eq!(client.response().await.unwrap().body, b"NTLM a");
     }
 }
+
+#[tokio::test]
+async fn a_login_waits_for_its_full_pod_and_the_anonymous_streams_beside_it_do_not() {
+    let [(first_app, first), (second_app, second)] = [TestSidecar::gated(1).await, TestSidecar::gated(1).await];
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("a", first.address)]).await;
+    let mut http1 = h1::Conn::open(activator.address).await.unwrap();
+    let http2 = h2c::Client::open(activator.address).await.unwrap();
+    let stream = async |credentials: Option<&str>| {
+        let mut request = h2c::request("GET", "/");
+        request.headers_mut().extend(credentials.map(|value| (http::header::AUTHORIZATION, value.parse().unwrap())));
+        assert_eq!(http2.clone().fetch(request).await.unwrap().status, 200);
+    };
+    let serve = async |number: usize| {
+        until("the request is at the app", || first_app.received() == number).await;
+        first_app.release();
+    };
+    tokio::join!(user(&mut http1, Some("NTLM one")), serve(1));
+    tokio::join!(stream(Some("Negotiate one")), serve(2));
+
+    let _filler = send(activator.address, GET).await;
+    until("the first pod is full", || first_app.received() == 3).await;
+    activator.ready(&[("a", first.address), ("b", second.address)]).await;
+    second_app.release();
+    let others = async {
+        until("both logins wait", || activator.held() == 2).await;
+        stream(None).await;
+        for number in 3..=5 {
+            serve(number).await;
+        }
+    };
+    tokio::join!(user(&mut http1, Some("NTLM two")), stream(Some("Negotiate two")), others);
+    assert_eq!((first_app.received(), second_app.received()), (5, 1));
+}

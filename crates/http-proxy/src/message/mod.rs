@@ -10,6 +10,8 @@ pub mod headers;
 pub(crate) mod host;
 pub mod login;
 #[doc(hidden)]
+pub mod offer;
+#[doc(hidden)]
 pub mod raw_head;
 pub mod reason_code;
 #[doc(hidden)]

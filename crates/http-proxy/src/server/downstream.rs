@@ -4,9 +4,12 @@ use super::serve::stage::{CurrentStage, Stage};
 use crate::client::Pool;
 use crate::client::private::PrivatePool;
 use crate::message::login;
+use crate::message::view::RequestHead;
 use crate::protocol::h1::{DisconnectHint, Guess};
 use crate::server::worker::Worker;
 use http::HeaderMap;
+use parking_lot::Mutex;
+use policy::admission::admit::PodKey;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -34,7 +37,17 @@ pub struct Downstream {
     is_http2: AtomicBool,
     is_of_activator: AtomicBool,
     /// Set once the client has sent credentials that log in a connection.
-    login: OnceLock<Box<PrivatePool>>,
+    login: OnceLock<Box<Login>>,
+}
+
+/// The most revisions for which one connection remembers the pod of its login.
+const LOGIN_PODS_MAX: usize = 16;
+
+/// The upstream side of a client that may have logged its connection in.
+struct Login {
+    connections: PrivatePool,
+    /// The number of each revision that the client has called, oldest first, and the pod that has its login.
+    pods: Mutex<Vec<(u64, PodKey)>>,
 }
 
 impl Downstream {
@@ -153,7 +166,8 @@ impl Downstream {
     #[inline]
     pub fn note_credentials(&self, fields: &HeaderMap) {
         if login::binds_connection(fields) {
-            self.login.get_or_init(|| Box::new(PrivatePool::beside(self.worker.pool())));
+            let new = || Login { connections: PrivatePool::beside(self.worker.pool()), pods: Mutex::default() };
+            self.login.get_or_init(|| Box::new(new()));
         }
     }
 
@@ -168,11 +182,36 @@ impl Downstream {
     #[doc(hidden)]
     #[inline]
     pub fn pool_for(&self, fields: &HeaderMap) -> &Pool {
-        match self.login.get() {
-            // An HTTP/2 peer may be a proxy with many clients, so its anonymous requests inherit no login.
-            Some(login) if self.http2_requests().is_none() || login::binds_connection(fields) => &login.pool,
-            _ => self.worker.pool(),
+        let login = self.login_of(|| login::binds_connection(fields));
+        login.map_or(self.worker.pool(), |login| &login.connections.pool)
+    }
+
+    /// Returns the login that a request is a part of, given whether it has such credentials itself.
+    #[inline]
+    fn login_of(&self, has_credentials: impl FnOnce() -> bool) -> Option<&Login> {
+        let login = self.login.get()?;
+        // An HTTP/2 peer may be a proxy with many clients, so its anonymous requests inherit no login.
+        (self.http2_requests().is_none() || has_credentials()).then_some(login)
+    }
+
+    /// Records that a request with these headers goes to this pod of the revision, if it is a part of a login.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_login_pod(&self, fields: &HeaderMap, revision: u64, pod: PodKey) {
+        let Some(login) = self.login_of(|| login::binds_connection(fields)) else { return };
+        let mut pods = login.pods.lock();
+        pods.retain(|(known, _)| *known != revision);
+        if pods.len() == LOGIN_PODS_MAX {
+            pods.remove(0);
         }
+        pods.push((revision, pod));
+    }
+
+    /// Returns the revision's pod that has the login which this request is a part of.
+    #[doc(hidden)]
+    pub fn login_pod(&self, head: &impl RequestHead, revision: u64) -> Option<PodKey> {
+        let login = self.login_of(|| head.header_values("authorization").any(login::is_connection_bound))?;
+        login.pods.lock().iter().find(|(known, _)| *known == revision).map(|(_, pod)| *pod)
     }
 
     pub(super) fn note_http2(&self) {

@@ -3,11 +3,13 @@
 pub mod abandoned;
 pub mod admit;
 pub mod eject;
+mod line;
 pub mod list;
 pub mod pick;
 mod queue;
 pub mod retry;
 #[doc(hidden)]
 pub mod server_errors;
+mod subsets;
 pub mod wake;
 mod waste;

@@ -1,5 +1,6 @@
 //! Load balancing: picks one of the pods that have free capacity.
 
+use super::subsets::{Subset, Subsets};
 use model::compat::Compat;
 
 /// The rule by which a pod is chosen.
@@ -50,43 +51,55 @@ pub struct Candidate {
 /// `cursor` is the round-robin position. `draw` is 64 random bits, from which [`Rule::LeastOfTwo`] selects its two
 /// pods. The first of the two wins a tie.
 pub fn pick(rule: Rule, pods: &[Candidate], cursor: &mut usize, draw: u64) -> Option<usize> {
-    match rule {
-        Rule::FirstFree => pods.iter().position(|pod| pod.free),
-        Rule::RoundRobin => round_robin(pods, cursor),
-        Rule::LeastOfTwo => least_of_two(pods, draw),
+    let mut free = Subsets::<1>::default();
+    for (position, pod) in pods.iter().enumerate() {
+        free.update(position, 0, pod.free.into());
     }
+    Choice { free: free.get(0), pods: pods.len(), draw }.pick(rule, cursor, |position| pods[position].in_flight)
 }
 
-fn round_robin(pods: &[Candidate], cursor: &mut usize) -> Option<usize> {
-    if *cursor >= pods.len() {
-        *cursor = 0;
-    }
-    let start = *cursor;
-    let found = (start..pods.len()).chain(0..start).find(|&at| pods[at].free)?;
-    *cursor = found + 1;
-    Some(found)
+/// The inputs of [`pick`], for a caller that keeps track of its free pods.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a, const N: usize> {
+    pub(super) free: Subset<'a, N>,
+    /// The number of all pods.
+    pub(super) pods: usize,
+    pub(super) draw: u64,
 }
 
-fn least_of_two(pods: &[Candidate], draw: u64) -> Option<usize> {
-    let free = pods.iter().filter(|pod| pod.free).count();
-    match free {
-        0 => None,
-        1 => nth_free(pods, 0),
-        _ => {
-            // The draw's low half selects a free pod, and its high half the distance to a different one.
-            let start = (draw as u32) as usize % free;
-            let distance = 1 + (draw >> 32) as usize % (free - 1);
-            let first = nth_free(pods, start)?;
-            let second = nth_free(pods, (start + distance) % free)?;
-            Some(if pods[second].in_flight < pods[first].in_flight { second } else { first })
+impl<const N: usize> Choice<'_, N> {
+    /// `in_flight` returns the requests at the pod in a position.
+    pub(super) fn pick(self, rule: Rule, cursor: &mut usize, in_flight: impl Fn(usize) -> u32) -> Option<usize> {
+        if rule == Rule::RoundRobin && *cursor >= self.pods {
+            *cursor = 0;
+        }
+        if self.free.is_empty() {
+            return None;
+        }
+        match rule {
+            Rule::FirstFree => self.free.first_from(0),
+            Rule::RoundRobin => {
+                let found = self.free.first_from(*cursor).or_else(|| self.free.first_from(0))?;
+                *cursor = found + 1;
+                Some(found)
+            }
+            Rule::LeastOfTwo => self.least_of_two(in_flight),
         }
     }
-}
 
-/// Returns the index of the `n`th free pod, counting from 0.
-#[inline]
-fn nth_free(pods: &[Candidate], n: usize) -> Option<usize> {
-    (0..pods.len()).filter(|&at| pods[at].free).nth(n)
+    fn least_of_two(self, in_flight: impl Fn(usize) -> u32) -> Option<usize> {
+        let free = self.free.len();
+        let nth_free = |n| if free == self.pods { Some(n) } else { self.free.nth(n) };
+        if free == 1 {
+            return nth_free(0);
+        }
+        // The draw's low half selects a free pod, and its high half the distance to a different one.
+        let start = (self.draw as u32) as usize % free;
+        let distance = 1 + (self.draw >> 32) as usize % (free - 1);
+        let first = nth_free(start)?;
+        let second = nth_free((start + distance) % free)?;
+        Some(if in_flight(second) < in_flight(first) { second } else { first })
+    }
 }
 
 #[cfg(test)]

@@ -65,6 +65,10 @@ impl Streak {
         self.ejected_until.is_some()
     }
 
+    pub(super) fn ejected_until(&self) -> Option<Moment> {
+        self.ejected_until
+    }
+
     /// Ends the ejection if its time is up, or at once if it `ends_early`.
     pub(super) fn readmit(&mut self, now: Moment, ends_early: bool) {
         self.ejected_until.take_if(|until| ends_early || now >= *until);

@@ -30,7 +30,7 @@ const START_FACTOR_MAX: f64 = 0.875;
 pub(super) struct Band {
     pub(super) start: Duration,
     end: Duration,
-    expires: Moment,
+    pub(super) expires: Moment,
 }
 
 impl Band {

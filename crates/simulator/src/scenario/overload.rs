@@ -46,6 +46,20 @@ pub struct Crowd {
     /// `None` for the scenario's `request-duration`.
     pub duration: Option<Distribution>,
     pub path: RequestKind,
+    pub route: Route,
+}
+
+/// How a crowd's requests reach a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// The activator chooses the pod.
+    Balanced,
+    /// Each is pinned to a random pod.
+    Sticky,
+    /// All are pinned to the first pod.
+    Pinned,
+    /// Each goes straight to the sidecar of a random pod.
+    Direct,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +108,17 @@ pub enum Disconnect {
 impl Crowd {
     /// Clients that each have their own address, and try once.
     pub fn new(share: f64, timeout: Option<Distribution>) -> Crowd {
-        Crowd { share, burst: 1, closed: 0, timeout, tries: 1, address: None, duration: None, path: RequestKind::Work }
+        Crowd {
+            share,
+            burst: 1,
+            closed: 0,
+            timeout,
+            tries: 1,
+            address: None,
+            duration: None,
+            path: RequestKind::Work,
+            route: Route::Balanced,
+        }
     }
 }
 

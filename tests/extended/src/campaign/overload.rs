@@ -10,8 +10,9 @@ pub(super) const ABOUT: &str = "healthy loads, impatient clients, failing pods a
     --runs N        (20) of each case of the queue and of ejection
     --rounds N      (6) of 95 loads of 15 minutes, with learn-capacity
   A count of 0 leaves that part out. Checked, against arrival order and pods in turn: at most 1 % of the healthy loads
-  lose a point more of their requests, and at most 1 % take over 1.2 times the pods; goodput of 90 %; patient clients
-  wait at most 1.25 timeouts plus 2 s; a light client gets 95 %; a failing pod costs at most 5 %, and a shared failure
+  lose a point more of their requests, and at most 1 % take over 1.2 times the pods; goodput of 90 %, or 85 % with
+  sticky or direct callers; patient clients wait at most 1.25 timeouts plus 2 s; a light client gets 95 %; moved and
+  direct clients wait at most 1.2 times as long as each other; a failing pod costs at most 5 %, and a shared failure
   2 points more; a learned capacity serves 90 % for one worker and 85 % of impatient clients where pods help, takes at
   most 1.3 times the pods elsewhere, and harms at most 2 % of the loads.";
 

@@ -27,9 +27,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub async fn count(workload: &Workload, programs: &Path, profiles: &Path) -> anyhow::Result<u64> {
     let counting = async {
         let app = App::start(workload).await;
-        let proxy = workload.proxy.start(programs, app.address, &profiles.join(workload.name)).await?;
+        let proxy = workload.proxy.start(programs, &app.addresses, &profiles.join(workload.name)).await?;
         let mut client = Client::connect(workload, &proxy, app).await?;
-        client.send(WARM_UP).await?;
+        client.send(WARM_UP.max(2 * workload.pods as u64)).await?;
         proxy.count(client.send(workload.counted)).await
     };
     let total = tokio::time::timeout(TIMEOUT, counting).await.context(workload.name)?.context(workload.name)?;

@@ -46,7 +46,7 @@ pub(super) struct Running {
 
 impl Proxy {
     /// Starts the proxy, not yet counting. Its files are `stem` with various extensions.
-    pub(super) async fn start(self, programs: &Path, app: SocketAddr, stem: &Path) -> anyhow::Result<Running> {
+    pub(super) async fn start(self, programs: &Path, apps: &[SocketAddr], stem: &Path) -> anyhow::Result<Running> {
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let mut command = Command::new("valgrind");
         command.args(["--tool=callgrind", "--instr-atstart=no", &format!("--callgrind-out-file={}", stem.display())]);
@@ -59,7 +59,12 @@ impl Proxy {
             command.env("ZEROSCALE_APP_PROTOCOL", "h2c");
         }
         if matches!(self, Proxy::Sidecar | Proxy::H2cSidecar | Proxy::LoggingSidecar) {
-            configure_sidecar(command.arg(programs.join("queue-proxy")), address, app, self == Proxy::LoggingSidecar);
+            configure_sidecar(
+                command.arg(programs.join("queue-proxy")),
+                address,
+                apps[0],
+                self == Proxy::LoggingSidecar,
+            );
         } else {
             let file = stem.with_extension("yaml");
             let ingress = self.ingress(address, stem, &pair)?;
@@ -68,7 +73,8 @@ impl Proxy {
             let limit = if self == Proxy::QueueingActivator { 1 } else { 100 };
             let revision =
                 format!("name: default/shop, hosts: [shop.example], fallback: true, containerConcurrency: {limit}");
-            let pods = format!("pods: [{{name: p, address: '{app}'}}]");
+            let pods = apps.iter().enumerate().map(|(index, app)| json!({"name": format!("p{index}"), "address": app}));
+            let pods = format!("pods: {}", serde_json::Value::from_iter(pods));
             std::fs::write(file, format!("revisions:\n- {{{revision}, {pods}}}\n{ingress}...\n"))?;
         }
         let log = stem.with_extension("log");

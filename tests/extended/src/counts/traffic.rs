@@ -24,7 +24,8 @@ const REPLY: &[u8] = b"\x82\x05world";
 const EVENT_CHUNK: &[u8] = b"d\r\ndata: hello\n\n\r\n";
 
 pub(super) struct App {
-    pub(super) address: SocketAddr,
+    /// One for each pod.
+    pub(super) addresses: Vec<SocketAddr>,
     /// Makes the app send one event or one held response, so that no read of the proxy gets two.
     next_event: Arc<Notify>,
 }
@@ -34,20 +35,30 @@ impl App {
         let next_event = Arc::new(Notify::new());
         if let (Transport::Http2, Payload::Sized(bytes)) = (workload.transport, workload.response) {
             let address = dual::app(move |_| async move { Reply::ok(vec![b'a'; bytes]) }).await;
-            return App { address, next_event };
+            return App { addresses: vec![address], next_event };
         }
         let Workload { transport, response, .. } = *workload;
-        let events = next_event.clone();
-        let address = listen(move |stream| {
-            let events = events.clone();
-            // Each connection ends with an error, when the proxy closes it.
-            async move { _ = serve(stream, transport, response, &events).await }
-        });
-        App { address: address.await, next_event }
+        let mut addresses = Vec::new();
+        for number in 1..=workload.pods {
+            let status = if number % 50 == 0 { "404 Not Found" } else { "200 OK" };
+            let events = next_event.clone();
+            let address = listen(move |stream| {
+                let events = events.clone();
+                // Each connection ends with an error, when the proxy closes it.
+                async move { _ = serve(stream, transport, (status, response), &events).await }
+            });
+            addresses.push(address.await);
+        }
+        App { addresses, next_event }
     }
 }
 
-async fn serve(mut stream: TcpStream, transport: Transport, body: Payload, next_event: &Notify) -> anyhow::Result<()> {
+async fn serve(
+    mut stream: TcpStream,
+    transport: Transport,
+    (status, body): (&str, Payload),
+    next_event: &Notify,
+) -> anyhow::Result<()> {
     stream.set_nodelay(true)?;
     let response = match transport {
         Transport::WebSocket => {
@@ -56,7 +67,7 @@ async fn serve(mut stream: TcpStream, transport: Transport, body: Payload, next_
         Transport::Events => {
             "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ntransfer-encoding: chunked\r\n\r\n".to_owned()
         }
-        _ => message("HTTP/1.1 200 OK\r\nserver: app\r\ncontent-type: text/plain\r\n", body),
+        _ => message(&format!("HTTP/1.1 {status}\r\nserver: app\r\ncontent-type: text/plain\r\n"), body),
     };
     read_message(&mut stream).await?;
     stream.write_all(response.as_bytes()).await?;
@@ -188,7 +199,8 @@ async fn first_with_input(streams: &[TcpStream]) -> usize {
 
 async fn read_success(stream: &mut (impl AsyncRead + Unpin)) -> anyhow::Result<()> {
     let response = read_message(stream).await?;
-    ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
+    let is_apps_own_404 = response.starts_with("HTTP/1.1 404 ") && response.contains("server: app");
+    ensure!(response.starts_with("HTTP/1.1 200 ") || is_apps_own_404, "{response}");
     Ok(())
 }
 

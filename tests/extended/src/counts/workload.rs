@@ -13,6 +13,8 @@ pub struct Workload {
     pub(super) response: Payload,
     /// How many requests are counted. Cheap ones need more, so that a periodic task stays within the tolerance.
     pub(super) counted: u64,
+    /// The pods behind an activator. One in fifty responds with 404.
+    pub(super) pods: usize,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -46,6 +48,7 @@ const GET: Workload = Workload {
     request: Payload::None,
     response: Payload::Sized(1024),
     counted: 1000,
+    pods: 1,
 };
 /// `TE` is a hop-by-hop header, which the fast path leaves to the general path.
 const GENERAL: Workload = Workload { name: "get-general", headers: &[BROWSER[0], ("te", "trailers")], ..GET };
@@ -78,6 +81,7 @@ pub const WORKLOADS: &[Workload] = &[
     WEBSOCKET,
     EVENTS,
     Workload { name: "activator-get-1k", proxy: Proxy::Activator, ..GET },
+    Workload { name: "activator-300-pods", proxy: Proxy::Activator, pods: 300, counted: 3000, ..GET },
     Workload { name: "activator-get-general", proxy: Proxy::Activator, ..GENERAL },
     Workload { name: "activator-get-chunked", proxy: Proxy::Activator, ..GET_CHUNKED },
     Workload { name: "activator-post-chunked", proxy: Proxy::Activator, ..POST_CHUNKED },

@@ -32,7 +32,7 @@ pub struct Limiter {
 /// Hot fields first, as in [`Admission`].
 #[repr(C)]
 struct Shared {
-    /// Tasks in [`Limiter::some_free`].
+    /// Tasks in [`Limiter::await_offer`].
     watchers: AtomicUsize,
     /// A copy of [`Admission::has_errors`], which spares most responses the lock.
     has_errors: AtomicBool,
@@ -124,7 +124,15 @@ impl Limiter {
     #[cold]
     fn advance(&self, state: &mut State) {
         state.admission.advance(clock::now(), &mut state.woken);
-        self.shared.has_errors.store(state.admission.has_errors(), Ordering::Relaxed);
+    }
+
+    /// Like [`Limiter::update`], for a change that counts a response.
+    fn note_response<R>(&self, note: impl FnOnce(&mut Admission, &mut Vec<Ticket>) -> R) -> R {
+        self.update(|admission, woken| {
+            let result = note(admission, woken);
+            self.shared.has_errors.store(admission.has_errors(), Ordering::Relaxed);
+            result
+        })
     }
 
     pub fn read<R>(&self, look: impl FnOnce(&Admission) -> R) -> R {
@@ -133,11 +141,23 @@ impl Limiter {
 
     /// Waits until a slot is free, and returns the number of free slots without taking one.
     pub async fn some_free(&self) -> u64 {
+        self.await_offer(None).await
+    }
+
+    /// Like [`Limiter::some_free`], but also returns 1 once it is the turn of a request that has been waiting at an
+    /// activator `since` then. See [`Admission::is_turn_of`].
+    #[doc(hidden)]
+    pub async fn await_offer(&self, since: Option<Moment>) -> u64 {
         let _watcher = Watcher::of(&self.shared.watchers);
+        let has_turn = |since: Moment| {
+            let now = clock::now();
+            self.read(|admission| admission.is_turn_of(now.since(since), now))
+        };
         loop {
             let mut freed = pin!(self.shared.freed.notified());
             freed.as_mut().enable();
             match self.read(Admission::free) {
+                Some(0) if since.is_some_and(has_turn) => return 1,
                 Some(0) => freed.await,
                 free => return free.unwrap_or(u64::MAX),
             }
@@ -173,11 +193,30 @@ impl Limiter {
         self.acquisition(self.update(|admission, woken| admission.ask_for(client, at, draw, woken)))
     }
 
-    /// See [`Admission::ask_pinned`].
+    /// See [`Admission::ask_pinned_for`]. `client` is called under the lock.
     #[doc(hidden)]
-    pub fn ask_pinned(&self, pod: PodKey, at: Moment) -> Option<Acquisition> {
-        let verdict = self.shared.state.lock().admission.ask_pinned(pod, at)?;
+    pub fn ask_pinned(&self, pod: PodKey, at: Moment, client: impl FnOnce() -> Option<IpAddr>) -> Option<Acquisition> {
+        let verdict = self.update(|admission, woken| admission.ask_pinned_for(client, pod, at, woken))?;
         Some(self.acquisition(verdict))
+    }
+
+    /// See [`Admission::ask_first`].
+    #[doc(hidden)]
+    pub fn ask_first(&self, at: Moment) -> Acquisition {
+        let verdict = self.shared.state.lock().admission.ask_first(at);
+        self.acquisition(verdict)
+    }
+
+    /// See [`Admission::begin_polling`].
+    #[doc(hidden)]
+    pub fn begin_polling(&self) -> Vec<PodKey> {
+        self.shared.state.lock().admission.begin_polling()
+    }
+
+    /// See [`Admission::continue_polling`].
+    #[doc(hidden)]
+    pub fn continue_polling(&self, pod: PodKey) -> Option<Duration> {
+        self.shared.state.lock().admission.continue_polling(pod, clock::now())
     }
 
     /// See [`Admission::pin_to_new_pod`].
@@ -269,6 +308,12 @@ impl Permit {
         self.slot.is_some_and(|slot| slot.is_pinned())
     }
 
+    /// Returns whether the request could get a slot at another pod now.
+    #[doc(hidden)]
+    pub fn has_alternative(&self) -> bool {
+        !self.is_pinned() && self.limiter.read(|admission| admission.has_free_pod_besides(self.pod))
+    }
+
     /// Moves the slot into a new permit.
     #[doc(hidden)]
     pub fn take(&mut self) -> Permit {
@@ -280,20 +325,20 @@ impl Permit {
     #[inline]
     pub fn note_success(&self) {
         if self.limiter.shared.has_errors.load(Ordering::Relaxed) {
-            self.limiter.update(|admission, woken| admission.note_success(self.pod, woken));
+            self.limiter.note_response(|admission, woken| admission.note_success(self.pod, woken));
         }
     }
 
     /// See [`Admission::note_refusal`].
     #[doc(hidden)]
     pub fn note_refusal(&self) {
-        self.limiter.update(|admission, woken| admission.note_refusal(self.pod, woken));
+        self.limiter.note_response(|admission, woken| admission.note_refusal(self.pod, woken));
     }
 
     /// See [`Admission::note_error`]. Any [`Limiter::update`] advances the time.
     #[doc(hidden)]
     pub fn note_error(&self) -> Option<Duration> {
-        self.limiter.update(|admission, _| admission.note_error(self.pod, clock::now()))
+        self.limiter.note_response(|admission, _| admission.note_error(self.pod, clock::now()))
     }
 
     /// Exchanges the slot for one at `pod`, if that has a free one.

@@ -1,9 +1,10 @@
 //! Chooses the pod for a request, and ejects pods that have a *streak* of server errors (see `server_errors.rs`).
 
-use super::{Admission, Pod, PodKey, Ticket};
+use super::pods::Group;
+use super::{Admission, PodKey, Ticket};
 use crate::admission::eject::{FailureKind, may_eject};
 use crate::admission::list::Key;
-use crate::admission::pick::{Candidate, Rule, pick};
+use crate::admission::pick::{Choice, Rule};
 use crate::admission::server_errors::{Streak, WAIT_MAX};
 use model::moment::Moment;
 use std::time::Duration;
@@ -19,26 +20,29 @@ impl Admission {
     pub fn note_error(&mut self, key: PodKey, now: Moment) -> Option<Duration> {
         // Server errors follow the rule for timeouts (`Late`), which ejects at most half of the pods.
         let is_ejection_allowed = may_eject(FailureKind::Late, self.pod_order.len(), self.unavailable_pods());
-        let pod = self.pods.get_mut(key.0).filter(|pod| !pod.removed)?;
-        self.has_streaks = true;
-        self.depends_on_time = true;
-        pod.refusals = pod.refusals.saturating_add(1);
-        let streak = pod.streak.get_or_insert_with(|| Box::new(Streak::new(now, self.response_balance)));
-        streak.extend();
+        self.pods.get(key.0).filter(|pod| !pod.removed)?;
+        let balance_before = self.response_balance;
         self.response_balance -= 1;
-        if !is_ejection_allowed || !streak.deserves_ejection(now, self.response_balance) {
-            return None;
-        }
-        Some(streak.eject(now, self.response_balance))
+        let balance = self.response_balance;
+        let ejection = self.change_pod(key, |pod| {
+            pod.refusals = pod.refusals.saturating_add(1);
+            let streak = pod.streak.get_or_insert_with(|| Box::new(Streak::new(now, balance_before)));
+            streak.extend();
+            (is_ejection_allowed && streak.deserves_ejection(now, balance)).then(|| streak.eject(now, balance))
+        });
+        let length = ejection.flatten()?;
+        self.depends_on_time = true;
+        self.next_readmission = self.next_readmission.min(now + length);
+        Some(length)
     }
 
     /// Counts a good response from a pod's app, which ends the pod's streak of errors and any ejection for them.
     #[doc(hidden)]
     pub fn note_success(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
-        if let Some(pod) = self.pods.get_mut(key.0) {
+        self.change_pod(key, |pod| {
             pod.streak = None;
             pod.refusals = 0;
-        }
+        });
         self.response_balance += 1;
         self.grant_free_slots(woken);
     }
@@ -48,36 +52,36 @@ impl Admission {
     pub fn note_refusal(&mut self, key: PodKey, woken: &mut Vec<Ticket>) {
         let refusals = self.pods.get(key.0).map_or(0, |pod| pod.refusals);
         self.note_success(key, woken);
-        if let Some(pod) = self.pods.get_mut(key.0) {
-            pod.refusals = refusals.saturating_add(1);
-            self.has_streaks = true;
-            self.depends_on_time = true;
-        }
+        self.change_pod(key, |pod| pod.refusals = refusals.saturating_add(1));
     }
 
-    /// Returns whether some pod may have a streak of errors. If not, the caller can skip [`Admission::note_success`].
+    /// Returns whether some pod's latest response was an error. If not, the caller can skip
+    /// [`Admission::note_success`].
     #[doc(hidden)]
     pub fn has_errors(&self) -> bool {
-        self.has_streaks
+        self.count(Group::Failing) > 0
     }
 
-    /// Ends the ejections whose time is up, and recomputes `has_streaks`.
+    /// Ends the ejections whose time is up.
     ///
     /// Other failures may have left more than half of the pods unavailable. Ejections then end early, to make up for
     /// the excess.
     pub(super) fn end_due_ejections(&mut self) {
-        let mut excess = self.unavailable_pods().saturating_sub(self.pod_order.len() / 2);
-        self.has_streaks = false;
-        for key in &self.pod_order {
-            let Some(pod) = self.pods.get_mut(key.0) else { continue };
-            self.has_streaks |= pod.refusals > 0;
-            let Some(streak) = &mut pod.streak else { continue };
-            let ends_early = excess > 0 && streak.is_ejected();
-            if ends_early {
-                excess -= 1;
-            }
-            streak.readmit(self.now, ends_early);
+        let now = self.now;
+        let excess = self.unavailable_pods().saturating_sub(self.pod_order.len() / 2);
+        if excess == 0 && now < self.next_readmission {
+            return;
         }
+        let mut ends = Vec::new();
+        for (index, key) in self.members(Group::Ejected).into_iter().enumerate() {
+            let end = self.change_pod(key, |pod| {
+                let streak = pod.streak.as_mut()?;
+                streak.readmit(now, index < excess);
+                streak.ejected_until()
+            });
+            ends.extend(end.flatten());
+        }
+        self.next_readmission = ends.into_iter().min().unwrap_or(now);
     }
 
     pub(super) fn choose_free_pod(&mut self, draw: u64) -> Option<PodKey> {
@@ -86,53 +90,40 @@ impl Admission {
         if let [only] = self.pod_order[..] {
             return self.pods.get(only.0)?.is_free().then_some(only);
         }
-        self.choose_pod_where(self.rule, draw, |pod| pod.is_free() && !pod.is_ejected())
+        self.choose_among(Group::Free, self.rule, draw)
     }
 
     /// Returns an ejected pod with a free slot and the oldest request, once that request has waited [`WAIT_MAX`].
     ///
     /// The ejection may be a mistake, so it must not keep a request waiting for long.
     pub(super) fn ejected_pod_for_oldest(&mut self, draw: u64) -> Option<(PodKey, Key)> {
-        if !self.has_streaks {
+        if self.count(Group::Spare) == 0 {
             return None;
         }
-        let oldest = self.queue.oldest()?;
+        let oldest = self.queue.oldest_unpinned()?;
         let waited = self.now.since(self.queue.get(oldest)?.arrived);
         if waited < WAIT_MAX {
             return None;
         }
-        let pod = self.choose_pod_where(self.rule, draw, Pod::is_free)?;
+        let pod = self.choose_among(Group::Spare, self.rule, draw)?;
         Some((pod, oldest))
     }
 
-    /// Chooses by `rule` among the pods for which `is_eligible` holds.
-    pub(super) fn choose_pod_where(
-        &mut self,
-        rule: Rule,
-        draw: u64,
-        is_eligible: impl Fn(&Pod) -> bool,
-    ) -> Option<PodKey> {
-        self.candidates.clear();
-        self.candidates.extend(self.pod_order.iter().map(|key| match self.pods.get(key.0) {
-            Some(pod) => Candidate { in_flight: pod.in_flight, free: is_eligible(pod) },
-            None => Candidate { in_flight: 0, free: false },
-        }));
-        let mut index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
-        if self.has_streaks
-            && rule == Rule::LeastOfTwo
-            && self.pods.get(self.pod_order[index].0)?.refusals >= REFUSALS_MIN
-        {
+    /// Chooses a pod of `group` by `rule`.
+    pub(super) fn choose_among(&mut self, group: Group, rule: Rule, draw: u64) -> Option<PodKey> {
+        let pod_at = |position: usize| self.pods.get(self.pod_order[position].0);
+        let choice = Choice { free: self.groups.get(group as usize), pods: self.pod_order.len(), draw };
+        let in_flight = |position| pod_at(position).map_or(0, |pod| pod.in_flight);
+        let mut position = choice.pick(rule, &mut self.cursor, in_flight)?;
+        if rule == Rule::LeastOfTwo && pod_at(position)?.refusals >= REFUSALS_MIN {
             // A pod that refuses at once always has the lower load. In a tie, it gets only its turn.
-            for candidate in &mut self.candidates {
-                candidate.in_flight = 0;
-            }
-            index = pick(rule, &self.candidates, &mut self.cursor, draw)?;
+            position = choice.pick(rule, &mut self.cursor, |_| 0)?;
         }
-        Some(self.pod_order[index])
+        Some(self.pod_order[position])
     }
 
     /// Counts the pods that are suspended, or ejected for server errors.
     fn unavailable_pods(&self) -> usize {
-        self.current_pods().filter(|pod| pod.suspended || pod.is_ejected()).count()
+        self.pod_order.len() - self.count(Group::Available)
     }
 }

@@ -18,17 +18,22 @@
 
 mod balance;
 #[cfg(test)]
+mod caller_tests;
+mod offers;
+#[cfg(test)]
 mod overload_tests;
 mod pinned;
 mod pods;
 #[cfg(test)]
 mod tests;
 
-use super::queue::{HASH_MULTIPLIER, Lane, Outcome, Queue, Waiter};
+use super::line::Lane;
+use super::queue::{Contest, HASH_MULTIPLIER, Outcome, Queue, Waiter};
 use crate::admission::list::{Arena, Key};
-use crate::admission::pick::{Candidate, Rule};
+use crate::admission::pick::Rule;
 use model::moment::Moment;
-use pods::Pod;
+use pods::{Group, Groups, Pod};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// Limits on the number of admitted requests.
@@ -45,6 +50,13 @@ pub struct Bounds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodKey(Key);
 
+impl PodKey {
+    /// Returns a small index, which is unique among the limiter's pods and reused afterwards.
+    pub(super) fn index(self) -> usize {
+        self.0.index()
+    }
+}
+
 /// A permit for one request at a pod. It must be released exactly once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
@@ -54,6 +66,8 @@ pub struct Slot {
     arrived: Moment,
     /// The lane that was granted the slot, if the request had to wait.
     lane: Option<Lane>,
+    /// Whether the pod's line has counted that lane's turn, and not the shared one.
+    by_pods_line: bool,
     is_pinned: bool,
 }
 
@@ -113,10 +127,12 @@ impl Claim {
     fn of(waiter: &Waiter) -> Claim {
         let Waiter { seq, arrived, .. } = *waiter;
         let is_pinned = waiter.pod.is_some();
-        let lane = (!is_pinned).then_some(waiter.lane);
+        let lane = Some(waiter.lane);
         match waiter.outcome {
             Outcome::Waiting => Claim::Pending,
-            Outcome::Granted(pod) => Claim::Go(Slot { pod, seq, arrived, lane, is_pinned }),
+            Outcome::Granted { pod, by_pods_line } => {
+                Claim::Go(Slot { pod, seq, arrived, lane, by_pods_line, is_pinned })
+            }
             Outcome::Refused(why) => Claim::Refused(why),
         }
     }
@@ -137,9 +153,7 @@ pub struct Admission {
     pod_order: Vec<PodKey>,
     pods: Arena<Pod>,
     rule: Rule,
-    /// Whether some pod may have a streak of server errors or of refusals.
-    has_streaks: bool,
-    /// Whether a pod may have a streak or the queue may be reordered. Every request tests both, so they share a flag.
+    /// Whether a pod may be ejected or the queue may be reordered. Every request tests both, so they share a flag.
     depends_on_time: bool,
     /// The latest time that a caller has given.
     now: Moment,
@@ -148,8 +162,14 @@ pub struct Admission {
     cursor: usize,
     /// The good responses of all pods minus their server errors, counted while some pod has a streak.
     response_balance: i64,
-    /// A buffer for choosing a pod, kept to avoid an allocation per request.
-    candidates: Vec<Candidate>,
+    /// The positions in `pod_order` of the pods in each [`Group`], so that no request has to look at every pod.
+    groups: Groups,
+    /// No ejection ends before this time.
+    next_readmission: Moment,
+    /// No pod's line is reordered after this time.
+    pods_reordered_until: Moment,
+    /// The pods that may need a poll for the sake of their pinned requests.
+    to_poll: BTreeSet<PodKey>,
 }
 
 impl Admission {
@@ -160,7 +180,6 @@ impl Admission {
             rule,
             pods: Arena::default(),
             pod_order: Vec::new(),
-            has_streaks: false,
             depends_on_time: false,
             now: Moment::MIN,
             queue: Queue::default(),
@@ -168,13 +187,16 @@ impl Admission {
             next_seq: 0,
             cursor: 0,
             response_balance: 0,
-            candidates: Vec::new(),
+            groups: Groups::default(),
+            next_readmission: Moment::MIN,
+            pods_reordered_until: Moment::MIN,
+            to_poll: BTreeSet::new(),
         }
     }
 
     /// Returns the number of slots that are available to a new request; `None` is unlimited.
     pub fn free(&self) -> Option<u64> {
-        if !self.queue.is_empty() {
+        if self.queue.unpinned() > 0 {
             return Some(0);
         }
         Some(self.capacity()?.saturating_sub(self.running as u64))
@@ -185,29 +207,37 @@ impl Admission {
         if let Some(slot) = self.try_take(now, draw) {
             return Verdict::Go(slot);
         }
+        self.enqueue(None, now)
+    }
+
+    /// Queues a new request for `pod`, or for any pod, if the queue has room.
+    fn enqueue(&mut self, pod: Option<PodKey>, now: Moment) -> Verdict {
         if !self.has_room_for(1) {
             return Verdict::Refuse(Refused::QueueFull);
         }
         let seq = self.take_seq();
-        let handed_back = false;
-        Verdict::Wait(Ticket(self.queue.push(seq, now, handed_back)))
+        Verdict::Wait(Ticket(self.queue.push(Waiter::new(seq, now, pod))))
     }
 
     /// Like [`Admission::ask`], for a known client. If the queue is full, a request from a client with few waiting
     /// requests displaces one from a client with many.
     #[doc(hidden)]
     pub fn ask_for(&mut self, client: IpAddr, now: Moment, draw: u64, woken: &mut Vec<Ticket>) -> Verdict {
+        self.make_room_for(client, woken);
+        let verdict = self.ask(now, draw);
+        if let Verdict::Wait(ticket) = verdict {
+            self.identify(ticket, client);
+        }
+        verdict
+    }
+
+    fn make_room_for(&mut self, client: IpAddr, woken: &mut Vec<Ticket>) {
         // Displacing one request makes no room if handbacks have put the queue over its bounds.
         let is_exactly_full = !self.has_room_for(1) && self.has_room_for(0);
         if is_exactly_full && let Some(key) = self.queue.displaced_by(client.into()) {
             self.queue.settle(key, Outcome::Refused(Refused::QueueFull));
             woken.push(Ticket(key));
         }
-        let verdict = self.ask(now, draw);
-        if let Verdict::Wait(ticket) = verdict {
-            self.identify(ticket, client);
-        }
-        verdict
     }
 
     /// Records the client of a queued request, so that a client with many requests does not starve the others.
@@ -216,28 +246,40 @@ impl Admission {
         self.queue.identify(ticket.0, client.into());
     }
 
-    /// Records that a request which had to wait for its slot has got its whole response.
+    /// Records that a request which had to wait for its `slot` has got its whole response.
     #[doc(hidden)]
-    pub fn note_served(&mut self) {
-        self.queue.waste.note_served();
+    pub fn note_served(&mut self, slot: Slot) {
+        self.queue.waste(self.line_of(slot)).note_served();
     }
 
-    /// Records that a client left before the end of its response, after its request had to wait for its slot.
+    /// Records that a client left before the end of its response, after its request had to wait for its `slot`.
     ///
     /// Do not call this for a request that met one of the proxy's timeouts, or whose client left while it was queued.
     #[doc(hidden)]
-    pub fn note_departure(&mut self, arrived: Moment, granted: Moment, now: Moment) {
-        let waited = granted.since(arrived);
-        let ran = now.since(granted);
-        self.queue.waste.note_departure(waited, ran, now);
+    pub fn note_departure(&mut self, slot: Slot, arrived: Moment, granted: Moment, now: Moment) {
+        let line = self.line_of(slot);
+        let has_waiters = line.map_or(self.queue.unpinned() > 0, |pod| self.queue.has_pinned(pod));
+        let waste = self.queue.waste(line);
+        waste.expire(now);
+        waste.note_departure(granted.since(arrived), now.since(granted), now);
         // The departure may have begun a reordering, which must not outlast the queue.
-        if self.queue.is_empty() {
-            self.queue.waste.note_empty_queue();
+        if !has_waiters {
+            waste.note_empty_queue();
         }
-        self.depends_on_time |= self.queue.waste.band().is_some();
+        let Some(band) = waste.band() else { return };
+        self.depends_on_time = true;
+        if line.is_some() {
+            self.pods_reordered_until = self.pods_reordered_until.max(band.expires);
+        }
     }
 
-    /// Returns true while the queue is reordered or a pod has a streak of server errors. The caller must then call
+    /// Returns the pod in whose line the slot's request has waited, or `None` for the shared line. One pod can waste
+    /// all its slots while the others waste none, so each line has its own history.
+    fn line_of(&self, slot: Slot) -> Option<PodKey> {
+        (slot.is_pinned && self.holds(slot.pod)).then_some(slot.pod)
+    }
+
+    /// Returns true while the queue is reordered or a pod is ejected for server errors. The caller must then call
     /// [`Admission::advance`] before and after each change.
     #[doc(hidden)]
     #[inline]
@@ -249,18 +291,20 @@ impl Admission {
     #[doc(hidden)]
     pub fn advance(&mut self, now: Moment, woken: &mut Vec<Ticket>) {
         self.now = self.now.max(now);
-        self.queue.waste.expire(self.now);
-        if self.has_streaks {
+        self.queue.waste(None).expire(self.now);
+        if self.count(Group::Ejected) > 0 {
             self.end_due_ejections();
             self.grant_free_slots(woken);
         }
-        self.depends_on_time = self.has_streaks || self.queue.waste.band().is_some();
+        let is_reordered = self.queue.waste(None).band().is_some()
+            || (self.queue.pinned() > 0 && self.now < self.pods_reordered_until);
+        self.depends_on_time = is_reordered || self.count(Group::Ejected) > 0;
     }
 
     /// Takes a slot if one is free and the queue is empty. Never queues.
     pub fn try_take(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         self.now = self.now.max(now);
-        if !self.queue.is_empty() || self.running >= self.bounds.places_max {
+        if self.queue.unpinned() > 0 || self.running >= self.bounds.places_max {
             return None;
         }
         let pod = self.choose_free_pod(draw)?;
@@ -272,7 +316,7 @@ impl Admission {
     /// still counted, so that its pod is not stopped while it runs. Returns `None` if no pod is available.
     pub fn take_beyond_limit(&mut self, now: Moment, draw: u64) -> Option<Slot> {
         self.now = self.now.max(now);
-        let pod = self.choose_pod_where(Rule::LeastOfTwo, draw, |pod| !pod.suspended && !pod.is_ejected())?;
+        let pod = self.choose_among(Group::Available, Rule::LeastOfTwo, draw)?;
         let seq = self.take_seq();
         Some(self.occupy_slot(pod, seq, now))
     }
@@ -310,18 +354,21 @@ impl Admission {
 
     /// Frees a slot. Returns true if this was the last request of a removed pod, which is then dropped.
     pub fn release(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> bool {
-        let Some(pod) = self.pods.get_mut(slot.pod.0) else {
+        if let Some(lane) = slot.lane {
+            self.queue.release(slot.by_pods_line.then_some(slot.pod), lane);
+        }
+        let is_removed = self.change_pod(slot.pod, |pod| {
+            debug_assert!(pod.in_flight > 0, "a slot is given back once");
+            pod.in_flight = pod.in_flight.saturating_sub(1);
+            pod.removed
+        });
+        let Some(is_removed) = is_removed else {
             debug_assert!(false, "a slot is given back once");
             return false;
         };
-        debug_assert!(pod.in_flight > 0, "a slot is given back once");
-        pod.in_flight = pod.in_flight.saturating_sub(1);
-        let is_pod_dropped = pod.removed && self.drop_if_drained(slot.pod);
+        let is_pod_dropped = is_removed && self.drop_if_drained(slot.pod);
         self.running = self.running.saturating_sub(1);
-        if let Some(lane) = slot.lane {
-            self.queue.release(lane);
-        }
-        self.grant_free_slots(woken);
+        self.grant_slots_of(slot.pod, woken);
         is_pod_dropped
     }
 
@@ -330,9 +377,13 @@ impl Admission {
     /// Suspend a failed pod first, or the request may get the same slot again. This can drop a removed pod; see
     /// [`Admission::holds`].
     pub fn hand_back(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
-        let handed_back = true;
+        self.requeue(slot, None, woken)
+    }
+
+    /// Requeues the slot's request for `pod`, or for any pod.
+    fn requeue(&mut self, slot: Slot, pod: Option<PodKey>, woken: &mut Vec<Ticket>) -> Ticket {
         // The request is queued first, so that it competes for the slot that it frees.
-        let key = self.queue.push(slot.seq, slot.arrived, handed_back);
+        let key = self.queue.push(Waiter::new(slot.seq, slot.arrived, pod).again());
         self.release(slot, woken);
         Ticket(key)
     }
@@ -340,24 +391,29 @@ impl Admission {
     /// Rejects every queued request and appends its ticket to `woken`. A pinned request's pod still serves, so that
     /// request is rejected only if the process drains.
     pub fn refuse_all(&mut self, why: Refused, woken: &mut Vec<Ticket>) {
-        if why == Refused::Draining {
-            self.refuse_pinned(why, woken);
-        }
-        while let Some(key) = self.queue.oldest() {
-            self.queue.settle(key, Outcome::Refused(why));
+        let mut refuse = |queue: &mut Queue, key| {
+            queue.settle(key, Outcome::Refused(why));
             woken.push(Ticket(key));
+        };
+        while let Some(key) = self.queue.oldest_unpinned() {
+            refuse(&mut self.queue, key);
+        }
+        if why == Refused::Draining {
+            for key in Vec::from_iter(self.queue.all_lanes().flatten()) {
+                refuse(&mut self.queue, key);
+            }
         }
     }
 
     /// The number of queued requests.
     pub fn waiting(&self) -> usize {
-        self.queue.len() + self.queue.pinned()
+        self.queue.unpinned() + self.queue.pinned()
     }
 
     /// The arrival time of the oldest queued request.
     pub fn oldest_since(&self) -> Option<Moment> {
-        let oldest = self.queue.oldest_of_each_pod().map(|(_, key)| key).chain(self.queue.oldest());
-        oldest.filter_map(|key| self.queue.get(key)).map(|waiter| waiter.arrived).min()
+        let fronts = self.queue.all_lanes().filter_map(|mut lane| self.queue.get(lane.next()?));
+        fronts.map(|waiter| waiter.arrived).min()
     }
 
     /// The number of slots in use.
@@ -370,13 +426,15 @@ impl Admission {
     /// # Errors
     /// Describes the violated invariant.
     pub fn check(&self) -> Result<(), String> {
-        if !self.queue.is_empty() && self.current_pods().any(|pod| pod.is_free() && !pod.is_ejected()) {
-            return Err(format!("{} wait while a slot is free", self.queue.len()));
+        self.check_groups()?;
+        if self.queue.unpinned() > 0 && self.count(Group::Free) > 0 {
+            return Err(format!("{} wait while a slot is free", self.queue.unpinned()));
         }
-        if self.queue.oldest_of_each_pod().any(|(pod, _)| self.pods.get(pod.0).is_none_or(Pod::has_slot)) {
+        let waiters = || self.queue.all_lanes().flatten().filter_map(|key| self.queue.get(key));
+        if waiters().filter_map(|waiter| waiter.pod).any(|pod| self.pods.get(pod.0).is_none_or(Pod::has_slot)) {
             return Err("a request waits for a pod that is gone or has a free slot".to_owned());
         }
-        let newcomers = self.queue.iter().filter(|waiter| !waiter.handed_back).count();
+        let newcomers = waiters().filter(|waiter| !waiter.has_queued_before).count();
         if newcomers > self.bounds.waiting_max {
             return Err(format!("{newcomers} newcomers wait, {} may", self.bounds.waiting_max));
         }
@@ -400,41 +458,40 @@ impl Admission {
     }
 
     fn occupy_slot(&mut self, pod: PodKey, seq: u64, arrived: Moment) -> Slot {
-        if let Some(state) = self.pods.get_mut(pod.0) {
-            state.in_flight += 1;
-        }
+        self.change_pod(pod, |pod| pod.in_flight += 1);
         self.running += 1;
-        Slot { pod, seq, arrived, lane: None, is_pinned: false }
+        Slot { pod, seq, arrived, lane: None, by_pods_line: false, is_pinned: false }
     }
 
-    /// Grants free slots to waiting requests, while there are both.
+    /// Grants the slots that `pod` may have gained, and then all other free ones.
+    #[inline]
+    fn grant_slots_of(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) {
+        while self.queue.has_pinned(pod) && self.grant_contested_slot(pod, woken).is_some() {}
+        self.grant_free_slots(woken);
+    }
+
+    /// Grants free slots to waiting requests, while there are both. No request is pinned to a pod that has a free slot.
     #[inline]
     fn grant_free_slots(&mut self, woken: &mut Vec<Ticket>) {
-        while self.waiting() > 0 && self.grant_one_slot(woken).is_some() {}
+        while self.queue.unpinned() > 0 && self.grant_one_slot(woken).is_some() {}
     }
 
     /// Grants a free slot to the next waiting request. Returns `None` if there is no slot for it.
     fn grant_one_slot(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
-        if self.queue.pinned() > 0 {
-            let granted = self.grant_pinned_slot(woken);
-            if granted.is_some() || self.queue.is_empty() {
-                return granted;
-            }
-        }
         // No caller supplies random bits here, so a hash stands in for them. `woken` grows with each grant, which
         // spreads consecutive waiters over the pods.
         let draw = self.next_seq.wrapping_add(woken.len() as u64).wrapping_mul(HASH_MULTIPLIER);
         let (pod, key) = match self.choose_free_pod(draw) {
-            Some(pod) => (pod, self.queue.next(self.now)?),
+            Some(pod) => (pod, self.queue.next(Contest::SHARED, self.now)?),
             None => self.ejected_pod_for_oldest(draw)?,
         };
-        self.grant(key, pod, woken)
+        self.grant(key, pod, Contest::SHARED, woken)
     }
 
     #[inline]
-    fn grant(&mut self, key: Key, pod: PodKey, woken: &mut Vec<Ticket>) -> Option<()> {
+    fn grant(&mut self, key: Key, pod: PodKey, contest: Contest, woken: &mut Vec<Ticket>) -> Option<()> {
         let &Waiter { seq, arrived, .. } = self.queue.get(key)?;
-        self.queue.settle(key, Outcome::Granted(pod));
+        self.queue.settle(key, Outcome::Granted { pod, by_pods_line: contest.pod.is_some() });
         self.occupy_slot(pod, seq, arrived);
         woken.push(Ticket(key));
         Some(())

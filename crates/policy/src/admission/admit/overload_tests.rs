@@ -20,6 +20,11 @@ fn with_pods(count: usize, capacity: u32) -> (Admission, Vec<PodKey>) {
     (state, pods)
 }
 
+/// Stands for the slot of a request that was not pinned.
+fn any_slot() -> Slot {
+    with_pods(1, 1).0.try_take(at(0), 0).unwrap()
+}
+
 /// A linear congruential generator.
 fn below(seed: &mut u64, bound: u64) -> u64 {
     *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -48,9 +53,9 @@ fn run_history(mut seed: u64, is_plain: bool) {
             5..=7 if !running.is_empty() => {
                 let (slot, _, arrived) = running.swap_remove(0);
                 if !is_plain && below(&mut seed, 4) > 0 {
-                    state.note_departure(at(arrived * 50), at(step * 50 - 50), at(step * 50));
+                    state.note_departure(slot, at(arrived * 50), at(step * 50 - 50), at(step * 50));
                 } else {
-                    state.note_served();
+                    state.note_served(slot);
                 }
                 state.release(slot, &mut woken);
             }
@@ -91,7 +96,7 @@ fn reordering_loses_no_request_and_no_slot() {
 
 /// A client leaves at `now`, after it has waited 1.6 s and run 0.4 s. The band is then from 1.2 s to 2.5 s.
 fn waste(state: &mut Admission, now: i64) {
-    state.note_departure(at(now - 2000), at(now - 400), at(now));
+    state.note_departure(any_slot(), at(now - 2000), at(now - 400), at(now));
 }
 
 const WAITS: [i64; 6] = [2600, 2400, 1300, 1100, 500, 0];
@@ -120,9 +125,9 @@ fn the_order_changes_only_if_five_of_the_last_eight_slots_were_wasted() {
                 let last_eight = (outcomes >> index) as u8;
                 match (last_eight & 1, index % 2) {
                     (1, _) => waste(state, 0),
-                    (_, 0) => state.note_served(),
+                    (_, 0) => state.note_served(any_slot()),
                     // This client ran for longer than it waited.
-                    _ => state.note_departure(at(-2000), at(-1100), at(0)),
+                    _ => state.note_departure(any_slot(), at(-2000), at(-1100), at(0)),
                 }
                 has_failed |= last_eight & 1 == 1 && last_eight.count_ones() >= 5;
             }
@@ -138,7 +143,7 @@ fn the_order_returns_ten_stays_after_the_last_evidence_and_one_more_wasted_slot_
     {
         let history = |state: &mut Admission, _| {
             (0..8).for_each(|_| waste(state, 0));
-            (0..served).for_each(|_| state.note_served());
+            (0..served).for_each(|_| state.note_served(any_slot()));
             waste(state, wasted);
         };
         assert_eq!(order(now, history), expected, "{served} served, at {now}");
@@ -199,7 +204,7 @@ fn each_slot_goes_to_the_oldest_request_outside_of_a_moving_band_or_else_to_the_
             state.abandon(waiting.remove(below(&mut seed, 61) as usize).0, &mut woken);
         }
         let waited = 1000 + 8 * below(&mut seed, 100) as i64;
-        state.note_departure(at(now - waited - 401), at(now - 401), at(now));
+        state.note_departure(any_slot(), at(now - waited - 401), at(now - 401), at(now));
         state.advance(at(now), &mut woken);
         state.release(slot, &mut woken);
         let is_in_band = |since: i64| waited - 401 <= now - since && 4 * (now - since) < 5 * (waited + 401);
@@ -241,7 +246,7 @@ fn five_errors_over_a_second_eject_a_pod_for_longer_each_time_until_it_succeeds(
     assert!(fail(&mut state, pods[0], now, 1).is_some());
     state.note_success(pods[0], &mut Vec::new());
     assert_eq!(usable(&mut state, now), 2);
-    assert!(!state.depends_on_time());
+    assert!(!state.depends_on_time() && !state.has_errors());
 }
 
 #[test]

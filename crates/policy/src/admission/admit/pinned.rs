@@ -1,47 +1,63 @@
 //! Requests that only one pod can serve, because it has their session.
 //!
-//! Such a *pinned* request waits in a queue of that pod, so it keeps no request from another pod's slots. A slot that
-//! both kinds of request could use goes to the older request.
+//! Such a *pinned* request waits in that pod's line, so it keeps no request from another pod's slots. For a slot of its
+//! pod it competes with all other requests on equal terms.
 //!
 //! A pinned request reaches a pod that is suspended, ejected or removed. A removed pod is kept while one waits for it.
 
-use super::{Admission, PodKey, Refused, Slot, Ticket, Verdict};
-use crate::admission::list::Key;
-use crate::admission::queue::Outcome;
+use super::{Admission, PodKey, Slot, Ticket, Verdict};
+use crate::admission::queue::Contest;
 use model::moment::Moment;
+use std::net::IpAddr;
 
 impl Admission {
     /// Like [`Admission::ask`], for a slot at `pod` alone. Returns `None` if that pod is gone.
     #[doc(hidden)]
     pub fn ask_pinned(&mut self, pod: PodKey, now: Moment) -> Option<Verdict> {
         self.now = self.now.max(now);
-        let has_slot = self.pods.get(pod.0)?.has_slot();
-        let seq = self.take_seq();
-        if has_slot {
+        if self.pods.get(pod.0)?.has_slot() {
+            let seq = self.take_seq();
             return Some(Verdict::Go(Slot { is_pinned: true, ..self.occupy_slot(pod, seq, now) }));
         }
-        if !self.has_room_for(1) {
-            return Some(Verdict::Refuse(Refused::QueueFull));
+        let verdict = self.enqueue(Some(pod), now);
+        // Nothing of the pod changes, but it may now need a poll.
+        self.change_pod(pod, |_| {});
+        Some(verdict)
+    }
+
+    /// Like [`Admission::ask_for`], for a slot at `pod` alone. `client` is called only if that pod has none.
+    #[doc(hidden)]
+    pub fn ask_pinned_for(
+        &mut self,
+        client: impl FnOnce() -> Option<IpAddr>,
+        pod: PodKey,
+        now: Moment,
+        woken: &mut Vec<Ticket>,
+    ) -> Option<Verdict> {
+        let client = if self.pods.get(pod.0)?.has_slot() { None } else { client() };
+        let Some(client) = client else { return self.ask_pinned(pod, now) };
+        self.make_room_for(client, woken);
+        let verdict = self.ask_pinned(pod, now)?;
+        if let Verdict::Wait(ticket) = verdict {
+            self.identify(ticket, client);
         }
-        Some(Verdict::Wait(Ticket(self.queue.push_pinned(pod, seq, now))))
+        Some(verdict)
     }
 
     /// Takes the first slot of a pod that serves only pinned requests. The pod counts as removed from the start.
     #[doc(hidden)]
     pub fn pin_to_new_pod(&mut self, capacity: Option<u32>, now: Moment) -> Slot {
-        let pod = PodKey(self.pods.insert(super::Pod::new(capacity, 0)));
+        let mut pod = super::Pod::new(capacity);
+        pod.removed = true;
+        let pod = PodKey(self.pods.insert(pod));
         let seq = self.take_seq();
-        let slot = self.occupy_slot(pod, seq, now);
-        self.remove_pod(pod);
-        Slot { is_pinned: true, ..slot }
+        Slot { is_pinned: true, ..self.occupy_slot(pod, seq, now) }
     }
 
     /// Like [`Admission::hand_back`], but the request waits for the same pod again.
     #[doc(hidden)]
     pub fn hand_back_pinned(&mut self, slot: Slot, woken: &mut Vec<Ticket>) -> Ticket {
-        let key = self.queue.push_pinned(slot.pod, slot.seq, slot.arrived);
-        self.release(slot, woken);
-        Ticket(key)
+        self.requeue(slot, Some(slot.pod), woken)
     }
 
     #[doc(hidden)]
@@ -49,30 +65,18 @@ impl Admission {
         self.queue.get(ticket.0).is_some_and(|waiter| waiter.pod.is_some())
     }
 
-    /// Grants a slot to a pinned request whose turn it is. Returns `None` if there is no such request.
-    pub(super) fn grant_pinned_slot(&mut self, woken: &mut Vec<Ticket>) -> Option<()> {
-        let (pod, key) = self.queue.oldest_of_each_pod().find(|(pod, key)| self.has_turn(*pod, *key))?;
-        self.grant(key, pod, woken)
-    }
-
-    fn has_turn(&self, pod: PodKey, key: Key) -> bool {
-        let Some(pod) = self.pods.get(pod.0).filter(|pod| pod.has_slot()) else { return false };
-        let serves_others = pod.is_free() && !pod.is_ejected();
-        !serves_others || self.queue.oldest().is_none_or(|other| self.queue.seq(key) < self.queue.seq(other))
-    }
-
-    pub(super) fn refuse_pinned(&mut self, why: Refused, woken: &mut Vec<Ticket>) {
-        loop {
-            let Some((_, key)) = self.queue.oldest_of_each_pod().next() else { return };
-            self.queue.settle(key, Outcome::Refused(why));
-            woken.push(Ticket(key));
-        }
+    /// Grants a slot of a pod that requests are pinned to. Returns `None` if it has no free slot.
+    pub(super) fn grant_contested_slot(&mut self, pod: PodKey, woken: &mut Vec<Ticket>) -> Option<()> {
+        let state = self.pods.get(pod.0).filter(|state| state.has_slot())?;
+        let contest = Contest { pod: Some(pod), has_shared_line: state.takes_unpinned() };
+        let key = self.queue.next(contest, self.now)?;
+        self.grant(key, pod, contest, woken)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Bounds, Claim};
+    use super::super::{Bounds, Claim, Refused};
     use super::*;
     use crate::admission::pick::Rule;
 

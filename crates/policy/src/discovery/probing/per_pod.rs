@@ -1,6 +1,7 @@
 //! Default mode: probes each pod on its own schedule and applies each result immediately.
 //!
-//! Every event only sets when probes are due, and then calls `start_due_probes`.
+//! Every event only sets when probes are due, and then starts the due probes. An event that may concern any pod calls
+//! `reschedule` for that. The result of a probe concerns one pod, and takes no time for the others.
 //!
 //! A mesh may block direct access to the pods. Requests then fall back to the cluster IP, in these steps:
 //! 1. If the ready pods are unreachable and no sidecar responds directly, the cluster IP is probed.
@@ -83,6 +84,10 @@ pub(super) struct PerPod {
     pub(super) settings: Settings,
     pub(super) in_flight: InFlight,
     pods: BTreeMap<Destination, Pod>,
+    /// The pods that have a probe planned and none in flight, by when it is due.
+    schedule: BTreeSet<(Moment, Destination)>,
+    /// The number of pods that have a probe in flight.
+    probed_pods: usize,
     cluster_ip: ClusterIp,
     /// The backends that [`PerPod::take_update`] last returned.
     published: Backends,
@@ -98,6 +103,8 @@ impl PerPod {
             settings,
             in_flight: InFlight::default(),
             pods: BTreeMap::new(),
+            schedule: BTreeSet::new(),
+            probed_pods: 0,
             cluster_ip: ClusterIp::default(),
             published: Backends::default(),
             random: seed,
@@ -110,7 +117,7 @@ impl PerPod {
             self.cluster_ip.address = address;
             self.end_fallback(now);
         }
-        self.start_due_probes(now);
+        self.reschedule(now);
     }
 
     pub(super) fn endpoints(&mut self, listed: &Listed, now: Moment) {
@@ -126,12 +133,14 @@ impl PerPod {
             self.end_fallback(now);
         }
         self.end_fallback_if_pods_pass(now);
-        self.start_due_probes(now);
+        self.reschedule(now);
     }
 
     pub(super) fn end(&mut self) {
         self.in_flight.clear();
         self.pods.clear();
+        self.schedule.clear();
+        self.probed_pods = 0;
         self.cluster_ip.reset();
     }
 
@@ -142,7 +151,7 @@ impl PerPod {
             }
         }
         self.cluster_ip.backoff_until = None;
-        self.start_due_probes(now);
+        self.reschedule(now);
     }
 
     /// Stops routing to a pod, or to the cluster IP, until it passes a probe. Only a pod's probe waits for `backoff`.
@@ -155,7 +164,7 @@ impl PerPod {
         } else if self.cluster_ip.in_use && self.cluster_ip.address.as_ref() == Some(destination) {
             self.end_fallback(now);
         }
-        self.start_due_probes(now);
+        self.reschedule(now);
     }
 
     pub(super) fn wake(&mut self, now: Moment) {
@@ -164,14 +173,15 @@ impl PerPod {
         }
         if self.cluster_ip.retry_pod_at.is_some_and(|at| at <= now) {
             self.retry_one_pod(now);
+            self.reschedule(now);
+        } else {
+            self.start_due_probes(now);
         }
-        self.start_due_probes(now);
     }
 
     pub(super) fn wake_at(&self) -> Option<Moment> {
-        let due_times = self.pods.values().filter(|pod| pod.probe.is_none()).filter_map(|pod| pod.due);
         // At the probe limit, the next probe waits for a result instead of a timer.
-        let pod_due = if self.in_flight.len() < PROBES_MAX { due_times.min() } else { None };
+        let pod_due = if self.in_flight.len() < PROBES_MAX { self.schedule.first().map(|(due, _)| *due) } else { None };
         let cluster_ip_due = if self.needs_fallback() { self.cluster_ip.backoff_until } else { None };
         let timers = [self.in_flight.first_deadline(), pod_due, cluster_ip_due, self.cluster_ip.retry_pod_at];
         timers.into_iter().flatten().min()
@@ -179,11 +189,12 @@ impl PerPod {
 
     pub(super) fn on_result(&mut self, id: ProbeId, result: Answer, now: Moment) {
         let Some((address, subject)) = self.in_flight.take(id) else { return };
+        let concerns_fallback = subject == Subject::ClusterIp || self.cluster_ip.in_use;
         match subject {
             Subject::Pod => self.on_pod_result(&address, id, result, now),
             Subject::ClusterIp => self.on_cluster_ip_result(id, result, now),
         }
-        self.start_due_probes(now);
+        if concerns_fallback { self.reschedule(now) } else { self.start_due_probes(now) }
     }
 
     /// Returns the healthy backends, if they changed since the last call.
@@ -223,7 +234,7 @@ impl PerPod {
 
     /// Counts the pods with a probe in flight or scheduled.
     pub(super) fn polled_pods(&self) -> usize {
-        self.pods.values().filter(|pod| pod.probe.is_some() || pod.due.is_some()).count()
+        self.schedule.len() + self.probed_pods
     }
 
     fn healthy_pods(&self) -> impl Iterator<Item = &Destination> {
@@ -262,6 +273,7 @@ impl PerPod {
 
     fn on_pod_result(&mut self, address: &Destination, id: ProbeId, result: Answer, now: Moment) {
         let Some(pod) = self.pods.get_mut(address).filter(|pod| pod.probe == Some(id)) else { return };
+        self.probed_pods -= 1;
         pod.probe = None;
         pod.due = None;
         pod.last_result = Some(result);
@@ -291,6 +303,7 @@ impl PerPod {
         }
         if let Some(pod) = self.pods.get_mut(address) {
             pod.due = Some(now + delay);
+            self.schedule.insert((now + delay, address.clone()));
         }
     }
 
@@ -358,22 +371,26 @@ impl PerPod {
         }
     }
 
+    /// Rebuilds the schedule from the pods, and starts the due probes.
+    fn reschedule(&mut self, now: Moment) {
+        let waiting = self.pods.iter().filter(|(_, pod)| pod.probe.is_none());
+        self.schedule = waiting.filter_map(|(address, pod)| Some((pod.due?, address.clone()))).collect();
+        self.probed_pods = self.pods.values().filter(|pod| pod.probe.is_some()).count();
+        self.start_due_probes(now);
+    }
+
     fn start_due_probes(&mut self, now: Moment) {
         self.start_pod_probes(now);
         self.start_cluster_ip_probe(now);
     }
 
     fn start_pod_probes(&mut self, now: Moment) {
-        let mut due_pods = Vec::new();
-        for (address, pod) in self.pods.iter().filter(|(_, pod)| pod.probe.is_none()) {
-            if let Some(due) = pod.due.filter(|&due| due <= now) {
-                due_pods.push((due, address.clone()));
-            }
-        }
         // The most overdue pods go first, so that dead pods do not starve the others.
-        due_pods.sort();
-        due_pods.truncate(PROBES_MAX.saturating_sub(self.in_flight.len()));
-        for (_, address) in due_pods {
+        while self.in_flight.len() < PROBES_MAX
+            && self.schedule.first().is_some_and(|(due, _)| *due <= now)
+            && let Some((_, address)) = self.schedule.pop_first()
+        {
+            self.probed_pods += 1;
             let id = self.in_flight.start(address.clone(), Subject::Pod);
             if let Some(pod) = self.pods.get_mut(&address) {
                 pod.probe = Some(id);

@@ -21,7 +21,7 @@ pub(super) struct Pod {
     pub(super) key: PodKey,
     /// Its sidecar's gate, if requests wait there too.
     pub(super) gate: Option<usize>,
-    is_ready: bool,
+    pub(super) is_ready: bool,
     /// The abandoned requests that keep their slots, and when their clients left, oldest first.
     pub(super) holds: Vec<(Key, f64)>,
     pub(super) times: ResponseTimes,
@@ -61,7 +61,7 @@ impl Requests {
         let activator = &mut self.gates[ACTIVATOR];
         let key = activator.admission.add_pod(booked, &mut activator.woken);
         let mut gate = None;
-        if booked > limit {
+        if booked > limit || self.has_direct_callers() {
             let mut sidecar = Gate::new(usize::MAX, Rule::FirstFree);
             sidecar.admission.add_pod(limit, &mut sidecar.woken);
             gate = Some(self.gates.len());

@@ -3,7 +3,7 @@
 use super::{Event, Requests};
 use crate::model::{STEP_SECONDS, STEPS};
 use crate::random::Random;
-use crate::scenario::overload::RequestKind;
+use crate::scenario::overload::{RequestKind, Route};
 use crate::scenario::{Arrivals, Clients};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -38,6 +38,9 @@ pub enum End {
 pub(super) struct Attempt {
     crowd: usize,
     pub(super) kind: RequestKind,
+    pub(super) route: Route,
+    /// Random bits that choose the pod, where the route leaves that to the client.
+    pub(super) pod_draw: u64,
     pub(super) address: IpAddr,
     pub(super) work: f64,
     pub(super) timeout: f64,
@@ -108,6 +111,8 @@ impl Requests {
         let attempt = Attempt {
             crowd: index,
             kind: if is_doomed { RequestKind::Broken } else { crowd.path },
+            route: crowd.route,
+            pod_draw: if matches!(crowd.route, Route::Sticky | Route::Direct) { random.bits() } else { 0 },
             address: Ipv4Addr::from(crowd.address.map_or(own_address, u32::from)).into(),
             work: work * slowdown.map_or(1.0, |(_, factor)| *factor),
             timeout: crowd.timeout.as_ref().and_then(|timeout| timeout.draw(random)).unwrap_or(f64::INFINITY),

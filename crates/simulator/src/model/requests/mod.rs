@@ -6,6 +6,7 @@
 mod app;
 mod clients;
 mod gate;
+mod offers;
 mod processor;
 mod proxy;
 

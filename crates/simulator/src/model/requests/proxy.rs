@@ -1,15 +1,16 @@
 //! What the activator and the sidecars do with a request.
 //!
 //! A sidecar hands back what it has no slot for, so the activator's gate stands for all of them. Only with
-//! [`Overload::overbooking`](crate::scenario::overload::Overload::overbooking) has each pod a gate too.
+//! [`Overload::overbooking`](crate::scenario::overload::Overload::overbooking) or with direct callers has each pod a
+//! gate too.
 
 use super::clients::{Attempt, End};
 use super::gate::{ACTIVATOR, Passage, Place};
 use super::{Event, Request, Requests, moment};
 use crate::model::steps;
-use crate::scenario::overload::{Disconnect, RequestKind};
+use crate::scenario::overload::{Disconnect, RequestKind, Route};
 use policy::admission::abandoned::HOLDS_WITHOUT_LIMIT_MAX;
-use policy::admission::admit::{Claim, Slot, Verdict};
+use policy::admission::admit::{Claim, PodKey, Slot, Verdict};
 use policy::admission::list::Key;
 use std::time::Duration;
 
@@ -29,18 +30,38 @@ impl Requests {
         if attempt.timeout.is_finite() {
             self.after(attempt.timeout, Event::ClientTimeout(key));
         }
-        self.enter(key, ACTIVATOR);
+        let chosen = if attempt.route == Route::Balanced { None } else { self.ready_pod(attempt.pod_draw) };
+        match chosen {
+            Some((_, Some(sidecar))) if attempt.route == Route::Direct => self.enter(key, sidecar, None),
+            _ => self.enter(key, ACTIVATOR, chosen.map(|(pod, _)| pod)),
+        }
     }
 
-    fn enter(&mut self, key: Key, index: usize) {
-        let Some(request) = self.requests.get_mut(key) else { return };
+    /// Returns the key and the gate of the ready pod that `draw` selects.
+    fn ready_pod(&self, draw: u64) -> Option<(PodKey, Option<usize>)> {
+        let ready = || self.pods.iter().filter(|pod| pod.is_ready);
+        let index = (draw >> 32).checked_rem(ready().count() as u64)?;
+        ready().nth(index as usize).map(|pod| (pod.key, pod.gate))
+    }
+
+    fn enter(&mut self, key: Key, index: usize, pinned_to: Option<PodKey>) {
+        let Some(request) = self.requests.get(key) else { return };
         let gate = &mut self.gates[index];
         let now = moment(self.now);
         let draw = self.random.bits();
-        let verdict = match self.model.has_rules {
-            true => gate.admission.ask_for(request.attempt.address, now, draw, &mut gate.woken),
-            false => gate.admission.ask(now, draw),
-        };
+        let client = self.model.has_rules.then_some(request.attempt.address);
+        let pinned = pinned_to.and_then(|pod| gate.admission.ask_pinned_for(|| client, pod, now, &mut gate.woken));
+        let verdict = pinned.unwrap_or_else(|| match client {
+            Some(client) => gate.admission.ask_for(client, now, draw, &mut gate.woken),
+            None => gate.admission.ask(now, draw),
+        });
+        self.follow(key, index, verdict);
+    }
+
+    /// Acts on a gate's verdict for a request that has just reached it.
+    pub(super) fn follow(&mut self, key: Key, index: usize, verdict: Verdict) {
+        let Some(request) = self.requests.get_mut(key) else { return };
+        let gate = &mut self.gates[index];
         let passage = Passage { gate: index, arrived: self.now, place: Place::Left, granted: None };
         match verdict {
             Verdict::Go(slot) => {
@@ -58,6 +79,14 @@ impl Requests {
 
     /// Acts on the waits that the gates have ended.
     pub(super) fn dispatch(&mut self) {
+        self.claim_slots();
+        if self.has_direct_callers() {
+            self.poll_full_pods();
+            self.claim_slots();
+        }
+    }
+
+    fn claim_slots(&mut self) {
         for index in 0..self.gates.len() {
             for ticket in std::mem::take(&mut self.gates[index].woken) {
                 let Some(key) = self.gates[index].queued.remove(&ticket) else { continue };
@@ -85,7 +114,8 @@ impl Requests {
         self.served += 1;
         let Some(pod) = self.pods.iter().rposition(|pod| pod.key == slot.pod) else { return };
         match self.pods[pod].gate {
-            Some(sidecar) => self.enter(key, sidecar),
+            Some(sidecar) if self.has_direct_callers() => self.offer(key, slot, sidecar),
+            Some(sidecar) => self.enter(key, sidecar, None),
             None => self.deliver(key, pod),
         }
     }
@@ -106,13 +136,10 @@ impl Requests {
 
     pub(super) fn client_leaves(&mut self, key: Key) {
         let Some(request) = self.requests.get(key) else { return };
-        for passage in &request.passages {
-            if self.model.has_rules
-                && let Some(granted) = passage.granted
-            {
-                let admission = &mut self.gates[passage.gate].admission;
-                admission.note_departure(moment(passage.arrived), moment(granted), moment(self.now));
-            }
+        for (passage, slot, granted) in waited_for(request, self.has_direct_callers()).filter(|_| self.model.has_rules)
+        {
+            let admission = &mut self.gates[passage.gate].admission;
+            admission.note_departure(slot, moment(passage.arrived), moment(granted), moment(self.now));
         }
         let Request { attempt, at_pod, has_head, .. } = *request;
         self.conclude(attempt, End::GaveUp);
@@ -137,6 +164,7 @@ impl Requests {
     /// Keeps an abandoned request's slot in the last gate.
     fn hold(&mut self, key: Key, pod: usize) {
         match self.pods[pod].gate {
+            Some(_) if self.requests.get(key).is_some_and(|request| request.attempt.route == Route::Direct) => {}
             Some(_) => self.leave_gate(key, 0),
             None => self.served -= 1,
         }
@@ -174,8 +202,8 @@ impl Requests {
     pub(super) fn respond(&mut self, key: Key, is_error: bool) {
         self.begin_response(key, is_error);
         if let Some(request) = self.requests.get(key).filter(|request| request.has_client) {
-            for passage in request.passages.iter().filter(|passage| passage.granted.is_some()) {
-                self.gates[passage.gate].admission.note_served();
+            for (passage, slot, _) in waited_for(request, self.has_direct_callers()) {
+                self.gates[passage.gate].admission.note_served(slot);
             }
             self.conclude(request.attempt, if is_error { End::Failed } else { End::Served });
         }
@@ -212,4 +240,13 @@ impl Requests {
             Place::Left => {}
         }
     }
+}
+
+/// Returns the slots that a request had to wait for, and when it got each. An offer's wait at a sidecar does not count.
+fn waited_for(request: &Request, is_offered: bool) -> impl Iterator<Item = (&Passage, Slot, f64)> {
+    let counted = if is_offered { 1 } else { request.passages.len() };
+    request.passages.iter().take(counted).filter_map(|passage| match passage.place {
+        Place::Running(slot) => Some((passage, slot, passage.granted?)),
+        Place::Queued(_) | Place::Left => None,
+    })
 }

@@ -1,7 +1,7 @@
 //! Two minutes of more requests than a fixed number of pods can serve.
 
 use super::{Draw, Row, around, compare, crowd, percent_served, run, uniform};
-use simulator::internal::{Crowd, End, RequestKind};
+use simulator::internal::{Call, Crowd, End, RequestKind, Route};
 use tests::support::draw::spread;
 
 /// Goodput is measured between these seconds.
@@ -12,9 +12,11 @@ const UNTIL: f32 = 120.0;
 enum Measure {
     /// The share of the capacity that went into responses which a client received.
     Goodput,
-    /// The next two are of the last crowd.
+    /// The next ones are of the last crowd.
     LongestWait,
     Served,
+    /// The last crowd's mean wait, as a multiple of the first crowd's.
+    RelativeWait,
 }
 
 struct Case {
@@ -23,6 +25,7 @@ struct Case {
     crowds: Vec<Crowd>,
     /// The seconds until the pods are ready.
     start: u32,
+    pods: u32,
     /// Above 1, requests wait in the activator and then again in a sidecar.
     overbooking: u32,
     /// The bounds on the mean seconds of a request.
@@ -37,6 +40,7 @@ fn cases() -> Result<Vec<Case>, String> {
         name: name.to_owned(),
         crowds,
         start: 0,
+        pods: 2,
         overbooking: 1,
         work: (0.1, 0.4),
         measure,
@@ -81,6 +85,44 @@ fn cases() -> Result<Vec<Case>, String> {
         case("loses: the patient exceed the capacity", vec![patient(1.2)?, crowd(0.5, "2s")?], Measure::Served, None),
         case("loses: timeouts of 1 to 10 s", vec![crowd(1.7, "1s..10s")?, patient(0.3)?], Measure::LongestWait, None),
     ]);
+    let by = |route, crowd| Crowd { route, ..crowd };
+    let sticky = |share| Ok::<_, String>(by(Route::Sticky, crowd(share, "2s")?));
+    let direct = |share| Ok::<_, String>(by(Route::Direct, crowd(share, "2s")?));
+    let own_addresses = |count| Ok::<_, String>(Crowd { address: None, ..closed(count)? });
+    let moved = |direct_callers, moved| {
+        Ok::<_, String>(vec![by(Route::Direct, own_addresses(direct_callers)?), own_addresses(moved)?])
+    };
+    // The first of ten pods gets twice its capacity, and can serve half of that.
+    let one_hot_pod = vec![sticky(0.7)?, by(Route::Pinned, crowd(0.13, "2s")?)];
+    all.extend([
+        case("2 times, sticky", vec![sticky(2.0)?], Measure::Goodput, Some(85.0)),
+        case("2 times, half of them sticky", vec![sticky(1.0)?, crowd(1.0, "2s")?], Measure::Goodput, Some(85.0)),
+        case("2 times, a tenth sticky", vec![crowd(1.8, "2s")?, sticky(0.2)?], Measure::Served, Some(35.0)),
+        case("2 times, a tenth not sticky", vec![sticky(1.8)?, crowd(0.2, "2s")?], Measure::Served, Some(35.0)),
+        Case { pods: 10, ..case("sticky, one of ten pods at 2 times", one_hot_pod, Measure::Served, Some(40.0)) },
+        case(
+            "one sticky client has 100 open",
+            vec![by(Route::Sticky, closed(100)?), light(2)?],
+            Measure::Served,
+            Some(95.0),
+        ),
+        case("2 times, half of them direct", vec![direct(1.0)?, crowd(1.0, "2s")?], Measure::Goodput, Some(85.0)),
+        case("1.5 times direct, and a few moved", vec![direct(1.5)?, crowd(0.2, "2s")?], Measure::Served, Some(55.0)),
+        case(
+            "a direct client has 100 open",
+            vec![by(Route::Direct, closed(100)?), light(2)?],
+            Measure::Served,
+            Some(95.0),
+        ),
+        case("40 direct connections, and 4 moved", moved(40, 4)?, Measure::RelativeWait, Some(1.2)),
+        case("40 direct connections, and 40 moved", moved(40, 40)?, Measure::RelativeWait, Some(1.2)),
+        case(
+            "40 moved connections, and 10 direct",
+            moved(10, 40)?.into_iter().rev().collect(),
+            Measure::RelativeWait,
+            Some(1.2),
+        ),
+    ]);
     Ok(all)
 }
 
@@ -89,12 +131,13 @@ impl Case {
         let limit = draw.of(&[1, 2, 4]);
         let mean = spread(&mut draw, self.work.0, self.work.1);
         let duration = around(mean, uniform(&mut draw, 0.1, 0.7));
-        let slots = f64::from(2 * limit);
-        let ready = if self.start == 0 { 2 } else { 0 };
+        let slots = f64::from(self.pods * limit);
+        let pods = self.pods;
+        let ready = if self.start == 0 { pods } else { 0 };
         let yaml = format!(
-            "duration: 140s\npolicy: zeroscale\nmin-scale: 2\nmax-scale: 2\ninitial-pods: {ready}\npod-start: {}s\n\
-             container-concurrency: {limit}\napp-workers: {limit}\nrequest-duration: {duration}\narrivals: poisson\n\
-             seed: {}\nload: {{unit: concurrency, constant: {slots}}}\n",
+            "duration: 140s\npolicy: zeroscale\nmin-scale: {pods}\nmax-scale: {pods}\ninitial-pods: {ready}\n\
+             pod-start: {}s\ncontainer-concurrency: {limit}\napp-workers: {limit}\nrequest-duration: {duration}\n\
+             arrivals: poisson\nseed: {}\nload: {{unit: concurrency, constant: {slots}}}\n",
             self.start,
             draw.below(1 << 31)
         );
@@ -104,15 +147,18 @@ impl Case {
             model.overbooking = self.overbooking;
         })?;
         let is_measured = |began: f32| (self.start as f32..UNTIL).contains(&began);
-        let last =
-            calls.iter().filter(|call| usize::from(call.crowd) == self.crowds.len() - 1 && is_measured(call.began));
+        let of_crowd =
+            |crowd: usize| calls.iter().filter(move |call| usize::from(call.crowd) == crowd && is_measured(call.began));
+        let last = of_crowd(self.crowds.len() - 1);
+        let waited = |call: &Call| f64::from(call.took - call.work);
         Ok(match self.measure {
             Measure::Goodput => {
                 let useful =
                     calls.iter().filter(|it| it.end == End::Served && (FROM..UNTIL).contains(&(it.began + it.took)));
                 100.0 * useful.map(|call| f64::from(call.work)).sum::<f64>() / slots / f64::from(UNTIL - FROM)
             }
-            Measure::LongestWait => last.map(|call| f64::from(call.took - call.work)).fold(0.0, f64::max),
+            Measure::LongestWait => last.map(waited).fold(0.0, f64::max),
+            Measure::RelativeWait => super::mean(last.map(waited)) / super::mean(of_crowd(0).map(waited)),
             Measure::Served => percent_served(last),
         })
     }
@@ -128,6 +174,7 @@ pub fn sweep(seed: u64, runs: u64) -> Result<Vec<Row>, String> {
         let (measure, is_met) = match case.measure {
             Measure::Goodput => ("goodput, %", case.goal.map(|least| ours >= least)),
             Measure::LongestWait => ("longest patient wait, s", case.goal.map(|most| ours <= most)),
+            Measure::RelativeWait => ("mean wait, of the others'", case.goal.map(|most| ours <= most)),
             Measure::Served => ("served, %", case.goal.map(|least| ours >= least)),
         };
         Ok(Row { case: case.name, measure, before, ours, is_met })
