@@ -49,7 +49,7 @@ pub(crate) struct Work {
     pub(crate) connections: usize,
     /// Of each connection (HTTP/2).
     pub(crate) streams: usize,
-    /// Only wrk and oha adapt to them.
+    /// Our own client does not adapt to them.
     pub(crate) features: Features,
 }
 
@@ -168,8 +168,9 @@ impl Work {
         format!("{}://{to}{}", self.features.scheme(), self.request.path)
     }
 
-    fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
+    pub(crate) fn h2load(&self, to: SocketAddr, time: Duration, folder: &Path) -> anyhow::Result<Client> {
         let mut command = Command::new(find("h2load").context("h2load is missing")?);
+        command.env(OPENSSL_DEFAULTS.0, OPENSSL_DEFAULTS.1);
         command.arg("-t1").arg(format!("-c{}", self.connections)).arg(format!("-m{}", self.streams));
         command.arg(format!("--duration={}ms", time.as_millis()));
         for (name, value) in &self.request.headers {

@@ -3,7 +3,7 @@
 use crate::book::{Book, CPU_OFFERED, CPU_OHA, CPU_SATURATED, Measure};
 use crate::peers::Peer;
 use crate::rows::{
-    cold_start, held, idle, idle_tls, latency, limit, memory, overload, pair, revisions, start, syscalls,
+    cold_start, held, idle, idle_tls, latency, limit, memory, ordinary, overload, pair, revisions, start, syscalls,
 };
 use crate::summary::Summary;
 use serde::Serialize;
@@ -61,8 +61,9 @@ const NOBODY: &[Peer] = &[];
 const KNATIVE: &[Peer] = &[Peer::Knative];
 const FLOOR: &[Peer] = &[Peer::Floor];
 const NGINX: &[Peer] = &[Peer::Nginx];
-const HAPROXY: &[Peer] = &[Peer::Haproxy];
-pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy];
+const HAPROXY: &[Peer] = &[Peer::Haproxy, Peer::OtherHaproxy];
+pub(crate) const BETTER: &[Peer] = &[Peer::Nginx, Peer::Haproxy, Peer::OtherHaproxy];
+pub(crate) const HAPROXY_PAIR: &[Peer] = &[Peer::HaproxyPair, Peer::OtherHaproxyPair];
 
 /// CPU time of the sidecar: row, peers, goal.
 const CPU: &[(&str, &[Peer], f64)] = &[
@@ -164,14 +165,18 @@ pub(crate) fn all() -> Vec<Goal> {
     }
     for row in pair::ROWS {
         for ours in [Peer::Both, Peer::Local] {
-            goals.push(Goal {
-                row: row.name,
-                measure: CPU_SATURATED.0,
-                ours,
-                against: &[Peer::HaproxyPair],
-                at_most: 0.85,
-            });
+            goals.push(Goal { row: row.name, measure: CPU_SATURATED.0, ours, against: HAPROXY_PAIR, at_most: 0.85 });
         }
+    }
+    let ordinary = [(ordinary::INGRESS_ROWS, Peer::Ingress, BETTER), (ordinary::PAIR_ROWS, Peer::Both, HAPROXY_PAIR)];
+    for (rows, ours, against) in ordinary {
+        goals.extend(rows.iter().map(|row| Goal {
+            row: row.name,
+            measure: CPU_SATURATED.0,
+            ours,
+            against,
+            at_most: 1.0,
+        }));
     }
     for row in overload::ROWS.iter().map(|row| row.name) {
         let lost_max = if row == "overload-streams" { 10.0 } else { 7.0 };

@@ -140,7 +140,14 @@ pub(crate) fn on<T>(processor: usize, start: impl FnOnce() -> T) -> T {
 
 /// Where a program is, if it is installed.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
+    find_all(name).into_iter().next()
+}
+
+/// The different programs of this name, in the order of `PATH`.
+pub(crate) fn find_all(name: &str) -> Vec<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(["/usr/sbin", "/usr/local/sbin"].map(PathBuf::from));
-    folders.map(|folder| folder.join(name)).find(|file| file.is_file())
+    let mut seen = std::collections::BTreeSet::new();
+    let files = folders.map(|folder| folder.join(name)).filter(|file| file.is_file());
+    files.filter(|file| seen.insert(file.canonicalize().ok())).collect()
 }

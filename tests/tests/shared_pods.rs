@@ -1,7 +1,9 @@
 //! Activators that share pods: a request for a full pod takes the next free slot on any pod. A separate
 //! binary, because it reads process-wide metrics.
 
+use std::net::SocketAddr;
 use std::time::Duration;
+use tests::support::wire::{dual, h1, h2c};
 use tests::support::*;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -205,5 +207,95 @@ async fn an_activators_requests_get_their_turns_at_a_pod_that_direct_callers_kee
             assert_ok(client).await;
         }
         assert_eq!(app.max_in_flight(), 1);
+    }
+}
+
+/// Lengths around each limit on the bodies that the activator keeps.
+const BODY_LENGTHS: [usize; 7] = [1000, 16 << 10, (16 << 10) + 1, 64 << 10, (64 << 10) + 1, 256 << 10, (256 << 10) + 1];
+
+#[derive(Clone, Copy, Debug)]
+enum Upload {
+    InOnePiece,
+    AfterItsHead,
+    Http2,
+}
+
+fn numbers(length: usize) -> String {
+    (0..).flat_map(|number: u32| format!("{number} ").into_bytes()).take(length).map(char::from).collect()
+}
+
+async fn upload(activator: SocketAddr, how: Upload, body: String) -> u16 {
+    let head = format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {}\r\n\r\n", body.len());
+    match how {
+        Upload::InOnePiece => h1::fetch(activator, (head + &body).as_bytes()).await.unwrap().status,
+        Upload::AfterItsHead => {
+            let mut client = h1::Conn::open(activator).await.unwrap();
+            client.send(head.as_bytes()).await.unwrap();
+            for piece in body.as_bytes().chunks(5000) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                client.send(piece).await.unwrap();
+            }
+            client.response().await.unwrap().status
+        }
+        Upload::Http2 => {
+            let mut head = h2c::request("POST", "/");
+            head.headers_mut().insert("content-length", body.len().into());
+            let client = h2c::Client::open(activator).await.unwrap();
+            let (response, mut stream) = client.begin(head, false).await.unwrap();
+            stream.send_data(body.into(), true).unwrap();
+            h2c::read(response).await.unwrap().status
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_body_of_any_length_and_timing_survives_a_handback() {
+    let _alone = ALONE.lock().await;
+    runtime::telemetry::metrics::install().unwrap();
+    for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
+        for length in BODY_LENGTHS {
+            let (app, sidecar) = TestSidecar::gated(1).await;
+            let activator = TestActivator::start(1).await;
+            activator.ready(&[("a", sidecar.address)]).await;
+            // The fast path needs a pooled connection.
+            app.release();
+            assert_ok(&mut send(activator.address, GET).await).await;
+            let mut direct = send(sidecar.address, GET).await;
+            until("the pod is full", || app.in_flight() == 1).await;
+
+            let before = handbacks();
+            let uploading = tokio::spawn(upload(activator.address, how, numbers(length)));
+            until("the request is handed back", || handbacks() > before).await;
+            app.release();
+            assert_ok(&mut direct).await;
+            app.release();
+            assert_eq!(uploading.await.unwrap(), 200, "{length} bytes, {how:?}");
+            assert!(app.bodies() == [numbers(length)], "{length} bytes, {how:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_a_body_that_cannot_be_kept_waits_for_its_pod_to_ask() {
+    let _alone = ALONE.lock().await;
+    let pod = dual::app(|call: dual::Call| async move {
+        match call.fields.contains_key("k-network-probe") {
+            true => dual::Reply::ok("queue").with("x-zeroscale-proxy", "1"),
+            false => {
+                let mut reply = dual::Reply::ok("");
+                if call.fields.contains_key("expect") {
+                    *reply.head.status_mut() = http::StatusCode::ACCEPTED;
+                }
+                reply
+            }
+        }
+    });
+    let activator = TestActivator::start(1).await;
+    activator.ready(&[("a", pod.await)]).await;
+    for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
+        for length in BODY_LENGTHS {
+            let has_waited = upload(activator.address, how, numbers(length)).await == 202;
+            assert_eq!(has_waited, length > 256 << 10, "{length} bytes, {how:?}");
+        }
     }
 }

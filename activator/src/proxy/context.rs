@@ -15,7 +15,7 @@ use http_proxy::admission::budget::{Budget, Charge};
 use http_proxy::admission::limiter::departure::WaitingClient;
 use http_proxy::admission::limiter::{Acquisition, Permit, Waiting};
 use http_proxy::admission::memory::of_fields as memory_of_fields;
-use http_proxy::body::replay::{PrefixBudget, ReplayBody};
+use http_proxy::body::replay::ReplayBody;
 use http_proxy::body::upload::Upload;
 use http_proxy::message::head;
 use http_proxy::message::reason_code::ReasonCode;
@@ -246,8 +246,7 @@ impl InboundRequest {
     /// Moves a request from the fast path to the general path, and charges its body to `budget`.
     pub(super) fn from_fast(request: FastRequest, budget: &Arc<Budget>) -> Box<InboundRequest> {
         let interim = Some(request.interim());
-        let (parts, body) = request.into_general();
-        let body = if body.is_empty() { None } else { Some(ReplayBody::whole(body, &PrefixBudget::shared(budget))) };
+        let (parts, body) = request.into_buffered(budget);
         Box::new(InboundRequest { idempotent: head::is_idempotent(&parts), parts, body, interim, upgrade: None })
     }
 

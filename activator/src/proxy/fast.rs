@@ -51,7 +51,7 @@ fn acquire(mut ctx: Box<RequestContext>, request: FastRequest) -> impl Future<Ou
 fn held_parts(request: &FastRequest) -> HeldParts {
     let field_bytes: usize = request.headers().map(|(name, value)| name.len() + value.len() + b": \r\n".len()).sum();
     let head_bytes = request.target().len() + request.host_bytes().len() + field_bytes;
-    HeldParts { fixed_bytes: head_bytes + request.body_bytes(), body: None, client: Some(request.interim()) }
+    HeldParts { fixed_bytes: head_bytes + request.held_body_bytes(), body: None, client: Some(request.interim()) }
 }
 
 /// Makes one attempt at the permit's pod, and relays the response or continues on the general path.

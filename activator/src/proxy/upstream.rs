@@ -349,13 +349,13 @@ fn outgoing(
 
 /// Decides whether the body waits for a `100 Continue`.
 ///
-/// `offered` is the body of a request that the sidecar may hand back. Such a body waits if it may be too long to
-/// buffer, so that a handback loses none of it.
+/// `offered` is the body of a request that the sidecar may hand back. Such a body waits if it cannot be kept
+/// whole, so that a handback loses none of it.
 fn hold_body(ctx: &RequestContext, parts: &mut Parts, offered: Option<&ReplayBody>) -> Hold {
     if ctx.session.activator.shared.behavior.forward_expect && parts.headers.contains_key(EXPECT) {
         return hold_at_most(ctx, EXPECT_TIMEOUT);
     }
-    if offered.is_none_or(ReplayBody::fits_prefix) {
+    if offered.is_none_or(ReplayBody::keep_whole) {
         return Hold::No;
     }
     // HTTP/2 bodies of unknown length are mostly short gRPC calls, which are not worth a round trip.

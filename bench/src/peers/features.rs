@@ -9,6 +9,12 @@ pub(crate) struct Features {
     pub(crate) ingress: bool,
     /// TLS 1.3 with an ECDSA P-256 certificate and session tickets.
     pub(crate) tls: bool,
+    /// Clients speak HTTP/2, although the app does not.
+    pub(crate) http2_clients: bool,
+    /// Clients are a load balancer, whose forwarding headers count.
+    pub(crate) balanced: bool,
+    /// Responses are long enough to gain from splicing.
+    pub(crate) splicing: bool,
     /// Request and response buffering are off.
     pub(crate) streaming: bool,
     /// Upgrades are passed on.
@@ -29,6 +35,9 @@ impl Features {
     pub(crate) const NONE: Features = Features {
         ingress: false,
         tls: false,
+        http2_clients: false,
+        balanced: false,
+        splicing: false,
         streaming: false,
         websocket: false,
         access_log: false,

@@ -3,7 +3,7 @@
 use super::{AMPLE, Peer, Protocol, Running, Setup, local};
 use anyhow::Context;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const LOG_FORMAT: &str = concat!(
@@ -14,23 +14,33 @@ const LOG_FORMAT: &str = concat!(
 const SIDECAR_LOG: &str = r#""protocol":"%HV""#;
 const INGRESS_LOG: &str = r#""time":"%tr","request_id":"%ID","route":"%b""#;
 
-pub(super) fn start(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
-    let address = local(match setup.protocol {
-        Protocol::Http1 => 9130,
-        Protocol::Http2 => 9131,
-    });
-    between(address, setup.protocol.app(), setup, folder)
+/// Returns which of the installed HAProxies a peer runs.
+fn index(peer: Peer) -> u16 {
+    matches!(peer, Peer::OtherHaproxy | Peer::OtherHaproxyPair).into()
+}
+
+pub(super) fn program(peer: Peer) -> Option<PathBuf> {
+    crate::process::find_all("haproxy").into_iter().nth(index(peer).into())
+}
+
+fn address(peer: Peer, offset: u16) -> SocketAddr {
+    local(9130 + 4 * index(peer) + offset)
+}
+
+pub(super) fn start(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let offset = u16::from(setup.protocol == Protocol::Http2);
+    between(peer, address(peer, offset), setup.protocol.app(), setup, folder)
 }
 
 /// Two in a row, each with the limit.
-pub(super) fn pair(setup: Setup, folder: &Path) -> anyhow::Result<Running> {
-    let behind = between(local(9133), setup.protocol.app(), setup, folder)?;
-    let mut front = between(local(9132), behind.address, setup, folder)?;
+pub(super) fn pair(peer: Peer, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+    let behind = between(peer, address(peer, 3), setup.protocol.app(), setup, folder)?;
+    let mut front = between(peer, address(peer, 2), behind.address, setup, folder)?;
     front.processes.extend(behind.processes);
-    Ok(Running { peer: Peer::HaproxyPair, ..front })
+    Ok(front)
 }
 
-fn between(address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
+fn between(peer: Peer, address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) -> anyhow::Result<Running> {
     let protocol = match setup.protocol {
         Protocol::Http1 => "",
         Protocol::Http2 => " proto h2",
@@ -41,6 +51,11 @@ fn between(address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) ->
     let (workers, scheme) = (features.workers.unwrap_or(1), features.scheme());
     let tls = format!(" ssl crt {}/tls.pem ssl-min-ver TLSv1.3 prefer-client-ciphers", folder.display());
     let tls = if features.tls { &tls } else { "" };
+    let client_protocol = match (features.http2_clients, features.tls) {
+        (true, true) => " alpn h2",
+        (true, false) => " proto h2",
+        (false, _) => protocol,
+    };
     let hosts = folder.join("hosts.map");
     std::fs::write(&hosts, (0..features.routes).map(|number| format!("r{number}.example app\n")).collect::<String>())?;
     let fields = if features.ingress { INGRESS_LOG } else { SIDECAR_LOG };
@@ -48,6 +63,7 @@ fn between(address: SocketAddr, app: SocketAddr, setup: Setup, folder: &Path) ->
         (features.ingress, "unique-id-format %[uuid]\n  unique-id-header X-Request-Id"),
         (features.ingress, &format!("http-request set-header X-Forwarded-Port {}", address.port())),
         (features.streaming, "option http-no-delay"),
+        (features.splicing, "option splice-response"),
         (
             features.tracing,
             "http-request set-header Traceparent 00-0af7651916cd43dd%[rand,hex,lower]-00f067aa0ba902b7-00",
@@ -72,7 +88,7 @@ defaults
   timeout queue 300s
   timeout http-keep-alive 1h
 frontend in
-  bind {address}{protocol}{tls}
+  bind {address}{tls}{client_protocol}
   http-request set-header X-Forwarded-Host %[req.hdr(host)]
   http-request set-header X-Forwarded-Proto {scheme}
 {optional}  default_backend app
@@ -82,8 +98,8 @@ backend app
     );
     let file = folder.join("haproxy.cfg");
     std::fs::write(&file, text)?;
-    let mut command = Command::new(crate::process::find("haproxy").context("it is missing")?);
+    let mut command = Command::new(program(peer).context("it is missing")?);
     // `-db`: in the foreground, one process.
     command.arg("-db").arg("-f").arg(&file);
-    Running::of(Peer::Haproxy, setup, &mut command, address, folder)
+    Running::of(peer, setup, &mut command, address, folder)
 }

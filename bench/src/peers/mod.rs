@@ -39,6 +39,9 @@ pub(crate) enum Peer {
     Haproxy,
     /// Two in a row, as the counterpart of `Both`.
     HaproxyPair,
+    /// Another version, if two are installed. The newer one is not always the faster one.
+    OtherHaproxy,
+    OtherHaproxyPair,
     /// nginx and HAProxy with their best settings for an overload.
     NginxTuned,
     HaproxyTuned,
@@ -91,7 +94,7 @@ pub(crate) fn local(port: u16) -> SocketAddr {
 }
 
 impl Peer {
-    pub(crate) const ALL: [Peer; 10] = [
+    pub(crate) const ALL: [Peer; 11] = [
         Peer::Direct,
         Peer::Floor,
         Peer::QueueProxy,
@@ -99,10 +102,21 @@ impl Peer {
         Peer::Both,
         Peer::Nginx,
         Peer::Haproxy,
+        Peer::OtherHaproxy,
         Peer::Knative,
         Peer::Hyper,
         Peer::Pingora,
     ];
+
+    /// Adds the other HAProxy beside the first, if one is installed.
+    pub(crate) fn with_other_haproxy(peers: &[Peer]) -> Vec<Peer> {
+        let others = peers.iter().filter_map(|peer| match peer {
+            Peer::Haproxy => Some(Peer::OtherHaproxy),
+            Peer::HaproxyPair => Some(Peer::OtherHaproxyPair),
+            _ => None,
+        });
+        peers.iter().copied().chain(others.filter(|other| other.missing().is_none())).collect()
+    }
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -117,6 +131,8 @@ impl Peer {
             Peer::Nginx => "nginx",
             Peer::Haproxy => "HAProxy",
             Peer::HaproxyPair => "two HAProxies",
+            Peer::OtherHaproxy => "other HAProxy",
+            Peer::OtherHaproxyPair => "two other HAProxies",
             Peer::NginxTuned => "nginx, tuned",
             Peer::HaproxyTuned => "HAProxy, tuned",
             Peer::Knative => "Knative",
@@ -132,6 +148,7 @@ impl Peer {
             Peer::IngressBaseline => "ingress",
             Peer::NginxTuned => "nginx",
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => "haproxy",
+            Peer::OtherHaproxy | Peer::OtherHaproxyPair => "haproxy",
             Peer::Knative => "knative",
             other => other.name(),
         }
@@ -151,6 +168,9 @@ impl Peer {
             Peer::Local => ours::missing("zeroscale"),
             Peer::Nginx | Peer::NginxTuned => installed("nginx"),
             Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => installed("haproxy"),
+            Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
+                haproxy::program(self).is_none().then(|| "only one `haproxy` is installed".to_owned())
+            }
             Peer::Knative => knative::missing(),
             Peer::Hyper => baselines::missing("hyper"),
             Peer::Pingora => baselines::missing("pingora"),
@@ -159,14 +179,16 @@ impl Peer {
 
     /// Its version, as it says itself.
     pub(crate) fn version(self) -> String {
-        let said = |name: &str, flag: &str| {
-            let output = Command::new(find(name)?).arg(flag).output().ok()?;
+        let said = |program: Option<PathBuf>, flag: &str| {
+            let output = Command::new(program?).arg(flag).output().ok()?;
             let text = if output.stdout.is_empty() { output.stderr } else { output.stdout };
             Some(String::from_utf8_lossy(&text).lines().next()?.to_owned())
         };
         match self {
-            Peer::Nginx | Peer::NginxTuned => said("nginx", "-v").unwrap_or_default(),
-            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned => said("haproxy", "-v").unwrap_or_default(),
+            Peer::Nginx | Peer::NginxTuned => said(find("nginx"), "-v").unwrap_or_default(),
+            Peer::Haproxy | Peer::HaproxyPair | Peer::HaproxyTuned | Peer::OtherHaproxy | Peer::OtherHaproxyPair => {
+                said(haproxy::program(self), "-v").unwrap_or_default()
+            }
             Peer::Knative => knative::version(),
             Peer::Direct
             | Peer::Floor
@@ -190,10 +212,10 @@ impl Peer {
             Peer::Both => ours::both(setup, folder),
             Peer::Ingress | Peer::IngressBaseline => ours::ingress(self, setup, folder),
             Peer::Local => ours::all_in_one(setup, folder),
-            Peer::HaproxyPair => haproxy::pair(setup, folder),
+            Peer::HaproxyPair | Peer::OtherHaproxyPair => haproxy::pair(self, setup, folder),
             Peer::NginxTuned | Peer::HaproxyTuned => Err(anyhow::anyhow!("it is its row that starts it")),
             Peer::Nginx => nginx::start(setup, folder),
-            Peer::Haproxy => haproxy::start(setup, folder),
+            Peer::Haproxy | Peer::OtherHaproxy => haproxy::start(self, setup, folder),
             Peer::Knative => knative::start(setup, folder),
             Peer::Hyper | Peer::Pingora => baselines::start(self, setup, folder),
         };

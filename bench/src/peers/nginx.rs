@@ -20,6 +20,7 @@ fn config(setup: Setup, address: SocketAddr, folder: &Path) -> String {
         Protocol::Http1 => ("proxy", "http", if features.tls { "ssl" } else { "" }),
         Protocol::Http2 => ("grpc", "grpc", "http2"),
     };
+    let client_protocol = if features.http2_clients { "http2" } else { "" };
     let workers = features.workers.unwrap_or(1);
     let connection = if features.websocket { "upgrade" } else { "" };
     let mut text = format!(
@@ -31,7 +32,8 @@ http {{
   client_body_temp_path {folder}/nginx-body; proxy_temp_path {folder}/nginx-proxy;
   fastcgi_temp_path {folder}/nginx-f; uwsgi_temp_path {folder}/nginx-u; scgi_temp_path {folder}/nginx-s;
   upstream app {{ server {app}; keepalive 512; keepalive_requests 1000000000; keepalive_timeout 1h; }}
-  proxy_http_version 1.1; proxy_max_temp_file_size 0;
+  proxy_http_version 1.1; proxy_max_temp_file_size 0; proxy_buffer_size 64k; proxy_buffers 8 64k;
+  client_body_buffer_size 128k;
   proxy_set_header Connection '{connection}'; proxy_set_header Host $http_host;
   {module}_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
   {module}_set_header X-Forwarded-Host $http_host; {module}_set_header X-Forwarded-Proto $scheme;
@@ -51,6 +53,7 @@ http {{
         ),
         (features.guards, "limit_req_zone $binary_remote_addr zone=rate:5m rate=1000000r/s;"),
         (features.guards, "limit_req zone=rate burst=5000000 nodelay;"),
+        (features.balanced, "client_header_buffer_size 8k;"),
         (features.streaming, "proxy_buffering off; proxy_request_buffering off;"),
         (features.websocket, "proxy_set_header Upgrade $http_upgrade;"),
         (features.tracing, "proxy_set_header Traceparent 00-$request_id-00f067aa0ba902b7-00;"),
@@ -62,7 +65,7 @@ http {{
     text.extend((0..features.routes).map(|number| {
         let options = if number == 0 { "backlog=1024 reuseport" } else { "" };
         format!(
-            "  server {{ listen {address} {listen} {options}; server_name r{number}.example;
+            "  server {{ listen {address} {listen} {client_protocol} {options}; server_name r{number}.example;
     location / {{ {module}_pass {scheme}://app; }} }}\n"
         )
     }));

@@ -146,6 +146,9 @@ fn activator_command(setup: Setup, snapshot: &str, port: u16, folder: &Path) -> 
     ]);
     command.env("ZEROSCALE_PLATFORM", format!("file:{}", file.display()));
     command.env("ZEROSCALE_HTTP_PORT", port.to_string());
+    if setup.features.balanced {
+        command.env("ZEROSCALE_TRUSTED_PROXIES", "127.0.0.0/8");
+    }
     command.env("METRICS_PROMETHEUS_PORT", metrics_of(local(port)).port().to_string());
     command.env("PROFILING_PORT", (port + 4).to_string());
     Ok(command)

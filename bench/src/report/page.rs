@@ -3,7 +3,7 @@
 use super::goodput;
 use super::table::number;
 use crate::book::{Book, CPU_SATURATED, Measure};
-use crate::goals::{BETTER, Judged, Verdict, against_best};
+use crate::goals::{BETTER, HAPROXY_PAIR, Judged, Verdict, against_best};
 use crate::peers::Peer;
 use crate::rows::{idle_tls, latency, memory};
 use anyhow::Context;
@@ -79,7 +79,12 @@ fn median(book: &Book, row: &str, measure: &str, peer: Peer) -> String {
 
 /// A peer that was not measured has no column.
 fn headlines(book: &Book) -> String {
-    let mut peers = vec![(Peer::Nginx, "nginx"), (Peer::Haproxy, "HAProxy"), (Peer::Knative, "Knative")];
+    let mut peers = vec![
+        (Peer::Nginx, "nginx"),
+        (Peer::Haproxy, "HAProxy"),
+        (Peer::OtherHaproxy, "Other HAProxy"),
+        (Peer::Knative, "Knative"),
+    ];
     peers.retain(|(peer, _)| book.series.iter().any(|series| series.peer == *peer));
     let names = String::from_iter(peers.iter().map(|(_, name)| format!(" {name} |")));
     let mut text = format!("| | Zeroscale |{names} Ratio to the better of nginx and HAProxy | Zeroscale |\n");
@@ -102,9 +107,10 @@ fn pair(book: &Book) -> Option<String> {
          | --- | --- | --- | --- | --- | --- |\n",
     );
     for &(label, row) in PAIR {
-        let mut cells = vec![median(book, row, measure, Peer::HaproxyPair)];
+        let (best, _) = against_best(book, row, measure, Peer::Both, HAPROXY_PAIR)?;
+        let mut cells = vec![median(book, row, measure, best)];
         for ours in [Peer::Both, Peer::Local] {
-            let (_, ratios) = against_best(book, row, measure, ours, &[Peer::HaproxyPair])?;
+            let (_, ratios) = against_best(book, row, measure, ours, &[best])?;
             cells.extend([median(book, row, measure, ours), super::ratio(ratios)]);
         }
         let _ = writeln!(text, "| {label} | {} |", cells.join(" | "));

@@ -4,7 +4,7 @@ use super::rounds::{Rounds, Sharing};
 use crate::book::{CPU_OFFERED, Measure, P99_OFFERED, RATE};
 use crate::clients::{BROWSER_HEADERS, Work};
 use crate::load::Pace;
-use crate::peers::{Peer, Protocol, Setup};
+use crate::peers::{Features, Peer, Protocol, Setup};
 use crate::session::Session;
 use std::time::Duration;
 
@@ -83,7 +83,8 @@ fn row(session: &mut Session, name: &'static str, work: &Work) -> anyhow::Result
         (false, Protocol::Http1) => HTTP1,
         (false, Protocol::Http2) => HTTP2,
     };
-    let setup = Setup { protocol: work.protocol, ..Setup::HTTP1 };
+    let features = Features { splicing: work.request.expected >= 64 << 10, ..Features::NONE };
+    let setup = Setup { protocol: work.protocol, features, ..Setup::HTTP1 };
     saturate_and_offer(session, name, peers, setup, work)
 }
 
@@ -95,7 +96,8 @@ pub(super) fn saturate_and_offer(
     setup: Setup,
     work: &Work,
 ) -> anyhow::Result<()> {
-    let peers: Vec<Peer> = session.start(name, peers, setup, work).iter().map(|running| running.peer).collect();
+    let peers: Vec<Peer> =
+        session.start(name, &Peer::with_other_haproxy(peers), setup, work).iter().map(|running| running.peer).collect();
     let rounds = Rounds { row: name, peers: &peers, setup, sharing: Sharing::Turns };
     let folder = session.folder().to_owned();
     let saturating = |to, time| work.saturating(to, time, &folder);

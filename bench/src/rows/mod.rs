@@ -8,6 +8,7 @@ pub(crate) mod idle_tls;
 pub(crate) mod latency;
 pub(crate) mod limit;
 pub(crate) mod memory;
+pub(crate) mod ordinary;
 pub(crate) mod overload;
 pub(crate) mod pair;
 mod production;
@@ -31,7 +32,13 @@ const SIDECAR: &[&str] = &["queue-proxy"];
 const SIDECAR_AND_ACTIVATOR: &[&str] = &["queue-proxy", "activator"];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
-    BASIC.iter().chain(pair::ROWS).chain(production::ROWS).chain(overload::ROWS)
+    BASIC
+        .iter()
+        .chain(pair::ROWS)
+        .chain(ordinary::INGRESS_ROWS)
+        .chain(ordinary::PAIR_ROWS)
+        .chain(production::ROWS)
+        .chain(overload::ROWS)
 }
 
 const BASIC: &[Row] = &[

@@ -102,7 +102,7 @@ fn run(session: &mut Session, name: &'static str, traffic: Traffic, features: Fe
         // Neither wrk nor oha speaks WebSocket.
         return saturate_and_offer(session, name, peers(features), setup, &work);
     }
-    let peers = session.present(peers(features));
+    let peers = session.present(&Peer::with_other_haproxy(peers(features)));
     let sharing = if traffic == Traffic::Events { Sharing::OneAfterAnother } else { Sharing::Turns };
     let rounds = Rounds { row: name, peers: &peers, setup, sharing };
     let folder = session.folder().to_owned();

@@ -7,6 +7,7 @@
 //! | large request heads, and unfinished ones | the largest are refused first |
 //! | unread HTTP/2 request data | the stream with the most is reset |
 //! | HTTP/2 flow-control windows | new ones are smaller |
+//! | request bodies that are kept for a handback | the body waits for a `100 Continue` instead |
 //! | data waiting for a slow receiver | reads are smaller |
 //! | bodies of our own responses | they are left out |
 //!
@@ -17,6 +18,7 @@ use super::budget::{Budget, Charge, Reserve};
 use bytes::Bytes;
 use http::HeaderMap;
 use runtime::net::fds::Room;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -59,6 +61,7 @@ static UNREAD: Budget = Budget::of_memory(UNREAD_RUNNING_BYTES + (64 << 20), Res
 static REQUEST_WINDOWS: Budget = Budget::of_memory(24 << 20, Reserve::NONE);
 static RESPONSE_WINDOWS: Budget = Budget::of_memory(32 << 20, Reserve::NONE);
 static OWN_RESPONSES: Budget = Budget::of_memory(8 << 20, Reserve::NONE);
+static KEPT_BODIES: Budget = Budget::of_memory(8 << 20, Reserve::NONE);
 /// The number of [`Blocked`] transfers.
 static BLOCKED: AtomicUsize = AtomicUsize::new(0);
 
@@ -141,6 +144,25 @@ impl ReadAhead {
 impl Drop for ReadAhead {
     fn drop(&mut self) {
         PROCESS.give(READ_AHEAD_BYTES);
+    }
+}
+
+/// Pays for keeping more of a request body than a held request may. That only saves time, so it yields to all other
+/// uses of memory. It is not a [`Charge`], because every request has room for one.
+pub(crate) struct KeptBody(NonZeroU32);
+
+impl KeptBody {
+    /// `None` if there is no memory to spare.
+    pub(crate) fn new(bytes: u64) -> Option<KeptBody> {
+        let bytes = NonZeroU32::new(bytes.try_into().ok()?)?;
+        let is_spare = used() <= PROCESS.max() / 4;
+        (is_spare && KEPT_BODIES.take(bytes.get() as usize)).then(|| KeptBody(bytes))
+    }
+}
+
+impl Drop for KeptBody {
+    fn drop(&mut self) {
+        KEPT_BODIES.give(self.0.get() as usize);
     }
 }
 

@@ -1,10 +1,10 @@
-//! Buffers the first 16 KiB of a request body, so that the request can be retried.
+//! Buffers the first 16 KiB of a request body, or on request all of it, so that the request can be retried.
 //!
 //! The body is also read while the request is queued, because on HTTP/1 only reading reveals a
 //! disconnect.
 
 use crate::admission::budget::Budget;
-use crate::admission::memory;
+use crate::admission::memory::{self, KeptBody};
 use crate::body::incoming::Incoming;
 use crate::body::{Body, BodyError};
 use crate::protocol::h1;
@@ -19,6 +19,8 @@ use std::task::{Context, Poll};
 /// Bytes of a body that are kept, so that it can be sent again.
 pub const PREFIX_BYTES_MAX: usize = 16 * 1024;
 
+/// The longest body that is kept whole. A proxy that refuses it discards this much, and so keeps its connection.
+const WHOLE_BYTES_MAX: u64 = h1::limits::DRAIN_BYTES_MAX;
 /// Frames of one body that are buffered while it is being sent.
 const FRAMES_MAX: usize = 4096;
 /// Smaller frames are copied, so that they do not each pin a read buffer.
@@ -76,7 +78,10 @@ pub struct ReplayBody {
 struct State {
     source: Option<Body>,
     frames: Vec<Bytes>,
+    /// The bytes that `budget` pays for.
     kept_bytes: usize,
+    /// Pays for all other bytes of a body that is kept whole.
+    whole: Option<KeptBody>,
     /// Bytes buffered at most while the body is being sent.
     bytes_max: usize,
     trailers: Option<HeaderMap>,
@@ -135,10 +140,18 @@ impl ReplayBody {
 
     /// From a complete body that fits the prefix.
     pub fn whole(bytes: Bytes, budget: &PrefixBudget) -> ReplayBody {
-        let mut state = State::empty(&budget.0);
+        ReplayBody::arrived(bytes, None, &budget.0)
+    }
+
+    /// From a complete body. `whole` pays for its bytes beyond the prefix.
+    pub(crate) fn arrived(mut bytes: Bytes, whole: Option<KeptBody>, budget: &Arc<Budget>) -> ReplayBody {
+        let mut state = State::empty(budget);
         state.hint = SizeHint::with_exact(bytes.len() as u64);
         state.ended = true;
+        let rest = whole.is_some().then(|| Bytes::copy_from_slice(&bytes.split_off(PREFIX_BYTES_MAX)));
         state.keep(&bytes, 0);
+        state.frames.extend(rest);
+        state.whole = whole;
         ReplayBody::of(state)
     }
 
@@ -203,6 +216,20 @@ impl ReplayBody {
         state.ended || state.hint.upper().is_some_and(|upper| upper <= PREFIX_BYTES_MAX as u64)
     }
 
+    /// Arranges that the whole body can be sent again. False if it is too long, its length is unknown, or there is no
+    /// memory to spare.
+    #[doc(hidden)]
+    pub fn keep_whole(&self) -> bool {
+        if self.fits_prefix() {
+            return true;
+        }
+        let mut state = self.shared.lock();
+        if state.whole.is_none() && !state.spilled {
+            state.whole = state.hint.upper().filter(|bytes| *bytes <= WHOLE_BYTES_MAX).and_then(KeptBody::new);
+        }
+        state.whole.is_some()
+    }
+
     /// True while sending it again is possible.
     pub fn can_be_sent_again(&self) -> bool {
         !self.shared.lock().spilled
@@ -223,6 +250,7 @@ impl State {
             source: None,
             frames: Vec::new(),
             kept_bytes: 0,
+            whole: None,
             bytes_max: PREFIX_BYTES_MAX,
             next: 0,
             trailers: None,
@@ -284,18 +312,29 @@ impl State {
 
     /// Buffers a frame that is being sent, or gives up on replay.
     fn record(&mut self, bytes: &Bytes) {
-        let fits = self.kept_bytes + bytes.len() <= self.bytes_max && self.frames.len() < FRAMES_MAX;
-        if self.spilled || !fits || !self.budget.take(bytes.len()) {
+        if self.spilled || self.frames.len() >= FRAMES_MAX || !self.pay_for(bytes.len()) {
             return self.spill();
         }
         let copied = bytes.len() < COPIED_BYTES_MAX && self.frames.last().is_some_and(|last| !follows(last, bytes));
         self.frames.push(if copied { Bytes::copy_from_slice(bytes) } else { bytes.clone() });
-        self.kept_bytes += bytes.len();
         self.next += 1;
+    }
+
+    /// Returns whether a frame that is being sent may be buffered too.
+    fn pay_for(&mut self, bytes: usize) -> bool {
+        if self.whole.is_some() {
+            return true;
+        }
+        let is_paid = self.kept_bytes + bytes <= self.bytes_max && self.budget.take(bytes);
+        if is_paid {
+            self.kept_bytes += bytes;
+        }
+        is_paid
     }
 
     fn spill(&mut self) {
         self.spilled = true;
+        self.whole = None;
         self.frames.drain(..std::mem::take(&mut self.next));
         self.budget.give(self.kept_bytes);
         self.kept_bytes = 0;

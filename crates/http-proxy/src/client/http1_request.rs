@@ -181,17 +181,21 @@ impl Http1 {
     ) -> impl Future<Output = FastOutcome> {
         let is_repeatable = repeat != Repeat::Never && request.body_bytes() == 0;
         let stake = if is_repeatable { Stake::Nothing } else { Stake::Request };
+        let may_fill_window = request.body_bytes() > PREFIX_BYTES_MAX && !address.ip().is_loopback();
         async move {
             while let Some(Idle { connection, fd, since }) = self.take(address, stake, now) {
+                if may_fill_window {
+                    keepalive::limit_unacknowledged(connection.socket(), false);
+                }
                 let error = match connection.send_fast(&mut request, &mut awaited.0).await {
                     Called::Answered(source) => {
                         if let Some(timeout) = source.kept_for().and_then(headers::timeout_in) {
                             self.note_idle_timeout(address, timeout);
                         }
-                        return FastOutcome::Fast(source, Home { pool: self, address, fd, may_fill_window: false });
+                        return FastOutcome::Fast(source, Home { pool: self, address, fd, may_fill_window });
                     }
                     Called::Whole(connection) => {
-                        let home = Home { pool: self.clone(), address, fd, may_fill_window: false };
+                        let home = Home { pool: self.clone(), address, fd, may_fill_window };
                         let sent = Box::pin(self.read_general(connection, home, &request, awaited)).await;
                         return FastOutcome::General(Box::new(sent), request);
                     }

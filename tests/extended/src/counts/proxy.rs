@@ -31,6 +31,8 @@ pub(super) enum Proxy {
     QueueingActivator,
     /// The activator with a route on a TLS port.
     TlsIngress,
+    /// The same in front of a plain upstream.
+    BrowserIngress,
     /// The activator with a route that has an allow list, limits and basic auth.
     GuardedIngress,
 }
@@ -67,7 +69,7 @@ impl Proxy {
             );
         } else {
             let file = stem.with_extension("yaml");
-            let ingress = self.ingress(address, stem, &pair)?;
+            let ingress = self.ingress(address, apps, stem, &pair)?;
             let port = if ingress.is_empty() { address.port() } else { 0 };
             configure_activator(command.arg(programs.join("activator")), port, &file);
             let limit = if self == Proxy::QueueingActivator { 1 } else { 100 };
@@ -88,16 +90,25 @@ impl Proxy {
     }
 
     /// The snapshot file's `ingress` section, if it has one. Writes the files that this names.
-    fn ingress(self, address: SocketAddr, stem: &Path, pair: &CertifiedKey<KeyPair>) -> std::io::Result<String> {
+    fn ingress(
+        self,
+        address: SocketAddr,
+        apps: &[SocketAddr],
+        stem: &Path,
+        pair: &CertifiedKey<KeyPair>,
+    ) -> std::io::Result<String> {
         let write = |extension, text: &str| {
             let path = std::path::absolute(stem.with_extension(extension))?;
             std::fs::write(&path, text).map(|()| path)
         };
         let mut listener = json!({"port": address.port()});
-        let mut route =
-            json!({"name": "shop", "hosts": "shop.example", "rules": [{"backends": [{"revision": "default/shop"}]}]});
+        let (backend, upstreams) = match self {
+            Proxy::BrowserIngress => (json!({"upstream": "app"}), json!([{"name": "app", "endpoints": apps}])),
+            _ => (json!({"revision": "default/shop"}), json!([])),
+        };
+        let mut route = json!({"name": "shop", "hosts": "shop.example", "rules": [{"backends": [backend]}]});
         match self {
-            Proxy::TlsIngress => {
+            Proxy::TlsIngress | Proxy::BrowserIngress => {
                 let certificate = write("crt", &pair.cert.pem())?;
                 let key = write("key", &pair.signing_key.serialize_pem())?;
                 listener["certificates"] = json!([{"certificate": certificate, "key": key}]);
@@ -113,7 +124,7 @@ impl Proxy {
             }
             _ => return Ok(String::new()),
         }
-        Ok(format!("ingress: {}\n", json!({"listeners": [listener], "routes": [route]})))
+        Ok(format!("ingress: {}\n", json!({"listeners": [listener], "upstreams": upstreams, "routes": [route]})))
     }
 }
 

@@ -93,7 +93,7 @@ pub(super) enum Client {
     KeepAlive(TcpStream, String),
     Queued(Vec<TcpStream>, String, App),
     ConnectionPerRequest(SocketAddr, String),
-    Http2(h2c::Client),
+    Http2(h2c::Client, &'static [(&'static str, &'static str)]),
     Tls(Box<TlsStream<TcpStream>>, String),
     WebSocket(TcpStream),
     Events(TcpStream, App),
@@ -119,12 +119,9 @@ impl Client {
                 Client::Queued(streams, request, app)
             }
             Transport::ConnectionPerRequest => Client::ConnectionPerRequest(proxy, request),
-            Transport::Http2 => Client::Http2(h2c::Client::open(proxy).await?),
-            Transport::Tls => {
-                let stream = TcpStream::connect(proxy).await?;
-                let handshake = tls::connector(running.certificate.der()).connect("shop.example".try_into()?, stream);
-                Client::Tls(Box::new(handshake.await?), request)
-            }
+            Transport::Http2 => Client::Http2(h2c::Client::open(proxy).await?, &[]),
+            Transport::Tls => Client::Tls(Box::new(open_tls(running).await?), request),
+            Transport::Browser => Client::Http2(h2c::Client::over(open_tls(running).await?).await?, workload.headers),
             Transport::WebSocket => Client::WebSocket(open_stream(proxy, &request, 101).await?),
             Transport::Events => Client::Events(open_stream(proxy, &request, 200).await?, app),
         })
@@ -147,8 +144,12 @@ impl Client {
                 Client::ConnectionPerRequest(proxy, request) => {
                     exchange(&mut TcpStream::connect(*proxy).await?, request).await?;
                 }
-                Client::Http2(client) => {
-                    let response = client.fetch(h2c::request("GET", TARGET)).await?;
+                Client::Http2(client, headers) => {
+                    let mut request = h2c::request("GET", TARGET);
+                    for (name, value) in *headers {
+                        request.headers_mut().insert(*name, value.parse()?);
+                    }
+                    let response = client.fetch(request).await?;
                     ensure!(response.status == 200, "{response:?}");
                 }
                 Client::WebSocket(stream) => {
@@ -163,6 +164,12 @@ impl Client {
         }
         Ok(())
     }
+}
+
+async fn open_tls(running: &Running) -> anyhow::Result<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(running.address).await?;
+    stream.set_nodelay(true)?;
+    Ok(tls::connector(running.certificate.der()).connect("shop.example".try_into()?, stream).await?)
 }
 
 /// Sends the request and reads the response's head.

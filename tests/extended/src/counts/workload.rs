@@ -26,6 +26,8 @@ pub(super) enum Transport {
     Http2,
     /// HTTP/1.1 on one TLS connection.
     Tls,
+    /// HTTP/2 on one TLS connection, to an HTTP/1 app.
+    Browser,
     /// A message and its reply count as a request.
     WebSocket,
     /// One endless response, in which each server-sent event counts as a request.
@@ -82,6 +84,8 @@ pub const WORKLOADS: &[Workload] = &[
     EVENTS,
     Workload { name: "activator-get-1k", proxy: Proxy::Activator, ..GET },
     Workload { name: "activator-300-pods", proxy: Proxy::Activator, pods: 300, counted: 3000, ..GET },
+    Workload { name: "activator-5k-headers", proxy: Proxy::Activator, headers: &LARGE_COOKIE, ..GET },
+    Workload { name: "activator-post-20k", proxy: Proxy::Activator, request: Payload::Sized(20_000), ..GET },
     Workload { name: "activator-get-general", proxy: Proxy::Activator, ..GENERAL },
     Workload { name: "activator-get-chunked", proxy: Proxy::Activator, ..GET_CHUNKED },
     Workload { name: "activator-post-chunked", proxy: Proxy::Activator, ..POST_CHUNKED },
@@ -95,10 +99,23 @@ pub const WORKLOADS: &[Workload] = &[
     Workload { name: "activator-http2", proxy: Proxy::Activator, ..HTTP2 },
     Workload { name: "activator-websocket", proxy: Proxy::Activator, ..WEBSOCKET },
     Workload { name: "ingress-tls", proxy: Proxy::TlsIngress, transport: Transport::Tls, ..GET },
+    Workload {
+        name: "ingress-browser",
+        proxy: Proxy::BrowserIngress,
+        transport: Transport::Browser,
+        headers: &BROWSER,
+        ..GET
+    },
     Workload { name: "ingress-guarded", proxy: Proxy::GuardedIngress, headers: &SIGNED_IN, ..GET },
 ];
 
 const UPGRADE: [(&str, &str); 2] = [("connection", "upgrade"), ("upgrade", "websocket")];
+
+const LARGE_COOKIE: [(&str, &str); 2] = [BROWSER[0], ("cookie", LARGE_VALUE)];
+const LARGE_VALUE: &str = match str::from_utf8(&[b'a'; 5000]) {
+    Ok(text) => text,
+    Err(_) => unreachable!(),
+};
 
 /// The password is `secret`.
 const SIGNED_IN: [(&str, &str); 2] = [BROWSER[0], ("authorization", "Basic YW5uOnNlY3JldA==")];

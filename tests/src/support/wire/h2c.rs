@@ -8,6 +8,7 @@ use h2::client::{ResponseFuture, SendRequest};
 use http::{HeaderMap, Request};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -42,6 +43,11 @@ impl Client {
     pub async fn open(address: SocketAddr) -> anyhow::Result<Client> {
         let stream = timeout(TIMEOUT, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
+        Client::over(stream).await
+    }
+
+    /// Speaks on an open connection, such as one with TLS.
+    pub async fn over(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> anyhow::Result<Client> {
         let (send, connection) = h2::client::Builder::new().handshake(stream).await?;
         tokio::spawn(connection);
         Ok(Client { send })

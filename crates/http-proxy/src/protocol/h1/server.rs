@@ -368,9 +368,8 @@ impl<G> Waiting<'_, G> {
             return (state.inbox.bytes.len() >= H2_PREFACE.len()).then_some(Next::Http2);
         }
         if !self.scan.unfinished
-            && settings.head_bytes_max >= fast::HEAD_BYTES_MAX
             && let Some(rules) = &self.conditions.fast_path
-            && let Some(found) = take_fast(state, rules, cx)
+            && let Some(found) = take_fast(state, rules, settings.head_bytes_max, cx)
         {
             state.close_requested = !found.keep_alive;
             return Some(Next::Fast(found, state.begin_fast()));
@@ -395,10 +394,10 @@ fn is_head_only(input: &[u8]) -> bool {
 }
 
 /// A fast request, if one is there.
-fn take_fast(state: &mut State, rules: &Rules, cx: &mut Context<'_>) -> Option<Box<Rewritten>> {
+fn take_fast(state: &mut State, rules: &Rules, head_bytes_max: usize, cx: &mut Context<'_>) -> Option<Box<Rewritten>> {
     let State { inbox, socket, .. } = state;
     let socket = socket.as_mut()?;
-    fast::take(inbox, rules, |inbox| drop(inbox.poll_fill(socket, cx)))
+    fast::take(inbox, rules, head_bytes_max, |inbox| drop(inbox.poll_fill(socket, cx)))
 }
 
 const _: () = assert!(H2_PREFACE.len() < BUFFER_BYTES[0]);

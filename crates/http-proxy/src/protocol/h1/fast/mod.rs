@@ -27,7 +27,7 @@ pub(super) use exchange::{Exchanged, exchange};
 pub use held::Held;
 pub use relay::{Relay, Source};
 pub use request::{FastRequest, Rules};
-pub(super) use request::{HEAD_BYTES_MAX, Rewritten, take};
+pub(super) use request::{Rewritten, take};
 
 /// Produces the response to a fast request, or `None` to close the connection.
 pub type Answering<B> = Pin<Box<dyn Future<Output = Option<Answered<B>>> + Send>>;

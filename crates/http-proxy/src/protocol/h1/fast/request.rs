@@ -12,8 +12,10 @@ use super::fields::{Field, GRPC, field};
 use super::heads;
 use super::line::{Line, Lines};
 use super::origin::Origin;
+use crate::admission::budget::Budget;
+use crate::admission::memory::KeptBody;
 use crate::body::deadline::Deadlines;
-use crate::body::replay::PREFIX_BYTES_MAX;
+use crate::body::replay::{PREFIX_BYTES_MAX, ReplayBody};
 use crate::message::forwarded::RepeatedHost;
 use crate::message::headers;
 use crate::message::headers::NamePeer;
@@ -31,12 +33,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The largest head. A server with a lower limit has no fast path.
-pub(in crate::protocol::h1) const HEAD_BYTES_MAX: usize = 4 << 10;
+/// The largest head, which is also the largest that needs no charge of its own.
+const HEAD_BYTES_MAX: usize = 8 << 10;
 /// The largest body. It must have arrived in full.
 const BODY_BYTES_MAX: u64 = 64 << 10;
-/// The largest body for a pod, which must stay buffered for a handback.
-const BODY_BYTES_MAX_TO_POD: u64 = PREFIX_BYTES_MAX as u64;
 /// User agent prefixes of probers, whose requests we may have to handle ourselves.
 const PROBERS: [&[u8]; 2] = [b"kube-probe/", b"Knative-"];
 
@@ -239,6 +239,13 @@ impl FastRequest {
         self.rewritten.body.iter().map(BytesMut::len).sum()
     }
 
+    /// The bytes of the body that a queue must pay for.
+    #[doc(hidden)]
+    #[inline]
+    pub fn held_body_bytes(&self) -> usize {
+        if self.rewritten.kept.is_some() { PREFIX_BYTES_MAX } else { self.body_bytes() }
+    }
+
     /// The size of the head as it will go upstream.
     #[doc(hidden)]
     #[inline]
@@ -260,6 +267,14 @@ impl FastRequest {
     /// The length of head and body.
     pub(super) fn bytes(&self) -> usize {
         self.rewritten.head.len() + self.body_bytes()
+    }
+
+    /// Like [`FastRequest::into_general`], with a body that is buffered within `budget` unless it is empty.
+    #[doc(hidden)]
+    pub fn into_buffered(mut self, budget: &Arc<Budget>) -> (http::request::Parts, Option<ReplayBody>) {
+        let kept = self.rewritten.kept.take();
+        let (parts, body) = self.into_general();
+        (parts, (!body.is_empty()).then(|| ReplayBody::arrived(body, kept, budget)))
     }
 
     /// Converts the request for the general path. One for a pod gets the client's host back.
@@ -309,6 +324,8 @@ pub(in crate::protocol::h1) struct Rewritten {
     proxied: bool,
     offer: Option<Box<HeaderValue>>,
     body: [BytesMut; 2],
+    /// Pays for the part of a pod's body that is beyond the prefix.
+    kept: Option<KeptBody>,
 }
 
 /// The values of the revision headers.
@@ -368,9 +385,13 @@ impl Rewritten {
 pub(in crate::protocol::h1) fn take(
     inbox: &mut Inbox,
     rules: &Rules,
+    head_bytes_max: usize,
     more: impl FnOnce(&mut Inbox),
 ) -> Option<Box<Rewritten>> {
     let (mut rewritten, head_bytes, body_bytes) = read(&inbox.bytes, rules)?;
+    if head_bytes > head_bytes_max {
+        return None;
+    }
     let whole = head_bytes + body_bytes;
     if inbox.bytes.len() >= whole {
         inbox.bytes.advance(head_bytes);
@@ -426,9 +447,11 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
     }
     let body_bytes = head.length.unwrap_or(0);
     let to_pod = rules.to == To::Pod;
-    if body_bytes > if to_pod { BODY_BYTES_MAX_TO_POD } else { BODY_BYTES_MAX } {
+    if body_bytes > BODY_BYTES_MAX {
         return None;
     }
+    let beyond_prefix = body_bytes.saturating_sub(PREFIX_BYTES_MAX as u64);
+    let kept = if to_pod && beyond_prefix > 0 { Some(KeptBody::new(beyond_prefix)?) } else { None };
     let mut out = heads::take();
     let host = if to_pod { " HTTP/1.1\r\nK-Original-Host: " } else { " HTTP/1.1\r\nHost: " };
     for part in [method.as_str().as_bytes(), b" ", target, host.as_bytes()] {
@@ -473,6 +496,7 @@ fn read(input: &[u8], rules: &Rules) -> Option<(Box<Rewritten>, usize, usize)> {
         proxied,
         offer,
         body: Default::default(),
+        kept,
     };
     Some((Box::new(rewritten), head_bytes, body_bytes as usize))
 }

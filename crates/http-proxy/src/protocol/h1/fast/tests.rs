@@ -195,7 +195,7 @@ fn both_paths_send_the_same_request_to_the_app() {
         let rules = Rules::of(PEER, trust);
         let (head, body, mut inbox) = came(&mut rng);
         let before = inbox.bytes.clone();
-        let Some(rewritten) = request::take(&mut inbox, &rules, |_| {}) else {
+        let Some(rewritten) = request::take(&mut inbox, &rules, usize::MAX, |_| {}) else {
             assert_eq!(inbox.bytes, before, "what is not plain is not touched");
             continue;
         };
@@ -234,7 +234,7 @@ fn both_paths_send_the_same_forwarding_headers() {
         head += "\r\n";
         let mut inbox = Inbox::default();
         inbox.bytes.extend_from_slice(head.as_bytes());
-        let Some(rewritten) = request::take(&mut inbox, &Rules::of(PEER, &trust), |_| {}) else { continue };
+        let Some(rewritten) = request::take(&mut inbox, &Rules::of(PEER, &trust), usize::MAX, |_| {}) else { continue };
         plain += 1;
         assert_eq!(sorted(rewritten.pieces().0), sorted(&general(&head, &trust).unwrap().0), "{head:?}");
     }
@@ -254,7 +254,7 @@ async fn both_paths_send_the_same_request_to_each_pod() {
         let trust = &trusts[round % trusts.len()];
         let rules = Rules::to_pods(PEER, trust);
         let (head, body, mut inbox) = came(&mut rng);
-        let Some(rewritten) = request::take(&mut inbox, &rules, |_| {}) else { continue };
+        let Some(rewritten) = request::take(&mut inbox, &rules, usize::MAX, |_| {}) else { continue };
         plain += 1;
         let mut request = FastRequest::new(rewritten, link.clone(), 0, None);
         let named = request.named();
@@ -336,7 +336,7 @@ fn significant_headers_need_the_general_path() {
     let is_plain = |field: &str| {
         let mut inbox = Inbox::default();
         inbox.bytes.extend_from_slice(format!("GET / HTTP/1.1\r\nHost: h\r\n{field}\r\n\r\n").as_bytes());
-        request::take(&mut inbox, &rules, |_| {}).is_some()
+        request::take(&mut inbox, &rules, usize::MAX, |_| {}).is_some()
     };
     assert!(is_plain("Accept: */*") && is_plain("Connection: keep-alive") && is_plain("User-Agent: curl"));
     assert!(is_plain("Connection: close"));
