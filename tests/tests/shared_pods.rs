@@ -1,6 +1,7 @@
 //! Activators that share pods: a request for a full pod takes the next free slot on any pod. A separate
 //! binary, because it reads process-wide metrics.
 
+use http_proxy::client::AppProtocol;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tests::support::wire::{dual, h1, h2c};
@@ -186,7 +187,7 @@ async fn an_activators_requests_get_their_turns_at_a_pod_that_direct_callers_kee
 
         // Two direct requests always wait, so the pod never has a free slot.
         let mut released = 0;
-        let moved_at_app = || app.by_path(Counter::received).get("/moved").copied().unwrap_or(0);
+        let moved_at_app = || app.by_path(Counter::received).get("moved").copied().unwrap_or(0);
         while moved_at_app() < 2 {
             while direct.len() + moved_at_app() < released + 3 {
                 direct.push(send(sidecar.address, GET).await);
@@ -254,7 +255,9 @@ async fn a_body_of_any_length_and_timing_survives_a_handback() {
     runtime::telemetry::metrics::install().unwrap();
     for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
         for length in BODY_LENGTHS {
-            let (app, sidecar) = TestSidecar::gated(1).await;
+            let app = App::gated().await;
+            let sidecar =
+                TestSidecar::with(app.address, 1, |_, options| options.app_protocol = AppProtocol::Http1).await;
             let activator = TestActivator::start(1).await;
             activator.ready(&[("a", sidecar.address)]).await;
             // The fast path needs a pooled connection.
@@ -293,9 +296,10 @@ async fn only_a_body_that_cannot_be_kept_waits_for_its_pod_to_ask() {
     let activator = TestActivator::start(1).await;
     activator.ready(&[("a", pod.await)]).await;
     for how in [Upload::InOnePiece, Upload::AfterItsHead, Upload::Http2] {
-        for length in BODY_LENGTHS {
-            let has_waited = upload(activator.address, how, numbers(length)).await == 202;
-            assert_eq!(has_waited, length > 256 << 10, "{length} bytes, {how:?}");
+        for length in BODY_LENGTHS.into_iter().filter(|length| *length <= 256 << 10) {
+            assert_eq!(upload(activator.address, how, numbers(length)).await, 200, "{length} bytes, {how:?}");
         }
     }
+    // This pod never asks, and only in HTTP/2 is the body then sent anyway.
+    assert_eq!(upload(activator.address, Upload::Http2, numbers(300_000)).await, 202);
 }

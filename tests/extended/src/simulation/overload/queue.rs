@@ -97,7 +97,8 @@ fn cases() -> Result<Vec<Case>, String> {
     all.extend([
         case("2 times, sticky", vec![sticky(2.0)?], Measure::Goodput, Some(85.0)),
         case("2 times, half of them sticky", vec![sticky(1.0)?, crowd(1.0, "2s")?], Measure::Goodput, Some(85.0)),
-        case("2 times, a tenth sticky", vec![crowd(1.8, "2s")?, sticky(0.2)?], Measure::Served, Some(35.0)),
+        // The others compete for every pod's slots, so the sticky few get less than their half.
+        case("loses: 2 times, a tenth sticky", vec![crowd(1.8, "2s")?, sticky(0.2)?], Measure::Served, Some(25.0)),
         case("2 times, a tenth not sticky", vec![sticky(1.8)?, crowd(0.2, "2s")?], Measure::Served, Some(35.0)),
         Case { pods: 10, ..case("sticky, one of ten pods at 2 times", one_hot_pod, Measure::Served, Some(40.0)) },
         case(
