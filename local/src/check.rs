@@ -105,13 +105,10 @@ fn check_snapshot_file(file: &Path) -> bool {
 
 #[cfg(feature = "kube")]
 async fn in_cluster(flags: &CheckFlags) -> anyhow::Result<ExitCode> {
-    use anyhow::Context;
     use kube_state::dry_run::{self, Question};
 
-    let mut objects = None::<Vec<_>>;
-    for file in &flags.up.files {
-        objects.get_or_insert_default().extend(crate::inject::read(file).with_context(|| file.display().to_string())?);
-    }
+    let files = &flags.up.files;
+    let objects = if files.is_empty() { None } else { Some(crate::inject::read_all(files)?) };
     let namespace = flags.namespace.as_deref();
     let question = Question { objects, namespace, system_namespace: flags.system_namespace.as_deref() };
     let report = dry_run::check(question).await.map_err(anyhow::Error::msg)?;

@@ -1,6 +1,7 @@
 //! `zeroscale check` for Kubernetes objects, without a cluster.
 
-use input::dialect::Dialect;
+use crate::inject::FILE_MIB_MAX;
+use input::dialect::{Dialect, Expansion};
 use kube_ingress::Options;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -19,6 +20,11 @@ pub(crate) fn check(paths: &[PathBuf], redirects_to_https: bool) -> Option<ExitC
         // `up` refuses what is not a regular file. Opening a FIFO would block.
         if !paths.iter().all(|path| path.is_file()) {
             return None;
+        }
+        if let Some(file) = paths.iter().find(|file| file.metadata().is_ok_and(|meta| meta.len() > FILE_MIB_MAX << 20))
+        {
+            report!("{}: larger than {FILE_MIB_MAX} MiB, which is the limit for manifests", file.display());
+            return Some(ExitCode::FAILURE);
         }
         if let Some(file) = paths.iter().find(|file| is_helm_values(file)) {
             report!("{}: it seems to hold a Helm chart's values; check the output of helm template", file.display());
@@ -78,11 +84,12 @@ struct Input {
     /// A folder's YAML and JSON files that hold no Kubernetes objects.
     skipped_files: Vec<PathBuf>,
     entries_seen: usize,
+    expansion: Expansion,
 }
 
 impl Input {
     fn add_file(&mut self, file: &Path) {
-        match crate::inject::read(file) {
+        match crate::inject::read(file, &mut self.expansion) {
             Ok(objects) => self.objects.extend(objects),
             Err(error) => {
                 let text = text_of(file);
@@ -167,6 +174,6 @@ fn text_of(file: &Path) -> String {
     if !file.is_file() {
         return String::new();
     }
-    let bytes = input::file::read(file, crate::inject::FILE_MIB_MAX).unwrap_or_default();
+    let bytes = input::file::read(file, FILE_MIB_MAX).unwrap_or_default();
     input::file::unicode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned())
 }

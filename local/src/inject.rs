@@ -2,6 +2,7 @@
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use input::dialect::Expansion;
 use kube_api::inject::{Injector, manifests};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -39,17 +40,23 @@ pub(crate) fn inject(flags: InjectFlags) -> anyhow::Result<()> {
     let InjectFlags { files, image, system_namespace: namespace, cluster_domain, trusted_ranges, no_announce } = flags;
     let injector =
         Injector { image, namespace, cluster_domain, trusted_ranges, announce: !no_announce, ..Injector::default() };
-    let mut objects = Vec::new();
-    for file in &files {
-        objects.extend(read(file).with_context(|| file.display().to_string())?);
-    }
-    let yaml = manifests::inject(objects, &injector).map_err(anyhow::Error::msg)?;
+    let yaml = manifests::inject(read_all(&files)?, &injector).map_err(anyhow::Error::msg)?;
     Ok(std::io::stdout().write_all(yaml.as_bytes())?)
 }
 
-pub(crate) fn read(file: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
+/// Reads the objects of all files.
+pub(crate) fn read_all(files: &[PathBuf]) -> anyhow::Result<Vec<serde_json::Value>> {
+    let mut objects = Vec::new();
+    let mut expansion = Expansion::default();
+    for file in files {
+        objects.extend(read(file, &mut expansion).with_context(|| file.display().to_string())?);
+    }
+    Ok(objects)
+}
+
+pub(crate) fn read(file: &Path, expansion: &mut Expansion) -> anyhow::Result<Vec<serde_json::Value>> {
     let bytes = read_bytes(file)?;
-    manifests::parse(&bytes).map_err(|error| {
+    manifests::parse_next(&bytes, expansion).map_err(|error| {
         let is_template = bytes.windows(2).any(|pair| pair == b"{{" || pair == b"{%");
         anyhow::Error::msg(if is_template {
             format!("it seems to be a template; render it first, as with helm template ({error})")

@@ -3,6 +3,7 @@
 use crate::error::Error;
 use crate::yaml::Node;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use serde_saphyr::{DuplicateKeyPolicy, MessageFormatter, NonFiniteFloatPolicy, UserMessageFormatter};
 
 /// Kubernetes' `managedFields`, the deepest part of a saved Service, needs about half of it.
@@ -11,6 +12,45 @@ const DEPTH_MAX: usize = 32;
 const NODES_MAX: usize = 250_000;
 /// Text in one file, with aliases expanded.
 const SCALAR_BYTES_MAX: usize = 8 << 20;
+
+/// The values, and the MiB of text, that aliases may add to all files of one input.
+const ALIASED_VALUES_MAX: usize = 500_000;
+const ALIASED_MIB_MAX: usize = 64;
+
+/// Bounds what aliases add to an input. The parser's own bounds start anew with each document.
+#[derive(Clone, Copy, Default)]
+pub struct Expansion {
+    written_bytes: usize,
+    values: usize,
+    text_bytes: usize,
+}
+
+impl Expansion {
+    fn add(&mut self, value: &Value) {
+        self.values += 1;
+        match value {
+            Value::String(text) => self.text_bytes += text.len(),
+            Value::Array(items) => items.iter().for_each(|item| self.add(item)),
+            Value::Object(fields) => {
+                self.text_bytes += fields.keys().map(String::len).sum::<usize>();
+                fields.values().for_each(|field| self.add(field));
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+
+    /// Without aliases, a value takes two bytes of the input or more, and an escape grows by at most a half.
+    fn check(&self) -> Result<(), Error> {
+        let is_within = self.values <= self.written_bytes / 2 + ALIASED_VALUES_MAX
+            && self.text_bytes <= 2 * self.written_bytes + (ALIASED_MIB_MAX << 20);
+        let problem = || {
+            format!(
+                "aliases expand too far; the limit is {ALIASED_VALUES_MAX} values or {ALIASED_MIB_MAX} MiB for all files"
+            )
+        };
+        if is_within { Ok(()) } else { Err(Error { problem: problem(), ..Error::default() }) }
+    }
+}
 
 /// How a kind of file differs from the parser's defaults, which bound depth, size and aliases.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,6 +65,8 @@ pub enum Dialect {
     Bounded,
     /// The file has credentials, so a syntax error quotes nothing of it.
     Secret,
+    /// Like `Secret`, but of a repeated key the last counts.
+    Kubeconfig,
 }
 
 impl Dialect {
@@ -38,11 +80,19 @@ impl Dialect {
         Ok(documents)
     }
 
-    /// The documents that are not empty, with YAML's own types. The bounds apply to each one.
-    pub fn values(self, text: &str) -> Result<Vec<serde_json::Value>, Error> {
-        let mut bytes = text.as_bytes();
-        let documents = serde_saphyr::read_with_options(&mut bytes, self.options());
-        documents.collect::<Result<_, _>>().map_err(|error| self.error(text, "invalid YAML: ", &error))
+    /// The documents that are not empty, with YAML's own types. `expansion` has that of the input's earlier files, and
+    /// stays as it is after an error.
+    pub fn values(self, text: &str, expansion: &mut Expansion) -> Result<Vec<Value>, Error> {
+        let mut total = Expansion { written_bytes: expansion.written_bytes + text.len(), ..*expansion };
+        let mut documents = Vec::new();
+        for document in serde_saphyr::read_with_options(&mut text.as_bytes(), self.options()) {
+            let document = document.map_err(|error| self.error(text, "invalid YAML: ", &error))?;
+            total.add(&document);
+            total.check()?;
+            documents.push(document);
+        }
+        *expansion = total;
+        Ok(documents)
     }
 
     /// The only document. It builds no tree, so it suits a large file.
@@ -77,6 +127,8 @@ impl Dialect {
         if self == Dialect::Kubectl {
             // One list may have all of a cluster's objects of a kind.
             options.budget = serde_saphyr::budget! { max_nodes: 4_000_000, max_events: 8_000_000 };
+        }
+        if matches!(self, Dialect::Kubectl | Dialect::Kubeconfig) {
             options.duplicate_keys = DuplicateKeyPolicy::LastWins;
         }
         options
@@ -88,8 +140,8 @@ impl Dialect {
         let message = match self {
             _ if text.trim_start().starts_with("```") => "remove Markdown's ``` lines around it",
             Dialect::Secret if message.contains("duplicate") => "a key appears twice",
-            Dialect::Secret if message.contains("tab") => "it cannot be indented with tabs",
-            Dialect::Secret => "check the indentation, and quote values with special characters",
+            Dialect::Secret | Dialect::Kubeconfig if message.contains("tab") => "it cannot be indented with tabs",
+            Dialect::Secret | Dialect::Kubeconfig => "check the indentation, and quote values with special characters",
             _ => message.lines().next().unwrap_or_default(),
         };
         let line = error.location().map_or(1, |at| at.line().max(1));
@@ -124,6 +176,21 @@ mod tests {
             let errors = Errors::default();
             let texts = Field::root(&trees[0], "".as_ref(), &errors).typed::<Texts>(|_, _| None);
             assert_eq!(texts, Some(Dialect::Standard.typed(&text).unwrap()), "{text}");
+        }
+    }
+
+    #[test]
+    fn aliases_are_bounded_over_all_documents_and_files() {
+        let list = |item: &str, count| vec![item; count].join(",");
+        let of_values = format!("a: &a [{}]\nb: [{}]\n", list("1", 2000), list("*a", 50));
+        let of_text = format!("a: &a {}\nb: [{}]\n", "x".repeat(300_000), list("*a", 50));
+        for text in [of_values, of_text] {
+            let error = Dialect::Kubectl.values(&[&*text; 8].join("---\n"), &mut Expansion::default()).unwrap_err();
+            assert!(error.problem.contains("the limit is 500000 values or 64 MiB"), "{error}");
+            let expansion = &mut Expansion::default();
+            let read = (0..8).take_while(|_| Dialect::Kubectl.values(&text, expansion).is_ok()).count();
+            assert!((4..8).contains(&read), "{read}");
+            Dialect::Kubectl.values("a: 1", expansion).unwrap();
         }
     }
 

@@ -94,3 +94,77 @@ fn a_cluster_is_reached_through_proxies_and_with_a_certificate_of_version_1() {
         assert!(greeting.map_or(seen.is_empty(), |greeting| seen.contains(greeting)), "{seen}");
     }
 }
+
+const SECRET: &str = "made-up-word";
+
+/// Runs `status --kube` with these files. Returns its errors, and the `Authorization` header that the server has got.
+fn with_files(files: &[String]) -> (String, Option<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let (sender, headers) = mpsc::channel();
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let mut head = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let header = head.find_map(|line| line.strip_prefix("authorization: ").map(str::to_owned));
+            let _ = sender.send(header.unwrap_or_default());
+            let _ = client.write_all(b"HTTP/1.1 403 Forbidden\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("with-newline"), format!("{SECRET}\n")).unwrap();
+    std::fs::write(folder.path().join("bare"), SECRET).unwrap();
+    let paths = files.iter().enumerate().map(|(index, text)| {
+        let path = folder.path().join(format!("config{index}"));
+        std::fs::write(&path, text.replace("ADDRESS", &address.to_string())).unwrap();
+        path
+    });
+    let mut command = Command::new(binaries::zeroscale().unwrap());
+    command.env_clear().env("KUBECONFIG", std::env::join_paths(paths).unwrap()).args(["status", "--kube"]);
+    (String::from_utf8(command.output().unwrap().stderr).unwrap(), headers.try_recv().ok())
+}
+
+/// `user` has the lines of the user's entry.
+fn kubeconfig(user: &str) -> String {
+    let user = String::from_iter(user.lines().map(|line| format!("    {line}\n")));
+    format!(
+        "current-context: c\ncontexts:\n- name: c\n  context: {{cluster: c, user: 1, namespace: ''}}\n- name: new\n  context: {{}}\n\
+         clusters:\n- name: c\n  cluster: {{server: 'http://ADDRESS', certificate-authority: '', tls-server-name: ''}}\n\
+         users:\n- name: 1\n  user:\n{user}"
+    )
+}
+
+#[test]
+fn the_forms_that_kubectl_accepts_send_their_token() {
+    let plain = kubeconfig(&format!("token: {SECRET}"));
+    let fresh = "apiVersion: v1\nkind: Config\ncurrent-context: ''\nclusters: null\npreferences: {}\n".to_owned();
+    for files in [
+        vec![fresh, plain.clone()],
+        vec![String::new(), format!("\u{feff}{}", plain.replace('\n', "\r\n"))],
+        vec![kubeconfig("tokenFile: with-newline")],
+        vec![kubeconfig("token: stale\ntokenFile: bare")],
+        vec![kubeconfig("token: ''\ntokenFile: bare\nclient-key: ''\nexec: null")],
+        vec![kubeconfig(&format!("token: old\ntoken: |\n  {SECRET}"))],
+    ] {
+        let (errors, header) = with_files(&files);
+        assert_eq!(header, Some(format!("Bearer {SECRET}")), "{files:?}: {errors}");
+    }
+}
+
+#[test]
+fn no_error_shows_a_kubeconfigs_secret() {
+    let exec = |script: &str| {
+        format!("exec: {{command: /bin/sh, args: [-c, '{script}'], env: [{{name: KEY, value: {SECRET}}}]}}")
+    };
+    for (user, cause) in [
+        (format!("\ttoken: {SECRET}\n  a: b"), "invalid YAML"),
+        (format!("token: *{SECRET}"), "invalid YAML"),
+        (format!("token: \"{SECRET}"), "invalid YAML"),
+        (format!("as-groups: {SECRET}"), "users[0].user.as-groups"),
+        (format!("token: \"{SECRET}\\nmore\""), "token: it has a line break"),
+        (exec("echo $KEY; exit 3"), "the exec plugin failed"),
+        (exec("echo [$KEY"), "not an ExecCredential"),
+    ] {
+        let (errors, header) = with_files(&[kubeconfig(&user)]);
+        assert!(errors.contains(cause) && !errors.contains(SECRET) && header.is_none(), "{user}: {errors}");
+    }
+}

@@ -3,16 +3,16 @@
 //! kube's own connector reaches fewer clusters than kubectl. It refuses a client certificate of version 1 and many values
 //! of `NO_PROXY`, applies that variable to `proxy-url`, and sends no password to a SOCKS proxy.
 
-use super::proxy;
 use super::transport::{self, CALL_DEADLINE};
+use super::{kubeconfig_files, proxy};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Uri;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder, MaybeHttpsStream};
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::proxy::matcher::Matcher;
 use hyper_util::rt::TokioIo;
-use kube::client::ConfigExt;
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::client::{AuthError, ConfigExt};
+use kube::config::{Cluster, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
@@ -26,14 +26,7 @@ use tower::{BoxError, ServiceExt};
 type Connector = BoxCloneSyncService<Uri, MaybeHttpsStream<TokioIo<TcpStream>>, BoxError>;
 
 pub(crate) async fn client() -> Result<Client, BoxError> {
-    let (config, proxy_url) = match load().await {
-        Some(loaded) => loaded,
-        // This finds a pod's service account, or else tells what is wrong.
-        None => (Config::infer().await?, None),
-    };
-    if config.cluster_url.scheme().is_none() {
-        return Err("server: it must start with https:// or http://".into());
-    }
+    let (config, proxy_url) = load().await?;
     let mut tls = tls_config(config.clone())?;
     // kube's verifier refuses a self-signed server whose certificate is its own authority.
     if !config.accept_invalid_certs
@@ -50,28 +43,49 @@ pub(crate) async fn client() -> Result<Client, BoxError> {
         https = https.with_server_name_resolver(FixedServerNameResolver::new(name.try_into()?));
     }
     let https = https.enable_http1().wrap_connector(connector);
-    Ok(transport::client_over(https, config, CALL_DEADLINE)?)
+    transport::client_over(https, config, CALL_DEADLINE).map_err(plugin_error)
 }
 
-/// Returns the settings of the current context, and its cluster's `proxy-url`.
-async fn load() -> Option<(Config, Option<String>)> {
-    let mut kubeconfig = match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
-        // Unlike kube, kubectl skips the files that do not exist.
-        Some(list) => std::env::split_paths(&list)
-            .filter(|path| path.exists())
-            .try_fold(Kubeconfig::default(), |merged, path| merged.merge(Kubeconfig::read_from(path).ok()?).ok())?,
-        None => Kubeconfig::read().ok()?,
-    };
-    let current = kubeconfig.current_context.as_ref()?;
-    let context = kubeconfig.contexts.iter().find(|context| context.name == *current)?.context.as_ref()?;
-    let cluster = kubeconfig.clusters.iter_mut().find(|cluster| cluster.name == context.cluster)?.cluster.as_mut()?;
-    // Without this stand-in, kube fails for an `HTTPS_PROXY` that it cannot parse, whatever `NO_PROXY` says.
-    let proxy_url = cluster.proxy_url.replace("unused".to_owned()).filter(|url| !url.is_empty());
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.ok()?;
+/// Returns the settings of the current context, and its cluster's `proxy-url`. Without a current context, it returns
+/// those of a pod's service account.
+async fn load() -> Result<(Config, Option<String>), BoxError> {
+    let mut kubeconfig = kubeconfig_files::read_all()?;
+    if kubeconfig.current_context.is_none() {
+        let missing = "neither KUBECONFIG nor ~/.kube/config has a current-context, and this is no pod";
+        return Ok((Config::incluster().map_err(|_| missing)?, None));
+    }
+    let mut proxy_url = None;
+    if let Some(cluster) = current_cluster(&mut kubeconfig) {
+        // Without this stand-in, kube fails for an `HTTPS_PROXY` that it cannot parse, whatever `NO_PROXY` says.
+        proxy_url = cluster.proxy_url.replace("unused".to_owned());
+        add_scheme(cluster);
+    }
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    if config.cluster_url.scheme().is_none() {
+        return Err("server: it must start with https:// or http://".into());
+    }
+    kubeconfig_files::prepare_token(&mut config.auth_info)?;
     if let Some(for_plugin) = config.auth_info.exec.as_mut().and_then(|exec| exec.cluster.as_mut()) {
         for_plugin.proxy_url.clone_from(&proxy_url);
     }
-    Some((config, proxy_url))
+    Ok((config, proxy_url))
+}
+
+fn current_cluster(kubeconfig: &mut Kubeconfig) -> Option<&mut Cluster> {
+    let current = kubeconfig.current_context.as_ref()?;
+    let context = kubeconfig.contexts.iter().find(|context| context.name == *current)?.context.as_ref()?;
+    kubeconfig.clusters.iter_mut().find(|cluster| cluster.name == context.cluster)?.cluster.as_mut()
+}
+
+/// As in kubectl, a server without a scheme speaks HTTPS if its cluster has settings for that. kubectl takes any other
+/// for plain HTTP, which is refused here, so that no token travels unencrypted by mistake.
+fn add_scheme(cluster: &mut Cluster) {
+    let has_tls = cluster.certificate_authority.is_some()
+        || cluster.certificate_authority_data.is_some()
+        || cluster.insecure_skip_tls_verify == Some(true);
+    if let Some(server) = cluster.server.as_mut().filter(|server| has_tls && !server.contains("://")) {
+        server.insert_str(0, "https://");
+    }
 }
 
 /// As in kubectl, `tls` also serves for a proxy that is reached over HTTPS.
@@ -118,12 +132,20 @@ fn tls_config(mut config: Config) -> Result<ClientConfig, BoxError> {
     Ok(tls)
 }
 
-/// kube keeps an exec plugin's certificate to itself, and blames the key if it cannot parse it.
+/// Rewords kube's errors about an exec plugin, which quote its arguments, its variables and its output.
 fn plugin_error(error: kube::Error) -> BoxError {
-    if !error.to_string().contains("UnsupportedCertVersion") {
-        return error.into();
+    match &error {
+        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => {
+            format!("the exec plugin failed ({}): {}", out.status, String::from_utf8_lossy(&out.stderr).trim()).into()
+        }
+        kube::Error::Auth(AuthError::AuthExecParse(_)) => "the exec plugin's output is not an ExecCredential".into(),
+        // kube keeps the plugin's certificate to itself, and blames the key if it cannot parse it.
+        _ if error.to_string().contains("UnsupportedCertVersion") => {
+            "the exec plugin's certificate is of X.509 version 1; have it issue version 3, or use client-certificate"
+                .into()
+        }
+        _ => error.into(),
     }
-    "the exec plugin's certificate is of X.509 version 1; have it issue version 3, or use client-certificate".into()
 }
 
 /// Reads a field of the user that is either `FIELD-data` in base64, or the path `FIELD`.

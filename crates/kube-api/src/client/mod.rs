@@ -5,6 +5,7 @@ pub mod calls;
 pub mod decode;
 pub mod errors;
 pub(crate) mod kubeconfig;
+mod kubeconfig_files;
 mod pages;
 mod proxy;
 pub mod transport;

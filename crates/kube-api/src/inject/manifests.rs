@@ -6,10 +6,14 @@ use crate::resource::spec::{PortRef, Spec};
 use crate::resource::status::{ScaledPort, Status};
 use crate::resource::{self, Invalid, Settings};
 use crate::workload::{self, storage::Storage};
-use input::dialect::Dialect;
+use input::dialect::{Dialect, Expansion};
 use k8s_openapi::api::core::v1::ServiceSpec;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::collections::HashMap;
+
+/// The positions of the objects by kind, name and namespace. Under `None` is the first in any namespace.
+type Index = HashMap<(Value, Value, Option<Value>), usize>;
 
 /// Returns all objects as YAML, with a sidecar in the pod template of
 /// each workload that a ScaledService among them targets.
@@ -22,9 +26,10 @@ pub fn inject(mut objects: Vec<Value>, injector: &Injector) -> Result<String, St
     if services.is_empty() {
         return Err("the input has no ScaledService; pass it together with its workload and Service".to_owned());
     }
+    let index = index(&objects);
     for service in &services {
         let name = service["metadata"]["name"].as_str().ok_or("a ScaledService has no metadata.name")?;
-        inject_target(&mut objects, service, name, injector)
+        inject_target(&mut objects, &index, service, name, injector)
             .map_err(|error| format!("ScaledService {name}: {error}"))?;
     }
     serde_saphyr::to_string_multiple(&objects).map_err(|error| error.to_string())
@@ -35,13 +40,20 @@ pub fn inject(mut objects: Vec<Value>, injector: &Injector) -> Result<String, St
 /// # Errors
 /// The line or document that is not a Kubernetes object.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
+    parse_next(bytes, &mut Expansion::default())
+}
+
+/// [`parse`] for one of an input's files, which share `expansion`.
+#[doc(hidden)]
+pub fn parse_next(bytes: &[u8], expansion: &mut Expansion) -> Result<Vec<Value>, String> {
     // After a UTF-8 byte order mark, invalid bytes have always been replaced and not refused.
     let replaced = bytes.strip_prefix(b"\xef\xbb\xbf").map(String::from_utf8_lossy);
     let text = input::file::unicode(replaced.as_deref().map_or(bytes, str::as_bytes))?;
     // kubectl also takes, and prints, JSON objects that follow each other without `---`.
     let as_json = || serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<Vec<Value>, _>>();
-    let documents =
-        Dialect::Kubectl.values(&text).or_else(|error| as_json().ok().filter(|all| all.len() > 1).ok_or(error))?;
+    let documents = Dialect::Kubectl
+        .values(&text, expansion)
+        .or_else(|error| as_json().ok().filter(|all| all.len() > 1).ok_or(error))?;
     let mut objects = Vec::new();
     for (index, document) in documents.into_iter().enumerate() {
         match (document["kind"].as_str(), document["items"].as_array()) {
@@ -62,7 +74,24 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Value>, String> {
     Ok(objects)
 }
 
-fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &Injector) -> Result<(), String> {
+fn index(objects: &[Value]) -> Index {
+    let mut index = Index::new();
+    for (position, object) in objects.iter().enumerate() {
+        let metadata = &object["metadata"];
+        for namespace in [Some(metadata["namespace"].clone()), None] {
+            index.entry((object["kind"].clone(), metadata["name"].clone(), namespace)).or_insert(position);
+        }
+    }
+    index
+}
+
+fn inject_target(
+    objects: &mut [Value],
+    index: &Index,
+    scaled: &Value,
+    name: &str,
+    injector: &Injector,
+) -> Result<(), String> {
     let spec: Spec = spec_of(scaled)?;
     let status: Option<Status> =
         serde_path_to_error::deserialize(&scaled["status"]).map_err(|error| format!("status.{error}"))?;
@@ -75,19 +104,15 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     }
     let Some(wanted) = &spec.service else { return Ok(()) };
     let find = |kind: &str, name: &str| {
-        let named = || {
-            objects
-                .iter()
-                .enumerate()
-                .filter(|(_, object)| object["kind"] == kind && object["metadata"]["name"] == name)
-        };
+        let in_namespace = |namespace| index.get(&(kind.into(), name.into(), namespace));
         let own = &scaled["metadata"]["namespace"];
         // An object without a namespace gets one when it is applied.
-        let exact = named().find(|(_, object)| object["metadata"]["namespace"] == *own);
-        exact.or_else(|| named().find(|(_, object)| own.is_null() || object["metadata"]["namespace"].is_null()))
+        let fallback = (!own.is_null()).then_some(Value::Null);
+        let position = *in_namespace(Some(own.clone())).or_else(|| in_namespace(fallback))?;
+        Some((position, &objects[position]))
     };
     let target = &spec.scale_target_ref;
-    let (index, workload) =
+    let (position, workload) =
         find(&target.kind, &target.name).ok_or_else(|| format!("spec.scaleTargetRef: {target} is not in the input"))?;
     let template = &workload["spec"]["template"];
     let mut targets = Vec::new();
@@ -111,7 +136,7 @@ fn inject_target(objects: &mut [Value], scaled: &Value, name: &str, injector: &I
     let injection =
         Injection { service: name, settings: &settings, port: &port, targets, resources, secrets, is_awaited };
     let injected = injector.inject(template, &injection);
-    objects[index]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
+    objects[position]["spec"]["template"] = injected.map_err(|error| format!("{target}: spec.template.{error}"))?;
     Ok(())
 }
 

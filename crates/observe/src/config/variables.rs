@@ -20,6 +20,8 @@ const IGNORED: &[&str] = &[
     "OTEL_BSP_MAX_EXPORT_BATCH_SIZE",
     "OTEL_BSP_MAX_QUEUE_SIZE",
     "OTEL_BSP_SCHEDULE_DELAY",
+    "OTEL_CONFIG_FILE",
+    "OTEL_EXPERIMENTAL_CONFIG_FILE",
     "OTEL_EXPORTER_OTLP_COMPRESSION",
     "OTEL_EXPORTER_OTLP_METRICS_COMPRESSION",
     "OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION",
@@ -191,6 +193,13 @@ impl<'a> Variables<'a> {
             .or_else(|| self.number("OTEL_EXPORTER_OTLP_TIMEOUT"))
             .map_or(EXPORT_TIMEOUT, |millis| if millis == 0 { Duration::MAX } else { Duration::from_millis(millis) });
         let headers = self.pairs(&[&format!("OTEL_EXPORTER_OTLP_{signal}_HEADERS"), "OTEL_EXPORTER_OTLP_HEADERS"]);
+        if headers.iter().any(|(name, value)| {
+            name.parse::<http::HeaderName>().is_err() || http::HeaderValue::from_str(value).is_err()
+        }) {
+            // The header is not logged, because it may be a secret.
+            self.notices
+                .push(format!("an OTLP header for {} is not valid in HTTP, and is not sent", signal.to_lowercase()));
+        }
         Some(Export { protocol, endpoint, headers, timeout })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! The system's resolver blocks, and cannot be cancelled. Each lookup therefore gets a thread of its own, so that a name
 //! server that does not reply delays neither Tokio's blocking pool nor the exit. Callers share the lookup of a name.
+//! While it is slow they use the name's last addresses, so that one lost query does not stall them all.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -16,6 +17,11 @@ use tokio::task::JoinSet;
 /// The names that are looked up at a time. Further callers wait, within their own timeouts.
 static THREADS: Semaphore = Semaphore::const_new(128);
 static RUNNING: Mutex<BTreeMap<String, Lookup>> = Mutex::new(BTreeMap::new());
+/// The result of each name's last lookup, unless that failed.
+static LAST: Mutex<BTreeMap<String, Vec<SocketAddr>>> = Mutex::new(BTreeMap::new());
+const LAST_NAMES_MAX: usize = 4096;
+/// How long a caller waits for a lookup if the name has earlier addresses.
+const PATIENCE: Duration = Duration::from_millis(500);
 /// How long an address gets before the next one is tried beside it, as RFC 8305 advises.
 const HEAD_START: Duration = Duration::from_millis(250);
 
@@ -68,6 +74,27 @@ pub async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
 }
 
 async fn shared_lookup(host: &str, resolver: Resolver) -> io::Result<Vec<SocketAddr>> {
+    let mut lookup = std::pin::pin!(fresh_lookup(host, resolver));
+    if let Ok(result) = tokio::time::timeout(PATIENCE, &mut lookup).await {
+        return result;
+    }
+    let last = LAST.lock().get(host).cloned();
+    match last {
+        Some(addresses) => Ok(addresses),
+        None => lookup.await,
+    }
+}
+
+fn remember(host: &str, addresses: Option<&Vec<SocketAddr>>) {
+    let mut last = LAST.lock();
+    last.remove(host);
+    if last.len() >= LAST_NAMES_MAX {
+        last.pop_first();
+    }
+    last.extend(addresses.map(|addresses| (host.to_owned(), addresses.clone())));
+}
+
+async fn fresh_lookup(host: &str, resolver: Resolver) -> io::Result<Vec<SocketAddr>> {
     let permit = THREADS.acquire().await.map_err(io::Error::other)?;
     let mut lookup = RUNNING.lock().entry(host.to_owned()).or_insert_with(|| start(host, resolver, permit)).clone();
     loop {
@@ -84,6 +111,7 @@ fn start(host: &str, resolver: Resolver, permit: SemaphorePermit<'static>) -> Lo
     let permit = Arc::new(permit);
     let work = move || {
         let result = resolver(&host).map_err(Arc::new);
+        remember(&host, result.as_ref().ok());
         RUNNING.lock().remove(&host);
         sender.send_replace(Some(result));
         drop(permit);
@@ -113,10 +141,22 @@ mod tests {
                 let name = format!("{}.far.test", poll % 40);
                 assert!(tokio::time::timeout(Duration::ZERO, shared_lookup(&name, hanging)).await.is_err());
             }
-            assert_eq!(RUNNING.lock().len(), 40);
+            assert_eq!(RUNNING.lock().keys().filter(|name| name.ends_with(".far.test")).count(), 40);
             assert_eq!(lookup_authority("localhost:81").await.unwrap()[0].port(), 81);
             tokio::task::spawn_blocking(|| ()).await.unwrap();
         });
+    }
+
+    #[tokio::test]
+    async fn a_slow_lookup_yields_the_last_addresses_unless_the_last_lookup_failed() {
+        let found: Resolver = |_| Ok(vec![([192, 0, 2, 1], 0).into()]);
+        let failing: Resolver = |_| Err(io::ErrorKind::NotFound.into());
+        let addresses = shared_lookup("slow.test", found).await.unwrap();
+        assert_eq!(shared_lookup("slow.test", hanging).await.unwrap(), addresses);
+
+        shared_lookup("gone.test", found).await.unwrap();
+        shared_lookup("gone.test", failing).await.unwrap_err();
+        assert!(tokio::time::timeout(2 * PATIENCE, shared_lookup("gone.test", hanging)).await.is_err());
     }
 
     #[tokio::test]

@@ -1,15 +1,12 @@
 //! TLS for outgoing connections off the request path: collectors, probes and triggers.
 
+use super::given_roots::GivenRoots;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme, WantsVerifier,
-};
+use rustls::{ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme, WantsVerifier};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -145,7 +142,7 @@ fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
         .map_err(|error| error.to_string())
 }
 
-fn roots(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
+pub(super) fn roots(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
     let mut store = RootCertStore::empty();
     store.add_parsable_certificates(certificates);
     store
@@ -159,65 +156,6 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
 
 fn in_file(file: &Path, error: impl std::fmt::Display) -> String {
     format!("{}: {error}", file.display())
-}
-
-/// Standard verification, except that a server may present one of the roots itself.
-/// `openssl req -x509` marks a self-signed certificate as a CA; Go accepts that from
-/// a server and webpki does not.
-#[derive(Debug)]
-struct GivenRoots {
-    certificates: Vec<CertificateDer<'static>>,
-    standard: Arc<WebPkiServerVerifier>,
-}
-
-impl GivenRoots {
-    fn new(certificates: Vec<CertificateDer<'static>>) -> Result<GivenRoots, VerifierBuilderError> {
-        let roots = roots(certificates.clone());
-        let provider = ring::default_provider();
-        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.into()).build();
-        Ok(GivenRoots { certificates, standard: standard? })
-    }
-}
-
-impl ServerCertVerifier for GivenRoots {
-    fn verify_server_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
-            // webpki checks expiry before the CA flag, and reports it as a different error.
-            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_))) if self.certificates.contains(leaf) => {
-                verify_server_name(&ParsedCertificate::try_from(leaf)?, name).map(|()| ServerCertVerified::assertion())
-            }
-            verdict => verdict,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.standard.verify_tls12_signature(message, leaf, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.standard.verify_tls13_signature(message, leaf, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.standard.supported_verify_schemes()
-    }
 }
 
 /// Skips the signatures too: they prove nothing about an unverified certificate,

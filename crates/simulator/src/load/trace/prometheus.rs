@@ -37,7 +37,10 @@ pub(super) fn is_response(head: &str) -> bool {
 }
 
 pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Services) -> Result<Profile, Error> {
-    let mut all = parse(&stream.into_text()?)?;
+    let text = stream.into_text()?;
+    series::check_rows(&text, &['['])?;
+    let mut all = parse(&text)?;
+    drop(text);
     all.retain(|series| {
         services.admits(SERVICE_LABELS.iter().filter_map(|key| Some(series.metric.get(*key)?.as_str())))
     });

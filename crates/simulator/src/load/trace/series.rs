@@ -7,6 +7,16 @@ use std::time::Duration;
 
 /// The largest number in a file. A counter may be far above any load.
 pub(super) const NUMBER_MAX: f64 = 1e15;
+/// The most rows of a file. A row for each second of the longest simulation makes about half as many.
+const ROWS_MAX: usize = 5_000_000;
+
+/// Refuses a file with too many rows before they take memory. Each row has one of the `marks`.
+pub(super) fn check_rows(text: &str, marks: &[char]) -> Result<(), Error> {
+    if marks.iter().any(|mark| text.matches(*mark).count() > ROWS_MAX) {
+        return Err(Error::new(format!("more than {ROWS_MAX} rows, which is the limit; use a longer interval")));
+    }
+    Ok(())
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row {

@@ -238,3 +238,11 @@ fn a_damaged_log_is_refused_with_its_line() {
         assert!(error.starts_with(expected), "{expected}: {error}");
     }
 }
+
+#[test]
+fn a_series_with_too_many_rows_is_refused_before_it_is_parsed() {
+    let of_prometheus = format!(r#"{{"result": [{{"values": [{}[1, "1"]]}}]}}"#, r#"[1, "1"],"#.repeat(5_000_000));
+    for text in ["1\n".repeat(5_000_001), "1\r".repeat(5_000_001), of_prometheus] {
+        assert!(error(text, &with_unit(Unit::Requests)).contains("more than 5000000 rows"));
+    }
+}

@@ -37,7 +37,10 @@ pub(super) fn read(stream: Stream<'_>, options: &Options, services: &mut Service
     if options.unit == Some(Unit::Events) || !is_chosen && requests::are_rows(&layout) {
         return requests::read(stream, &layout, options, services);
     }
-    let table = Table::read(&stream.into_text()?, &layout, options.column.as_deref())?;
+    let text = stream.into_text()?;
+    series::check_rows(&text, &['\n', '\r'])?;
+    let table = Table::read(&text, &layout, options.column.as_deref())?;
+    drop(text);
     let (values, suffix) = numbers::column(&table.values, options.decimal, layout.delimiter)?;
     let mut notes = Vec::new();
     let times = match &table.times {
